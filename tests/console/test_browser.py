@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 import pytest
 
 from tests.console.browsing import a_console
-from tests.registration.browser import browser, needs_browser
+from tests.registration.browser import needs_browser
 from tests.registration.house import person
 from tests.registration.test_browser import served
 from veltrix.console.common.sign_in import Profile
@@ -34,21 +34,6 @@ FOCUSED = """{
 WAIT = "new Promise((go) => { const look = () => (DONE ? go(1) : setTimeout(look, 50)); look(); })"
 """Resolves when the page, which renews itself, shows something."""
 TABS_MAX = 60
-
-
-@pytest.fixture(scope="module")
-def shared_tab(tmp_path_factory):
-    """One browser for all tests: starting it takes longer than they do."""
-    with browser(tmp_path_factory.mktemp("browser")) as started:
-        yield started
-
-
-@pytest.fixture
-async def tab(shared_tab):
-    """It, without the last test's page, whose site has ended."""
-    await shared_tab.open("about:blank")
-    shared_tab.errors.clear()
-    return shared_tab
 
 
 @asynccontextmanager

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from tests.console.browsing import a_console
-from tests.console.test_browser import a_site, look, tab  # noqa: F401 - a fixture
+from tests.console.test_browser import a_site, look
 from tests.registration.browser import needs_browser
 from tests.registration.house import person
 from veltrix.ports.members import Role
@@ -55,7 +55,7 @@ async def test_a_message_is_written_planned_and_changed():
 
 
 @needs_browser
-async def test_the_preview_follows_the_text(tab):  # noqa: F811 - the fixture
+async def test_the_preview_follows_the_text(tab):
     """What is typed appears beside it, as the chosen person gets it. No page has a mistake."""
     t = texts("en", "console")
     words = t["messages"]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.console.test_browser import a_site, look, tab  # noqa: F401 - the fixture
+from tests.console.test_browser import a_site, look
 from tests.registration.browser import needs_browser
 from tests.registration.house import EVENT, strong_key
 from tests.registration.test_cards import a_card
@@ -25,7 +25,7 @@ async def seen(browser, url, name):
 @needs_browser
 @pytest.mark.alike
 @pytest.mark.parametrize("language", ["de", "en", "fr"])
-async def test_a_course_on_a_phone(tab, language):  # noqa: F811 - the fixture
+async def test_a_course_on_a_phone(tab, language):
     """What organizers and guests see of a course with cards, drafts and dates that were booked together."""
     async with a_site() as (house, url, link):
         await tab.look(width=360, dark=False, language=language)
