@@ -17,12 +17,11 @@ TYPED := $(wildcard src benchmarks)
 # Many tests wait for engines and processes, so three at once keep two cores busy. A file stays in one process, and
 # files whose tests may take long come first (tests/conftest.py).
 ALONGSIDE = -n $(or $(JOBS),3) --dist loadfile --no-loadscope-reorder
-# Tests start hundreds of Python processes. Where the environment forbids bytecode beside the sources, it has a folder
-# of its own, or each process would compile everything anew.
-PYTEST := $(if $(PYTHONDONTWRITEBYTECODE),PYTHONDONTWRITEBYTECODE= PYTHONPYCACHEPREFIX="$(CURDIR)/.bytecode" )$(BIN)/pytest
+# Tests start hundreds of Python processes. Without bytecode, each would compile everything anew.
+PYTEST := PYTHONDONTWRITEBYTECODE= $(BIN)/pytest
 # A new checkout has no bytecode. One process compiles all tests beside the linters, which need one core; later three
 # would compile the same.
-COMPILING = $(if $(wildcard .bytecode tests/__pycache__),,$(PYTEST) tests --collect-only -qq >/dev/null 2>&1 &)
+COMPILING = $(if $(wildcard tests/__pycache__),,$(PYTEST) tests --collect-only -qq >/dev/null 2>&1 &)
 suite = $(if $(wildcard $(1)),$(PYTEST) $(1),@echo "$(1) does not exist yet")
 
 # After the checkout was moved or its Python removed, the stamps below are no longer valid.
@@ -160,5 +159,5 @@ lock: ## resolve the dependencies again (UPGRADE=1: to the newest versions)
 
 clean: ## remove .venv, the engines and all caches
 	[ ! -L .engines ] || rm -rf "$$(readlink .engines)"
-	rm -rf .engines .venv .lock-venv .mypy_cache .ruff_cache .pytest_cache .bytecode .hypothesis .import_linter_cache build dist
+	rm -rf .engines .venv .lock-venv .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache build dist
 	find src tests scripts $(wildcard benchmarks) -name __pycache__ -type d -prune -exec rm -rf {} +
