@@ -28,7 +28,7 @@ from veltrix.adapters.sqlite import SqliteLedger
 from veltrix.adapters.sqlite.samples import SqliteSamples
 from veltrix.adapters.system import SystemClock
 from veltrix.domain import limits
-from veltrix.domain.commands import Cancel
+from veltrix.domain.commands import AdoptRules, Cancel
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.notices import addressees
 from veltrix.observability.checker import Checker
@@ -105,9 +105,10 @@ async def looked(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterato
     await processing.close()
 
 
-async def sold(looked: Looked) -> tuple[CommandGateway, str]:
+async def sold(looked: Looked, rules: int = limits.NEWEST_RULES) -> tuple[CommandGateway, str]:
     """An event in which some came, one of them with two seats, and one cancelled."""
     at = await gateway(looked.ledger)
+    await at.decide(at.ask(AdoptRules(rules)))
     event = await at.create(event_spec(10))
     await at.decide(*(at.register(event) for _ in range(3)), at.register(event, None, "std", "std"))
     gone = await at.registered(event)
@@ -230,6 +231,15 @@ async def test_a_fact_without_its_notice_is_found(looked: Looked) -> None:
     assert looked.violations() == {"decisions_have_notices": 1.0}
     [said] = [line for line in lines if line["message"] == "invariant_violated"]
     assert said["found"] == f"fact {at.state.next_seq - 1} has no notice"
+
+
+async def test_an_earlier_release_may_have_told_nobody(looked: Looked) -> None:
+    """After an update, no alert comes for a fact that has a notice only since this release."""
+    at, _ = await sold(looked, limits.NEWEST_RULES - 1)
+    await planned(looked, but_for=at.state.next_seq - 1)
+    await at.decide(at.ask(AdoptRules(limits.NEWEST_RULES)))
+    await looked.checker().round()
+    assert looked.violations() == {}
 
 
 async def test_a_closed_ledger_is_unavailable(looked: Looked) -> None:

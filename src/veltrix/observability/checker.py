@@ -172,14 +172,20 @@ class Checker:
             for registration in {each.registration.id for each in addressees(numbered.fact)}:
                 noticed = await self.notices.of_registration(registration)
                 seqs = {notice.seq for notice, *_ in noticed if notice.partition == numbered.partition}
-                missing = [] if numbered.seq in seqs else [f"fact {numbered.seq} has no notice"]
+                missing = numbered.seq not in seqs and await self._is_of_this_release(numbered)
                 self._found(
                     "decisions_have_notices",
-                    missing,
+                    [f"fact {numbered.seq} has no notice"] if missing else [],
                     partition=numbered.partition,
                     offset=numbered.offset,
                     registration=registration,
                 )
+
+    async def _is_of_this_release(self, numbered: NumberedFact) -> bool:
+        """Whether a fact was decided by the newest rules, which are adopted only when no older process is
+        left. An earlier release may have planned the others, and told fewer people."""
+        decided = await self.queries.decision(numbered.command)
+        return decided is None or decided[0].rules_version >= limits.NEWEST_RULES
 
     async def _balances(self, recent: Iterable[str]) -> None:
         """Check the seats of recently changed events and of some others in turn.
