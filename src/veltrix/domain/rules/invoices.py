@@ -39,6 +39,9 @@ INVOICES: Final = 7
 KEPT_IN_PART: Final = 8
 """The rules version from which on the invoice of a cancelled event keeps what was paid of it."""
 
+ALWAYS_DUE: Final = 8
+"""The rules version from which on an invoice says until when to pay, also if nothing is held."""
+
 
 @dataclass(frozen=True, slots=True)
 class _Others:
@@ -184,8 +187,11 @@ def _write(event: EventState, after: Registration, now_ms: int, head: _Head, rul
         number += 1
     if lines and len(written) < limits.INVOICES_MAX:
         paid_minor = 0 if after.payment is UNSET else after.payment.paid_minor
-        is_due = after.hold_deadline_ms is not None and after.total_minor() > paid_minor
+        due_ms = after.hold_deadline_ms if after.total_minor() > paid_minor else None
         paid_minor += others.paid_minor
+        owes = sum(line.price_minor * len(line.seats) for line in lines) > paid_minor
+        if due_ms is None and owes and rules_version >= ALWAYS_DUE:
+            due_ms = _due_ms(spec, after, now_ms)
         written.append(
             Invoice(
                 number,
@@ -199,7 +205,7 @@ def _write(event: EventState, after: Registration, now_ms: int, head: _Head, rul
                 head.language,
                 head.holder,
                 paid_minor,
-                _local_date(spec, after.hold_deadline_ms or 0) if is_due else UNSET,
+                UNSET if due_ms is None else _local_date(spec, due_ms),
                 about=written[-1].about if written else UNSET,
                 box=head.box,
                 version=after.version,
@@ -209,6 +215,18 @@ def _write(event: EventState, after: Registration, now_ms: int, head: _Head, rul
     after.invoices = tuple(written) or UNSET
     if written:
         after.invoice_wish = UNSET
+
+
+def _due_ms(spec: EventSpec, found: Registration, now_ms: int) -> int | None:
+    """Until when to pay for places that are not held: in the time that a transfer has, and before the event
+    if that is still to come. None if they are paid at the door."""
+    if found.payment is UNSET or found.payment.method is PaymentMethod.AT_DOOR:
+        return None
+    transfer, starts_ms = None if spec.payment is None else spec.payment.transfer, spec.starts_ms()
+    if transfer is None:
+        return max(now_ms, starts_ms)
+    due_ms = now_ms + transfer.days * limits.PAYMENT_DAY_S * 1000
+    return min(due_ms, starts_ms) if now_ms < starts_ms else due_ms
 
 
 def _local_date(spec: EventSpec, at_ms: int) -> str:
