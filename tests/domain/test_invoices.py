@@ -4,6 +4,7 @@ documents that never change."""
 from __future__ import annotations
 
 from dataclasses import replace
+from datetime import date
 from random import Random
 from typing import Any
 
@@ -167,10 +168,10 @@ def test_a_partial_refund_makes_a_second_document(partition: Partition, event: s
 
 
 def test_a_lower_price_is_told_with_its_documents(partition: Partition, event: str):
-    """The decision alone, because the money may go back days later. Without an invoice nobody hears of it."""
+    """The decision alone, because the money may go back days later. What was paid online has a mail then."""
     for count in (0, 1):
         found = partition.registration(partition.registered(event, "std"))
-        paid(partition, found, 14_900)
+        partition.ask(ask.RecordPayment(found.id, found.person, 14_900, source=MoneySource.PROVIDER), event)
         if count:
             invoiced(partition, found)
         lowered = partition.ask(ask.ReturnMoney(found.id, percent=10), event)
@@ -192,6 +193,18 @@ def test_no_invoice_thanks_for_money_that_never_came(partition: Partition, event
     after = partition.registration(found.id).invoices
     assert (len(before), len(after)) == (1, 3 if paid_first else 1)
     assert after[-1].paid_minor == 0
+    assert (date.fromisoformat(after[-1].due) - date.fromisoformat(after[-1].date)).days == TRANSFER.days
+
+
+@pytest.mark.parametrize(("hours", "days"), [(-72, 3), (72, TRANSFER.days)])
+def test_an_invoice_without_a_hold_says_until_when_to_pay(partition: Partition, event: str, hours, days):
+    """Such as after the organizer confirmed an order. That is before the event, unless it has begun."""
+    found = partition.registration(partition.registered(event, "std"))
+    partition.ask(ask.ConfirmHold(found.id), event)
+    partition.now_ms = partition.event(event).spec.starts_ms() + hours * 3_600_000
+    invoiced(partition, found)
+    (invoice,) = partition.registration(found.id).invoices
+    assert (date.fromisoformat(invoice.due) - date.fromisoformat(invoice.date)).days == days
 
 
 def test_an_order_that_is_never_paid_is_cancelled(partition: Partition, event: str):

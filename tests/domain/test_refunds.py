@@ -6,7 +6,7 @@ import pytest
 from msgspec import UNSET
 
 from tests.domain.partition import Partition, under_rules
-from tests.domain.test_ticketing import by_contact, conference, of_decision
+from tests.domain.test_ticketing import TRANSFER, by_contact, conference, of_decision
 from veltrix.domain import commands as ask
 from veltrix.domain.commands import Actor
 from veltrix.domain.event import FullRefund, OnlinePayment, PaymentTerms, RefundStep
@@ -14,10 +14,12 @@ from veltrix.domain.event_validation import check_spec
 from veltrix.domain.facts import REFUND, REFUND_FAILED
 from veltrix.domain.notices import NoticeKind, addressees
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.refunds import refund_minor, returnable_minor, undecided_minor
+from veltrix.domain.refunds import refund_minor, returnable_minor, sure_minor, undecided_minor
 from veltrix.domain.registration import MoneySource, PaymentMethod, PaymentState
 from veltrix.domain.rules.version_7 import VERSION_7
 from veltrix.domain.rules.version_8 import VERSION_8
+from veltrix.domain.transfers_back import owed_by_transfer
+from veltrix.registration.online_payment.refunds import surplus_of
 
 STEPS = (RefundStep(30 * 24, 100), RefundStep(7 * 24, 50))
 DAY_S = 86_400
@@ -270,7 +272,8 @@ def test_what_was_promised_cannot_be_kept(version, back_minor):
     partition.ask(ask.Cancel(found.id), event)
     partition.later(20 * DAY_S)
     for each, owed_minor in ((found, back_minor), (before, 0)):
-        after = of_decision(partition.ask(ask.ReturnMoney(each.id, keep=True), event))
+        partition.ask(ask.ReturnMoney(each.id, keep=True), event)
+        after = partition.registration(each.id)
         assert after.payment.paid_minor - after.total_minor() == owed_minor
         assert undecided_minor(after) == 0
 
@@ -308,3 +311,51 @@ def test_a_payment_that_was_recorded_wrongly_leaves_what_is_kept():
     partition.ask(replace(body, amount_minor=-30_000, mistaken=True), event)
     after = of_decision(partition.ask(body, event))
     assert (after.kept_minor(), after.total_minor()) == (before.kept_minor(), 15_000)
+
+
+@pytest.mark.parametrize(
+    ("days", "back_minor", "left_minor"), [(31, 30_000, 0), (8, 15_000, 15_000), (7, 0, 30_000)]
+)
+def test_what_was_promised_goes_back_if_the_organizer_cancels(days, back_minor, left_minor):
+    """By itself, and once. The organizer decides about the rest, whatever the event promises later."""
+    partition = under_rules(VERSION_8)
+    event = paid_conference(partition)
+    found = bought(partition, event, "std", "std")
+    days_before(partition, event, days)
+    after = of_decision(partition.ask(ask.Cancel(found.id, found.seats[0].number), event))
+    assert surplus_of(after, PAY)[0] == back_minor
+    after = recorded(partition, after, -back_minor)
+    assert (surplus_of(after, PAY)[0], undecided_minor(after)) == (0, left_minor)
+    assert sure_minor(partition.event(event).spec, after) == 0
+
+
+def test_a_promise_does_not_end_while_the_organizer_waits():
+    """It is that of the day on which the ticket was cancelled, also if something else changes later."""
+    partition = under_rules(VERSION_8)
+    event = paid_conference(partition)
+    found = bought(partition, event, "std", "std")
+    for days, seat in zip((8, 2), found.seats, strict=True):
+        days_before(partition, event, days)
+        partition.ask(ask.Cancel(found.id, seat.number), event)
+    assert of_decision(partition.ask(ask.ReturnMoney(found.id, keep=True), event)).kept_minor() == 45_000
+
+
+@pytest.mark.parametrize("source", MoneySource)
+@pytest.mark.parametrize("percent", [UNSET, 20])
+def test_people_are_told_of_money_that_does_not_come_by_itself(source, percent):
+    """Of a cancelled event, or a part of the price. Who ordered by transfer can name an account, also after
+    paying cash. What goes back online has a mail when it is on its way."""
+    partition = under_rules(VERSION_8)
+    event = paid_conference(partition, payment=PaymentTerms(transfer=TRANSFER))
+    found = of_decision(partition.register(event, "std"))
+    partition.ask(ask.RecordPayment(found.id, found.person, 30_000, source=source), event)
+    if percent is UNSET:
+        partition.ask(ask.CancelEvent(), event)
+    (fact,) = partition.ask(ask.ReturnMoney(found.id, percent), event).facts
+    told, owed = [each.kind for each in addressees(fact)], owed_by_transfer(fact.registration)
+    if source is MoneySource.PROVIDER:
+        assert (told, owed) == ([], None)
+        return
+    assert (told, owed.amount_minor) == (["refund_owed"], 6_000 if percent else 30_000)
+    sent = ask.RecordPayment(found.id, found.person, -owed.amount_minor, source=MoneySource.TRANSFER)
+    assert of_decision(partition.ask(sent, event)).payment.returned[0].source is MoneySource.TRANSFER

@@ -263,7 +263,7 @@ async def test_people_read_how_and_when_their_money_comes_back():
         assert "It goes to the account DE89 … 3000." in known
         assert "We ask for the account right afterwards." in unknown
         await office.cancel(ada)
-        assert "We write to you as soon as money is on its way." in await read(pages[0])
+        assert "We write to you as soon as it was sent." in await read(pages[0])
         made = await office.make()
         await house.organizer.post(f"{office.path}/refund-files/{made['id']}/sent")
         text = await read(pages[0])

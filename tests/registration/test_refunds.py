@@ -67,14 +67,19 @@ async def test_half_the_price_comes_back_as_the_page_said():
         assert shown == [("The organizer keeps", "€12.50"), ("Paid", "€25.00"), ("Sent back", "€12.50")]
 
 
-async def test_what_was_promised_is_named_before_the_organizer_decides_the_rest():
-    """On the page, after the organizer cancelled the ticket."""
+async def test_what_was_promised_goes_back_before_the_organizer_decides_the_rest():
+    """After the organizer cancelled the ticket."""
     async with a_shop(**STEPS) as (house, provider, event):
-        registration, link, _ = await paid(house, provider, event)
+        registration, link, payment = await paid(house, provider, event)
         await house.organizer.post(f"/v1/registrations/{registration}/cancel")
+        await gone_back(provider, payment, 1250)
         text = html.unescape((await house.public.get(f"/r/{link}?lang=en")).text)
         assert "The organizer still has to decide what comes back." in text
-        assert "At least €12.50 comes back: that was promised." in text
+        assert "that was promised" not in text
+        await house.organizer.post(
+            f"/v1/registrations/{registration}/money-returns", headers={"idempotency-key": strong_key()}
+        )
+        await gone_back(provider, payment, 2500)
 
 
 async def test_the_total_says_what_is_kept_of_a_ticket():

@@ -96,6 +96,9 @@ REFUND_FAILED: Final = "refund_failed"
 MONEY_RETURNS: Final = "money_returns"
 """The reason of a change by which the organizer decided to give money back. It leads to no notice."""
 
+REFUND_OWED: Final = "refund_owed"
+"""The same, where the organizer has to send the money. People are told, because it may need their account."""
+
 MONEY_KEPT: Final = "money_kept"
 """The reason of a change by which the organizer decided to keep money that was to go back."""
 

@@ -36,6 +36,7 @@ from veltrix.domain.facts import (
     PAYMENT_QUESTION,
     REFUND,
     REFUND_FAILED,
+    REFUND_OWED,
     TICKET_ADDED,
     TICKET_CLAIMED,
     WITHDRAWN,
@@ -84,6 +85,7 @@ class NoticeKind(StrEnum):
     ADDON_EXPIRED = "addon_expired"
     PAYMENT_RECORDED = "payment_recorded"
     PAYMENT_TAKEN_BACK = "payment_taken_back"
+    REFUND_OWED = "refund_owed"
     REFUNDED = "refunded"
     REFUND_FAILED = "refund_failed"
     MONEY_KEPT = "money_kept"
@@ -168,6 +170,7 @@ _SILENT: Final = frozenset(
 _WHILE_BOOKING: Final = frozenset({FactKind.REGISTRATION_HELD, FactKind.REGISTRATION_RELEASED})
 """What happens to single dates until all that were booked together are taken."""
 _BY_REASON: Final = {
+    REFUND_OWED: NoticeKind.REFUND_OWED,
     REFUND: NoticeKind.REFUNDED,
     REFUND_FAILED: NoticeKind.REFUND_FAILED,
     MONEY_KEPT: NoticeKind.MONEY_KEPT,

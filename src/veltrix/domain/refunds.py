@@ -136,6 +136,27 @@ def set_kept(
     after.seats = tuple(seats)
 
 
+def set_promised(
+    spec: EventSpec, before: Registration, after: Registration, numbers: Set[int], now_ms: int
+) -> None:
+    """Let go back what somebody would get for giving back the seats with these numbers, which the organizer
+    cancels. The organizer decides about the rest, and about tickets that were used."""
+    percent = percent_back(spec, before, now_ms)
+    if not percent or before.payment is UNSET or not before.payment.paid_minor:
+        return
+    used = {seat.number for seat in before.seats if seat.checked_in_ms is not None}
+    seats = list(after.seats)
+    for index, seat in enumerate(seats):
+        ticket = seat.number if seat.addon is UNSET else seat.addon.ticket
+        if seat.number not in numbers or ticket in used or not _is_undecided(seat):
+            continue
+        minor = refund_minor(seat.price_minor, percent, seat.currency)
+        seats[index] = (
+            replace(seat, kept_minor=0) if minor == seat.price_minor else replace(seat, promised_minor=minor)
+        )
+    after.seats = tuple(seats)
+
+
 def back_minor(
     spec: EventSpec, found: Registration, numbers: Set[int], now_ms: int
 ) -> tuple[int, int] | None:
@@ -174,10 +195,12 @@ def _is_gone(found: Registration, *, late: bool) -> bool:
     return found.status is RegistrationStatus.CANCELLED
 
 
-def with_rest_kept(found: Registration, promised: int = 0, *, late: bool = True) -> tuple[Seat, ...]:
+def with_rest_kept(
+    found: Registration, promised: int | None = None, *, late: bool = True
+) -> tuple[Seat, ...]:
     """The seats after the organizer has decided to keep what is left of places that were lost or given back,
-    the last ones first. What was decided before stays. So much of the price was `promised`, and goes back.
-    `late`: as before."""
+    the last ones first. What was decided before stays. So much of the price was `promised`, and goes back,
+    unless a seat has its own promise; with None, no promise counts. `late`: as before."""
     seats = list(found.seats)
     paid_minor = 0 if found.payment is UNSET else found.payment.paid_minor
     left_minor = max(0, paid_minor - found.total_minor())
@@ -185,7 +208,9 @@ def with_rest_kept(found: Registration, promised: int = 0, *, late: bool = True)
     for index in range(len(seats) - 1, -1, -1):
         seat = seats[index]
         if left_minor and (is_gone or not seat.active) and _is_undecided(seat):
-            back_minor = refund_minor(seat.price_minor, promised, seat.currency)
+            back_minor = 0
+            if promised is not None:
+                back_minor = seat.promised_minor or refund_minor(seat.price_minor, promised, seat.currency)
             kept_minor = min(left_minor, seat.price_minor - back_minor)
             seats[index] = replace(seat, kept_minor=kept_minor)
             left_minor -= kept_minor
@@ -203,7 +228,7 @@ def promised_for_gone(spec: EventSpec, found: Registration) -> int:
     return percent_back(spec, found, found.changed_ms) or 0
 
 
-def undecided_minor(found: Registration, promised: int = 0) -> int:
+def undecided_minor(found: Registration, promised: int | None = None) -> int:
     """What goes back unless the organizer decides to keep it, see `with_rest_kept`."""
     pairs = zip(found.seats, with_rest_kept(found, promised), strict=True)
     return sum(after.kept_minor or 0 for before, after in pairs if after is not before)
@@ -248,6 +273,15 @@ def returnable_minor(found: Registration, *, cancelled: bool, percent: int = 0) 
     # What was paid too much before goes back anyway, and is no part of the price.
     earlier_minor = max(0, found.payment.paid_minor - found.total_minor()) if percent else 0
     return max(0, found.payment.paid_minor - after.total_minor()) - earlier_minor
+
+
+def is_owed_by_organizer(found: Registration) -> bool:
+    """Whether more is to go back than what was paid online, which goes back by itself."""
+    if found.payment is UNSET:
+        return False
+    money = found.payment.money or ()
+    online_minor = sum(each.amount_minor for each in money if each.source is MoneySource.PROVIDER)
+    return found.payment.paid_minor - found.total_minor() > online_minor
 
 
 def refund_minor(price_minor: int, percent: int, currency: str) -> int:

@@ -186,9 +186,10 @@ class Payment:
         return any(each.of_giver and not self.returns_by_transfer(each.source) for each in money)
 
     def returns_by_transfer(self, source: MoneySource) -> bool:
-        """Whether such money goes back by bank transfer. Organizers also record transfers by hand."""
-        by_hand = source is MoneySource.BY_HAND and self.method is PaymentMethod.TRANSFER
-        return source is MoneySource.TRANSFER or by_hand
+        """Whether such money goes back by bank transfer. Whoever ordered by transfer gets it so, however
+        the organizer recorded it."""
+        ordered_so = self.method is PaymentMethod.TRANSFER and source is not MoneySource.PROVIDER
+        return source is MoneySource.TRANSFER or ordered_so
 
 
 @dataclass(frozen=True, slots=True)
@@ -214,7 +215,8 @@ class Seat:
     opened this seat or reduced its price; a ticket with its add-ons is one use of it. `passed_on`: the seat
     was given to somebody who has a registration of their own. `checked_in_ms` is the first check-in, and
     `visits` has one entry for each check-in list that the ticket was checked in on. `kept_minor` is set once
-    it is decided what comes back for a seat: so much of its price is kept, and the rest goes back. `claimed`:
+    it is decided what comes back for a seat: so much of its price is kept, and the rest goes back. Before,
+    `promised_minor` goes back in any case: it was promised when the organizer cancelled the seat. `claimed`:
     its attendee entered their own data, after `holder` had risen for another reason.
     """
 
@@ -233,6 +235,7 @@ class Seat:
     visits: tuple[Visits, ...] | UnsetType = UNSET
     kept_minor: int | UnsetType = UNSET
     claimed: bool | UnsetType = UNSET
+    promised_minor: int | UnsetType = UNSET
 
     @property
     def is_transferred(self) -> bool:

@@ -1,4 +1,4 @@
-"""Money that goes back to people by bank transfer, because it came so."""
+"""Money that goes back to people by bank transfer, because it came so or was ordered so."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def may_owe_transfer(registration: Registration) -> bool:
 
 
 def owed_by_transfer(registration: Registration) -> Owed | None:
-    """What should go back to somebody by bank transfer. What came online or at the door goes back so."""
+    """What should go back to somebody by bank transfer. What came online goes back so."""
     payment = registration.payment
     if not payment or registration.payment_state() is not PaymentState.REFUND_OWED:
         return None

@@ -25,6 +25,7 @@ from veltrix.domain.cards import (
 from veltrix.domain.commands import Cancel, CorrectCard, Move, ReturnVisit, UseCard, Withdraw
 from veltrix.domain.facts import CARD_CORRECTED, CARD_USED, WITHDRAWN, Fact, FactKind
 from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.refunds import set_promised
 from veltrix.domain.registration import ACTIVE, Card, CardUse, PaymentState, Registration, RegistrationStatus
 from veltrix.domain.rules import bookings, since_4
 from veltrix.domain.rules.common import after_change, find_any_registration, find_registration
@@ -127,6 +128,20 @@ def cancel(context: Context, body: Cancel) -> Decided:
         for fact in decided.facts:
             if fact.registration is not None and spent:
                 fact.registration.visit = replace(found.visit, spent=True)
+    return decided
+
+
+def cancel_8(context: Context, body: Cancel) -> Decided:
+    """Cancel as before. If the organizer does, what was promised goes back. Nothing was for a card."""
+    found, spec = context.event.registrations.get(body.registration), context.event.event.spec
+    decided = cancel(context, body)
+    if found is None or context.by_registrant or cards_of(spec, found):
+        return decided
+    for after in (fact.registration for fact in decided.facts if fact.registration is not None):
+        stay = {seat.number for seat in after.active_seats()} if after.status in ACTIVE else set()
+        set_promised(
+            spec, found, after, {seat.number for seat in found.active_seats()} - stay, context.now_ms
+        )
     return decided
 
 

@@ -7,6 +7,7 @@ places stay held: the provider closes it first, and only then the hold ends.
 from __future__ import annotations
 
 from dataclasses import replace
+from typing import Final
 
 from msgspec import UNSET
 
@@ -29,11 +30,13 @@ from veltrix.domain.facts import (
     PAYMENT_OPENED,
     REFUND,
     REFUND_FAILED,
+    REFUND_OWED,
     FactKind,
 )
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.refunds import (
     PROMISES_KEPT,
+    is_owed_by_organizer,
     promised_for_gone,
     with_less_to_pay,
     with_money_returned,
@@ -48,6 +51,9 @@ from veltrix.domain.rules.money import without_returned
 from veltrix.domain.rules.payments import LATE_MONEY
 from veltrix.domain.rules.practice import becomes_real, made_real, mixture_refused, practised
 from veltrix.domain.seating import hold_end_ms
+
+OWED_TOLD: Final = 8
+"""The rules version from which on people are told of a refund that the organizer still has to send."""
 
 _ENDED = frozenset({FactKind.REGISTRATION_EXPIRED, FactKind.ADDON_EXPIRED})
 
@@ -185,7 +191,7 @@ def return_money(context: Context, body: ReturnMoney) -> Decided:
     if body.keep:
         binds = context.state.rules_version >= PROMISES_KEPT
         seats = with_rest_kept(
-            found, promised_for_gone(context.event.event.spec, found) if binds else 0, late=late
+            found, promised_for_gone(context.event.event.spec, found) if binds else None, late=late
         )
     elif body.percent is not UNSET and not cancelled:
         seats = with_less_to_pay(found, body.percent)
@@ -193,8 +199,10 @@ def return_money(context: Context, body: ReturnMoney) -> Decided:
         seats = with_money_returned(found, cancelled=cancelled, late=late)
     if seats == found.seats:
         return accepted()
-    fact = context.fact(FactKind.REGISTRATION_CHANGED, after_change(context, found, seats=seats))
-    fact.reason = MONEY_KEPT if body.keep else MONEY_RETURNS
+    after = after_change(context, found, seats=seats)
+    fact = context.fact(FactKind.REGISTRATION_CHANGED, after)
+    tells = context.state.rules_version >= OWED_TOLD and is_owed_by_organizer(after)
+    fact.reason = MONEY_KEPT if body.keep else REFUND_OWED if tells else MONEY_RETURNS
     return accepted(fact)
 
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
+from typing import Final
 
 from msgspec import UNSET
 
@@ -37,6 +38,9 @@ from veltrix.domain.rules.payments import after_payment, can_return, owed_first
 from veltrix.domain.seating import hold_end_ms
 from veltrix.domain.state import EventState
 
+SENT_BACK: Final = 8
+"""The rules version from which on a refund by transfer is known as that, however the money had come."""
+
 
 def record_payment(context: Context, body: RecordPayment) -> Decided:
     """Record money, with its source. It confirms what it pays for, as before.
@@ -63,6 +67,8 @@ def record_payment(context: Context, body: RecordPayment) -> Decided:
             source = taken[0].source if taken else MoneySource.BY_HAND
             if body.source and (source is MoneySource.PROVIDER or not taken):
                 source = body.source  # a provider's money may go back by hand
+            elif body.source is MoneySource.TRANSFER and context.state.rules_version >= SENT_BACK:
+                source = body.source
             given_back = Money(source, -own_minor, body.reference, context.now_ms, taken=tuple(taken))
             payment = with_returned(payment, given_back)
     elif own_minor:

@@ -105,12 +105,14 @@ def check_online(
 def _kept_back(registration: Registration) -> int:
     """What somebody has paid beyond their places, and beyond what may be kept of those they gave back. Those
     that were passed on took their money along."""
-    if registration.payment is UNSET or all(seat.kept_minor is UNSET for seat in registration.seats):
+    undecided = all(seat.kept_minor is seat.promised_minor is UNSET for seat in registration.seats)
+    if registration.payment is UNSET or undecided:
         return 0
     owed_minor = 0
     for seat in registration.seats:
         if seat.passed_on is not True:
-            owed_minor += seat.price_minor if seat.kept_minor is UNSET else seat.kept_minor
+            most_minor = seat.price_minor - (seat.promised_minor or 0)
+            owed_minor += most_minor if seat.kept_minor is UNSET else seat.kept_minor
     return max(0, registration.payment.paid_minor - owed_minor)
 
 

@@ -73,6 +73,7 @@ LAYOUTS: Final[Mapping[NoticeKind, Layout]] = {
     NoticeKind.ADDON_EXPIRED: Layout("ended"),
     NoticeKind.PAYMENT_RECORDED: Layout("news"),
     NoticeKind.PAYMENT_TAKEN_BACK: Layout("wait"),
+    NoticeKind.REFUND_OWED: Layout("news"),
     NoticeKind.REFUNDED: Layout("news"),
     NoticeKind.REFUND_FAILED: Layout("wait"),
     NoticeKind.MONEY_KEPT: Layout("news"),

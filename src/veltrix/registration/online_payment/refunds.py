@@ -244,7 +244,7 @@ def surplus_of(registration: Registration, payment: str) -> tuple[int, RefundRea
     if registration.status is RegistrationStatus.EXPIRED:
         return left_minor, RefundReason.TOO_LATE
     surplus_minor = max(0, paid.paid_minor - sum(map(_cost_minor, registration.seats)))
-    decided = any(seat.kept_minor is not UNSET for seat in registration.seats)
+    decided = any(seat.kept_minor is not UNSET or seat.promised_minor for seat in registration.seats)
     return min(left_minor, surplus_minor), RefundReason.GIVEN_BACK if decided else RefundReason.TOO_MUCH
 
 
@@ -255,4 +255,4 @@ def _cost_minor(seat: Seat) -> int:
     if seat.kept_minor is not UNSET:
         return seat.kept_minor
     unpaid = seat.addon is not UNSET and seat.addon.status in _NEVER_HAD
-    return 0 if unpaid and not seat.active else seat.price_minor
+    return 0 if unpaid and not seat.active else seat.price_minor - (seat.promised_minor or 0)
