@@ -88,9 +88,9 @@ lint-types: $(DEV)
 lint-imports: $(DEV)
 	$(BIN)/lint-imports --no-logo
 
-test: SOME = --quick
-test: tools ## check, then all tests but slow ones in three processes, parts of long searches (JOBS=1: one process)
-	@$(COMPILING) $(MAKE) --no-print-directory lint; found=$$?; wait; exit $$found
+test: $(DEV) ## check, then all tests but slow ones in three processes, parts of long searches (JOBS=1: one process)
+	@$(MAKE) --no-print-directory tools SOME=--quick & tools=$$!; \
+		$(COMPILING) $(MAKE) --no-print-directory lint; found=$$?; wait $$tools || found=$$?; wait; exit $$found
 	$(PYTEST) tests $(ALONGSIDE) --durations=10 -m "not slow"
 
 test-full: tools ## all tests, slow ones too, with every planted bug and fault and more examples (about an hour)
