@@ -116,9 +116,9 @@ class _Running(threading.Thread):
         self.join(START_TIMEOUT_S)
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def server() -> Iterator[Server]:
-    """The house, for all tests of this folder."""
+    """The house, for the tests of a file. Its thread would take time from all later ones."""
     running = _Running()
     running.start()
     assert running.ready.wait(START_TIMEOUT_S), "the house did not open in time"

@@ -7,7 +7,7 @@ import re
 from python_calamine import CalamineWorkbook
 
 from tests.console.browsing import a_console
-from tests.registration.house import person
+from tests.registration.house import POLL_S, person
 from veltrix.ports.members import Role
 
 LIST = "Wer,Kontakt,Karte\nŁukasz Żółć,lukasz@example.org,std\nNo Mail,nothing,std\n".encode()
@@ -18,7 +18,7 @@ async def finished(browser):
     async with asyncio.timeout(30):
         text = await browser.open(browser.page.url.path)
         while "data-refresh" in text:
-            await asyncio.sleep(0)
+            await asyncio.sleep(POLL_S)
             text = await browser.open(browser.page.url.path)
     return text
 

@@ -11,7 +11,7 @@ from datetime import UTC, datetime, timedelta
 from python_calamine import CalamineWorkbook
 
 from tests.console.browsing import a_console
-from tests.registration.house import person, strong_key
+from tests.registration.house import POLL_S, person, strong_key
 from tests.registration.test_invoices import BANK, books
 from tests.registration.test_online_payment import begun, bought, eventually
 from tests.registration.test_payment_questions import Desk
@@ -203,7 +203,7 @@ async def test_a_dispute_and_a_failed_refund_wait_on_the_overview(monkeypatch):
         await house.public.post("/payment-notices/stripe/acme", content=payment)
         async with asyncio.timeout(20):
             while "Online payments with a problem: 1" not in await owner.open(overview):  # noqa: ASYNC110 - pages have no event to wait for
-                await asyncio.sleep(0)
+                await asyncio.sleep(POLL_S)
         listed = (await house.organizer.get(f"/v1/events/{event}/online-payments")).json()["items"]
         assert (listed[0]["fee_minor"], listed[0]["disputed"]) == (55, True)
         text = await owner.open(money)

@@ -61,6 +61,8 @@ QUICK = Settings(
 
 TURNS = 1_000
 """Of other tasks, until somebody who waits leaves the core to others."""
+POLL_S = 0.004
+"""Between requests that ask whether work is done. Without a pause, each step of the work costs a request."""
 
 _numbers = itertools.count(1)
 
@@ -252,7 +254,7 @@ async def until(condition: Any, timeout_s: float = 30.0) -> None:
         for turn in itertools.count():
             if condition():  # what is waited for has no event of its own
                 return
-            await asyncio.sleep(0 if turn < TURNS else 0.002)
+            await asyncio.sleep(0 if turn < TURNS else POLL_S)
 
 
 def lines(text: str) -> list[Any]:

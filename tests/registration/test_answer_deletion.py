@@ -3,7 +3,7 @@
 import asyncio
 from datetime import timedelta
 
-from tests.registration.house import a_house, person
+from tests.registration.house import POLL_S, a_house, person
 from tests.registration.test_attendees import erase, readable
 
 FORM = {
@@ -28,7 +28,7 @@ async def finished(house, event):
     jobs = []
     async with asyncio.timeout(30):
         while not jobs or not all(each["ended_at"] for each in jobs):
-            await asyncio.sleep(0)
+            await asyncio.sleep(POLL_S)
             jobs = (await house.organizer.get("/v1/jobs", params={"event": event})).json()["items"]
     return jobs
 

@@ -7,7 +7,7 @@ import io
 
 from python_calamine import CalamineWorkbook
 
-from tests.registration.house import a_house, person
+from tests.registration.house import POLL_S, a_house, person
 from veltrix.domain import limits
 
 PAID = {
@@ -33,7 +33,7 @@ async def carried_out(house, job):
     async with asyncio.timeout(30):
         found = (await house.organizer.get(path)).json()
         while found["ended_at"] is None:
-            await asyncio.sleep(0)
+            await asyncio.sleep(POLL_S)
             found = (await house.organizer.get(path)).json()
     return found, (await house.organizer.get(f"{path}/report")).json()["items"]
 

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from tests.notification.mails import opened
-from tests.registration.house import a_house, person
+from tests.registration.house import POLL_S, a_house, person
 from veltrix.adapters.memory import MemoryMailbox
 from veltrix.domain import limits
 from veltrix.domain.seating import TICKETING
@@ -81,7 +81,7 @@ class Office:
         """Give way to other tasks until the condition holds."""
         async with asyncio.timeout(30):
             while not await condition():  # noqa: ASYNC110 - what is waited for has no event of its own
-                await asyncio.sleep(0)
+                await asyncio.sleep(POLL_S)
 
     def told(self) -> dict[str, str]:
         """The texts of all messages that arrived, by the name in the address."""

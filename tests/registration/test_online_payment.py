@@ -5,7 +5,7 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from tests.registration.house import a_house, person, strong_key
+from tests.registration.house import POLL_S, a_house, person, strong_key
 from tests.registration.test_printing import pages_of, text_of
 from veltrix.domain import limits
 from veltrix.domain.identifiers import received_id
@@ -54,7 +54,7 @@ async def eventually(found):
     """Wait until this is true of what is asked again and again, and return it."""
     async with asyncio.timeout(20):
         while not (value := await found()):  # noqa: ASYNC110 - requests have no event to wait for
-            await asyncio.sleep(0)
+            await asyncio.sleep(POLL_S)
     return value
 
 

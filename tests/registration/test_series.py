@@ -9,7 +9,7 @@ from datetime import datetime, timedelta
 import pytest
 from python_calamine import CalamineWorkbook
 
-from tests.registration.house import a_house, person
+from tests.registration.house import POLL_S, a_house, person
 from tests.registration.test_online_payment import eventually
 from veltrix.domain import limits
 from veltrix.registration.http.problems import Problem
@@ -116,7 +116,7 @@ async def settled(house, series):
             jobs = (await house.organizer.get("/v1/jobs")).json()["items"]
             if not found["unmade"] and all(each["ended_at"] for each in jobs):
                 return found
-            await asyncio.sleep(0)
+            await asyncio.sleep(POLL_S)
 
 
 async def dates(house, series, **query):
