@@ -135,29 +135,17 @@ def invoice_lines(
     return tuple(replace(line, seats=tuple(sorted(seats))) for line, seats in lines.items())
 
 
-def sold_by_rate(event: Event, found: Registration) -> tuple[dict[int, int], dict[int, int]]:
-    """What is charged for the places of a registration, and what was charged for those that it lost or that
-    cost less now, both by tax rate. Without an invoice, money is for these."""
-    kept, lost = dict[int, int](), dict[int, int]()
-    if found.status is RegistrationStatus.WAITLISTED:
-        return kept, lost
+def sold_by_rate(event: Event, found: Registration) -> dict[int, int]:
+    """What is charged for the places of a registration, and what is kept of those that it lost, by tax rate.
+    Without an invoice, money is for these."""
+    sold = dict[int, int]()
     for seat in found.seats:
-        if seat.passed_on is True or (seat.addon is not UNSET and seat.addon.status is not AddOnStatus.GIVEN):
-            continue
-        has_place = found.status in SEATED and seat.has_place
-        charged_minor = seat.price_minor if has_place else 0
+        charged_minor = seat.price_minor if found.status in SEATED and seat.has_place else 0
         if seat.kept_minor is not UNSET:
             charged_minor = seat.kept_minor
-        for line in _parts(event.spec, seat, charged_minor, ""):
-            kept[line.tax_bp] = kept.get(line.tax_bp, 0) + line.price_minor
-            lost[line.tax_bp] = lost.get(line.tax_bp, 0) - line.price_minor
-        for line in _parts(event.spec, seat, seat.price_minor, ""):
-            lost[line.tax_bp] = lost.get(line.tax_bp, 0) + line.price_minor
-    return _positive(kept), _positive(lost)
-
-
-def _positive(sums: dict[int, int]) -> dict[int, int]:
-    return {tax_bp: minor for tax_bp, minor in sums.items() if minor > 0}
+        for line in _parts(event.spec, seat, charged_minor, "") if charged_minor else ():
+            sold[line.tax_bp] = sold.get(line.tax_bp, 0) + line.price_minor
+    return sold
 
 
 def _charged(found: Registration, *, takes_place: bool, in_part: bool) -> list[tuple[Seat, int]]:

@@ -12,11 +12,11 @@ from collections.abc import AsyncIterator, Iterator, Sequence
 from typing import Annotated, Any, Final
 
 import msgspec
-from msgspec import UNSET, Meta
+from msgspec import Meta
 
 from veltrix.domain import limits
 from veltrix.domain.event import Event
-from veltrix.domain.registration import Invoice, Registration, RegistrationStatus
+from veltrix.domain.registration import Invoice, Registration
 from veltrix.formats import language_of
 from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
@@ -27,13 +27,15 @@ from veltrix.registration.http.operations import ORGANIZER, Operation, Shape
 from veltrix.registration.http.requests import Answer, Call, json_answer
 from veltrix.registration.invoices.content import read_texts
 from veltrix.registration.invoices.drawing import Drawing, draw
-from veltrix.registration.invoices.month import Document, Month, may_have_cost_more
+from veltrix.registration.invoices.month import Document, Month
 from veltrix.registration.invoices.operations import InvoiceOperations
+from veltrix.registration.invoices.sales import needs_history
 from veltrix.registration.invoices.sheet import sheet_of
 from veltrix.registration.invoices.workbook import sheets_of
 from veltrix.registration.organizer.job_files import Files
 from veltrix.registration.organizer.job_operations import JobOut, job_out
 from veltrix.registration.organizer.jobs import Jobs, Running
+from veltrix.registration.registrations.history import facts_about
 from veltrix.registration.spreadsheets import xlsx_export
 
 KIND: Final = "invoice_books"
@@ -146,21 +148,9 @@ class InvoiceBooks:
         said = await read_texts(self._core.ports.vault, invoiced)
         texts = {each.id: theirs for each, theirs in zip(invoiced, said, strict=True)}
         for each in page:
-            sold_minor = await self._most_sold(each) if may_have_cost_more(event, each) else 0
-            found.add(event, each, texts.get(each.id, ()), sold_minor)
-
-    async def _most_sold(self, found: Registration) -> int:
-        """The most that was ever paid for the places that a registration had at that time."""
-        queries, most_minor, after = self._core.ports.queries, 0, -1
-        while page := await queries.history(found.event, found.person, after, limits.PAGE_MAX_ROWS):
-            for _, numbered in page:
-                then = None if numbered is None else numbered.fact.registration
-                if then is None or then.id != found.id or then.status is not RegistrationStatus.CONFIRMED:
-                    continue
-                if then.payment is not UNSET:
-                    most_minor = max(most_minor, min(then.payment.paid_minor, then.total_minor()))
-            after = page[-1][0].offset
-        return most_minor
+            facts = await facts_about(self._core.ports.queries, each) if needs_history(event, each) else []
+            history = [then for numbered in facts if (then := numbered.fact.registration) is not None]
+            found.add(event, each, texts.get(each.id, ()), history)
 
     async def _archive(
         self, running: Running, name: str, month: Month, workbook: bytes

@@ -3,18 +3,17 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
-from datetime import UTC, datetime
+from collections.abc import Sequence
+from dataclasses import dataclass, field
 from typing import Final, NamedTuple
-from zoneinfo import ZoneInfo
 
 from msgspec import UNSET
 
 from veltrix.domain.event import Event, EventStatus
-from veltrix.domain.invoicing import other_lines, rate_sums, sold_by_rate, tax_in
-from veltrix.domain.registration import Invoice, Money, Registration, RegistrationStatus
+from veltrix.domain.invoicing import other_lines, rate_sums, tax_in
+from veltrix.domain.registration import Invoice, Registration
 from veltrix.registration.invoices.content import InvoiceTexts, gift_minor, lacks_address
+from veltrix.registration.invoices.sales import Movement, with_sales
 from veltrix.registration.organizer.job_operations import OpenInvoice, TaxSum
 
 _MONTH: Final = len("2027-05")
@@ -26,19 +25,6 @@ class Document(NamedTuple):
     event: Event
     invoice: Invoice
     texts: InvoiceTexts | None
-
-
-class Movement(NamedTuple):
-    """Money that came or, as a negative amount, went back. `sold_minor` is the part of it that changes what
-    was sold: what is paid beyond that is owed back."""
-
-    event: Event
-    registration: Registration
-    day: str
-    source: str
-    reference: str
-    amount_minor: int
-    sold_minor: int = 0
 
 
 class Taxes(NamedTuple):
@@ -70,9 +56,13 @@ class Month:
     _earlier: list[tuple[str | tuple[str, int], int]] = field(default_factory=list)
 
     def add(
-        self, event: Event, found: Registration, said: Sequence[InvoiceTexts | None], sold_minor: int = 0
+        self,
+        event: Event,
+        found: Registration,
+        said: Sequence[InvoiceTexts | None],
+        history: Sequence[Registration],
     ) -> None:
-        """Add a registration with the texts of its invoices. `sold_minor`: see `may_have_cost_more`."""
+        """Add a registration with the texts of its invoices. `history`: see `with_sales`."""
         for invoice, texts in zip(found.invoices or (), said, strict=True):
             if invoice.received:
                 continue
@@ -85,7 +75,7 @@ class Month:
             if invoice.date[:_MONTH] <= self.name:
                 self.last[found.id] = document
                 self._charged[found.id] += _signed(invoice, invoice.total_minor())
-        for each in _with_sales(event, found, sold_minor):
+        for each in with_sales(event, found, history):
             if each.day[:_MONTH] == self.name:
                 self.movements.append(each)
             elif each.day[:_MONTH] < self.name and (key := _key(found)):
@@ -160,7 +150,7 @@ class Month:
                 _add(invoiced, invoice.currency, each.tax_bp, *signed)
         for moved in self.movements:
             if not self._owner(_key(moved.registration)):
-                for tax_bp, minor in _rates_of(moved).items():
+                for tax_bp, minor in moved.sold.items():
                     others[moved.registration.seats[0].currency, tax_bp] += minor
         uninvoiced, together = dict[tuple[str, int], TaxSum](), dict[tuple[str, int], TaxSum]()
         for (currency, tax_bp), gross_minor in others.items():
@@ -194,85 +184,3 @@ def _add(
     found.net_minor += net
     found.tax_minor += tax
     found.total_minor += gross
-
-
-def _rates_of(moved: Movement) -> dict[int, int]:
-    """What was sold or given back with an amount that moved, by tax rate. What went back was for the places
-    that were given back."""
-    found = moved.registration
-    assert found.payment is not UNSET, "money moved"
-    kept, lost = sold_by_rate(moved.event, found)
-    returned_minor = sum(each.amount_minor for each in found.payment.returned or ())
-    went = _spread(returned_minor, lost or kept)
-    if moved.amount_minor < 0:
-        return {tax_bp: -minor for tax_bp, minor in _spread(-moved.sold_minor, went).items()}
-    came = Counter(_spread(found.payment.paid_minor, kept or lost))
-    came.update(went)
-    return _spread(moved.sold_minor, came)
-
-
-def may_have_cost_more(event: Event, found: Registration) -> bool:
-    """Whether only the history of a registration without an invoice tells what was sold: it was cancelled,
-    perhaps before it was paid, or it costs less than what was once paid and went back in part."""
-    if found.invoices or found.payment is UNSET or found.is_practice:
-        return False
-    returned_minor = sum(each.amount_minor for each in found.payment.returned or ())
-    came_minor = found.payment.paid_minor + returned_minor
-    if found.status is RegistrationStatus.CANCELLED:
-        return came_minor > 0
-    return returned_minor > 0 and came_minor > _price_minor(event, found)
-
-
-def _price_minor(event: Event, found: Registration) -> int:
-    """What the places of a registration cost, also those that it gave back. One whose time to pay is over
-    sold none."""
-    kept, lost = sold_by_rate(event, found)
-    ended = found.status in (RegistrationStatus.EXPIRED, RegistrationStatus.CANCELLED)
-    return sum(kept.values()) + (0 if ended else sum(lost.values()))
-
-
-def _with_sales(event: Event, found: Registration, sold_minor: int) -> Iterator[Movement]:
-    """All money of a registration. What it cost counts as sold as soon as it is paid."""
-    moved = sorted(movements_of(event, found), key=lambda each: (each.day, -each.amount_minor))
-    if not moved:
-        return
-    most_minor = max(sold_minor, _price_minor(event, found))
-    there_minor = before_minor = 0
-    for each in moved:
-        there_minor += each.amount_minor
-        after_minor = min(there_minor, most_minor)
-        yield each._replace(sold_minor=after_minor - before_minor)
-        before_minor = after_minor
-
-
-def _spread(amount_minor: int, weights: Mapping[int, int]) -> dict[int, int]:
-    """An amount in these proportions, to the cent."""
-    whole, sum_minor, before_minor, parts = sum(weights.values()), 0, 0, dict[int, int]()
-    for tax_bp, weight in sorted(weights.items()):
-        sum_minor += weight
-        upto_minor = (2 * amount_minor * sum_minor + whole) // (2 * whole) if whole else 0
-        parts[tax_bp] = upto_minor - before_minor
-        before_minor = upto_minor
-    return parts if whole else {0: amount_minor}
-
-
-def movements_of(event: Event, registration: Registration) -> Iterator[Movement]:
-    """All money of a registration that has a date, as it was on the account: a payment of which a part went
-    back is still one payment. In practice, no money moved."""
-    if registration.payment is UNSET or registration.is_practice:
-        return
-    zone, refunds = ZoneInfo(event.spec.time_zone), registration.payment.returned or ()
-    came: dict[Money, int] = {}
-    parts = [
-        *(registration.payment.money or ()),
-        *(each for refund in refunds for each in refund.taken or ()),
-    ]
-    for money in parts:
-        of = replace(money, amount_minor=0, of_giver=UNSET, taken=UNSET)
-        came[of] = came.get(of, 0) + money.amount_minor
-    for each, amount_minor in [*came.items(), *((each, -each.amount_minor) for each in refunds)]:
-        if each.at_ms is not UNSET:
-            recorded = datetime.fromtimestamp(each.at_ms / 1000, UTC).astimezone(zone).date().isoformat()
-            yield Movement(
-                event, registration, each.day or recorded, each.source, each.reference, amount_minor
-            )

@@ -8,7 +8,8 @@ from typing import Any, Final
 from veltrix.domain.invoicing import rate_sums
 from veltrix.domain.payment_reference import payment_reference
 from veltrix.registration.invoices.content import gift_minor
-from veltrix.registration.invoices.month import Document, Month, Movement
+from veltrix.registration.invoices.month import Document, Month
+from veltrix.registration.invoices.sales import Movement
 from veltrix.registration.organizer.job_operations import OpenInvoice
 from veltrix.registration.spreadsheets.xlsx_export import Sheet
 from veltrix.registration.spreadsheets.xlsx_writer import Column, Kind, WriteOrder

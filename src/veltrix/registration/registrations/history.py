@@ -29,6 +29,7 @@ from veltrix.domain.registration import Registration
 from veltrix.ports.access import Scope
 from veltrix.ports.errors import PortError
 from veltrix.ports.notices import Deliveries, Delivery, NoticeStatus, Wanted
+from veltrix.ports.queries import Queries
 from veltrix.registration.bodies.responses import time_of
 from veltrix.registration.commands.core import Core
 from veltrix.registration.http.operations import BY_REF, ORGANIZER, Operation, Shape
@@ -141,19 +142,8 @@ class HistoryOperations:
 
     async def _facts(self, registration: Registration, deliveries: list[Delivery]) -> list[NumberedFact]:
         """The facts about a registration that can be found, in order."""
-        queries, found = self._core.ports.queries, dict[tuple[int, int], NumberedFact]()
-        holders, waiting = set[str](), [registration.person]
-        while waiting and len(holders) < _HOLDERS_MAX:
-            person = waiting.pop()
-            holders.add(person)
-            for _, fact in await queries.history(registration.event, person, -1, limits.PAGE_MAX_ROWS):
-                if fact is None:
-                    continue
-                about, before = fact.fact.registration, fact.fact.previous
-                if about is not None and about.id == registration.id:
-                    found[fact.partition, fact.seq] = fact
-                    if before is not None and before.person not in holders:
-                        waiting.append(before.person)
+        queries = self._core.ports.queries
+        found = {(each.partition, each.seq): each for each in await facts_about(queries, registration)}
         places = {(each.notice.fact_partition, each.notice.seq) for each in deliveries}
         for partition, seq in places - found.keys():
             if partition is not None and seq > 0:
@@ -271,3 +261,19 @@ def _of_note(change: NoteChange) -> tuple[int, HistoryEntry]:
         tags=note.tags,
     )
     return change.at_ms, entry
+
+
+async def facts_about(queries: Queries, registration: Registration) -> list[NumberedFact]:
+    """The facts that answer commands about a registration, also under its earlier holders, in order."""
+    found, holders = dict[int, NumberedFact](), [registration.person]
+    for person in holders:
+        after = -1
+        while page := await queries.history(registration.event, person, after, limits.PAGE_MAX_ROWS):
+            after = page[-1][0].offset
+            for fact in (each for _, each in page if each is not None):
+                about, before = fact.fact.registration, fact.fact.previous
+                if about is not None and about.id == registration.id:
+                    found[fact.seq] = fact
+                    if before is not None and before.person not in holders and len(holders) < _HOLDERS_MAX:
+                        holders.append(before.person)
+    return [found[seq] for seq in sorted(found)]
