@@ -92,6 +92,7 @@ async def test_a_bookkeeper_gets_the_cancellation_too(shared_platform: Platform)
         )
         registration = made.json()["registration"]["id"]
         buyer = {"name": "Example Engines Ltd", "street": "1 Example Road", "city": "London", "country": "GB"}
+        buyer["postal_code"] = "N1 1AA"
         [first] = await mails_to(shared_platform, "person4712@", 1)
         assert list(files_of(first)) == ["PARTY-0001.pdf"]
         for what, content in (("invoices", {"buyer": buyer}), ("tickets", {})):
@@ -116,6 +117,7 @@ async def test_mails_say_what_an_invoice_does_not(shared_platform: Platform):
             f"/v1/events/{event}/registrations", json=body, headers={"idempotency-key": key_of(4714)}
         )
         registration = made.json()["registration"]["id"]
+        await mails_to(shared_platform, "person4714@", 1)  # else the next one may overtake it
         path = f"/v1/registrations/{registration}/seats"
         added = await organizer.post(
             path, json={"category": "std"}, headers={"idempotency-key": key_of(4715)}
@@ -125,7 +127,7 @@ async def test_mails_say_what_an_invoice_does_not(shared_platform: Platform):
         await paid(House(organizer), registration, 35700)
         mails = await mails_to(shared_platform, "person4714@", 3)
         said = [" ".join(mail.get_body(("plain",)).get_content().split()) for mail in mails]
-        assert ["needs your address, which is missing" in text for text in said] == [False, True, True]
+        assert ["needs your full address" in text for text in said] == [False, True, True]
         settled = "Invoice PARTY-0003 is paid: we have received €357.00."
         assert [settled in text for text in said] == [False, False, True]
 

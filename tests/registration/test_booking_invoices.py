@@ -93,6 +93,7 @@ async def test_people_order_it_with_their_dates():
         missing = await house.public.post(page, data=form)
         assert (missing.status_code, "€250" in missing.text) == (422, True)
         form |= {"invoice.street": "1 Example Road", "invoice.city": "London", "invoice.country": "GB"}
+        form["invoice.postal_code"] = "N1 1AA"
         booked = await house.public.post(page, data=form)
         assert booked.status_code == 303, booked.text
 

@@ -41,6 +41,7 @@ TAXED = {
 }
 BANK = {"account_holder": "Harbour Society", "iban": "DE02120300000000202051", "days": 14}
 COMPANY = {"name": "Example Engines Ltd", "city": "London", "country": "GB", "order": "PO 7781"}
+ADDRESS = COMPANY | {"street": "1 Example Road", "postal_code": "N1 1AA"}
 
 
 @asynccontextmanager
@@ -627,6 +628,51 @@ async def test_what_is_owed_back_is_not_a_sale():
         assert await sold() == [119.0, 226.1]
 
 
+async def test_money_after_a_ticket_was_given_back_is_a_sale_only_if_it_is_kept():
+    """Whether the rest of the order stays or not, and at the rate of what it is for."""
+    price = {"amount_minor": 10700, "currency": "EUR"}
+    dinner = {"key": "dinner", "title": "Dinner", "price": price, "tax_percent": 7, "addon_to": ["std"]}
+    offer = {"payment": {"transfer": BANK}, "categories": [*TAXED["categories"], dinner]}
+    async with a_business(**offer, pools=[{"key": "main", "capacity": 9}]) as (house, event):
+
+        async def post(path, **body):
+            answer = await house.organizer.post(path, json=body, headers={"idempotency-key": strong_key()})
+            assert answer.status_code == 200, answer.text
+            return answer.json()
+
+        async def sold():
+            month = datetime.now(ZoneInfo("Europe/Berlin")).strftime("%Y-%m")
+            with zipfile.ZipFile(io.BytesIO(await books(house, month))) as archive:
+                sheets = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))
+            rows = sheets.get_sheet_by_index(2).to_python()[1:]
+            return {row[2]: row[-1] for row in rows if row[0].startswith("Without") and row[-1]}
+
+        order = person("Ada") | {"seats": [{"category": "std", "addons": ["dinner"]}]}
+        ada = (await house.register(event, order)).json()["registration"]
+        await post(f"/v1/registrations/{ada['id']}/cancel", seat=ada["seats"][1]["number"])
+        await paid(house, ada["id"], 22600)
+        assert await sold() == {19: 119.0}
+        await paid(house, ada["id"], -10700)
+        bo, _ = await registered(house, event, "Bo")
+        await paid(house, bo, 11900)
+        await post(f"/v1/registrations/{bo}/cancel")
+        await paid(house, bo, -11900)
+        await paid(house, bo, 11900)  # once more
+        assert await sold() == {19: 119.0}
+        cleo, _ = await registered(house, event, "Cleo")
+        await paid(house, cleo, 11900)
+        ticket = (await house.ledger.registration(cleo)).seats[0].number
+        chosen = await post(f"/v1/registrations/{cleo}/addons", seat=ticket, category="dinner")
+        await post(f"/v1/registrations/{cleo}/cancel", seat=chosen["registration"]["seats"][1]["number"])
+        await paid(house, cleo, 10700)
+        await post(f"/v1/registrations/{cleo}/money-returns", keep=True)
+        assert await sold() == {7: 107.0, 19: 238.0}
+        dan, _ = await registered(house, event, "Dan")
+        await post(f"/v1/events/{event}/cancel")
+        await paid(house, dan, 11900)
+        assert await sold() == {7: 107.0, 19: 238.0}
+
+
 async def test_people_correct_a_part_of_an_address():
     """The form has what the invoice says, so that nothing is lost."""
     async with a_business() as (house, event):
@@ -652,6 +698,7 @@ async def test_an_invoice_over_a_large_sum_needs_the_buyers_address():
             refused = await invoiced(house, ref, {"name": "Example Engines Ltd"}, 422)
             assert [(each["field"], each["fault"]) for each in refused["errors"]] == [
                 ("/buyer/street", wanted),
+                ("/buyer/postal_code", wanted),
                 ("/buyer/city", wanted),
             ]
         shown = (await house.public.get(f"/v1/registrations/{link}/invoices")).json()
@@ -663,12 +710,17 @@ async def test_an_invoice_over_a_large_sum_needs_the_buyers_address():
         assert 'value="Example Engines Ltd"' in page.text, "nobody types it again"
         order = person("Bob", 3) | {"invoice": {"city": "London"}}
         refused = await house.register(event, order)
-        assert [each["field"] for each in refused.json()["errors"]] == ["/invoice/street"]
+        assert [each["field"] for each in refused.json()["errors"]] == [
+            "/invoice/street",
+            "/invoice/postal_code",
+        ]
         order = person("Bob") | {"invoice": {"vat_id": "none"}}
         refused = await house.register(event, order)
         assert [each["field"] for each in refused.json()["errors"]] == ["/invoice/vat_id"]
         assert (await house.register(event, person("Cleo", 2) | {"invoice": {}})).status_code == 201
-        assert (await invoiced(house, link, {"street": "1 Example Road", "city": "London"}))["items"]
+        without = {"street": "1 Example Road", "city": "Dubai", "country": "AE"}
+        (made,) = (await invoiced(house, link, without))["items"]
+        assert not made["lacks_address"], "there are no postcodes"
 
 
 async def test_an_invoice_that_grows_asks_for_the_address():
@@ -676,8 +728,8 @@ async def test_an_invoice_that_grows_asks_for_the_address():
     and the form for it is open."""
     async with a_business() as (house, event):
         registration, link = await registered(house, event, seats=2)
-        await invoiced(house, link, {"name": "Example Engines Ltd"})
-        wanted = "needs your address, which is missing"
+        await invoiced(house, link, ADDRESS | {"postal_code": ""})
+        wanted = "needs your full address"
         assert wanted not in (await house.public.get(f"/r/{link}?lang=en")).text
         added = await house.organizer.post(
             f"/v1/registrations/{registration}/seats",
@@ -690,7 +742,7 @@ async def test_an_invoice_that_grows_asks_for_the_address():
         page = (await house.public.get(f"/r/{link}?lang=en")).text
         assert f"Invoice PARTY-0003 {wanted}" in page
         assert "<details open><summary>Another name or address" in page
-        shown = (await invoiced(house, link, COMPANY | {"street": "1 Example Road"}))["items"]
+        shown = (await invoiced(house, link, ADDRESS))["items"]
         assert not any(each["lacks_address"] for each in shown)
         await paid(house, registration, 35700)
         page = (await house.public.get(f"/r/{link}?lang=en")).text

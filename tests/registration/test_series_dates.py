@@ -205,8 +205,9 @@ async def test_it_is_too_late_or_not_allowed(hours):
         assert (await registration(house, link))["status"] == "confirmed"
 
 
-async def test_the_invoice_goes_along():
-    """The one for the first date is cancelled, and the new one names the same buyer."""
+async def test_the_invoice_goes_along(monkeypatch):
+    """The one for the first date is cancelled, and the new one names the same buyer, also if it lacks their
+    address."""
     async with a_house() as house:
         await house.organizer.put("/v1/invoice-details", json=SELLER)
         priced = [{"key": "std", "title": "One evening", "price": {"amount_minor": 3500}}]
@@ -215,6 +216,7 @@ async def test_the_invoice_goes_along():
         made = (await house.register(events[0], ordered)).json()
         path = f"/v1/registrations/{made['registration']['id']}"
         await house.organizer.post(f"{path}/payments", json={"amount_minor": 3500})
+        monkeypatch.setattr(limits, "INVOICE_ADDRESS_ABOVE_MINOR", {"EUR": 3000})  # as if it had grown
         moved = await take(house, made["link"], events[1])
         new = (await registration(house, moved.headers["location"].split("/r/")[1].partition("?")[0]))["id"]
         before = (await house.organizer.get(f"{path}/invoices")).json()["items"]
@@ -225,11 +227,14 @@ async def test_the_invoice_goes_along():
         assert (await told(house))[-1] == (events[0], "invoice"), "their books need the cancellation"
 
 
-async def test_a_refused_date_can_be_chosen_again(monkeypatch):
+@pytest.mark.parametrize("terms", [{}, TERMS, TERMS | {"waitlist": None}])
+async def test_a_refused_date_can_be_chosen_again(monkeypatch, terms):
     """Somebody else was faster, and later gave the place back."""
     monkeypatch.setattr(date_changes, "_fits", lambda *_: True)  # as their page said
     async with a_house() as house:
-        _, events = await a_course(house, pools=[{"key": "main", "capacity": 1}], returning=True)
+        _, events = await a_course(
+            house, **terms | {"pools": [{"key": "main", "capacity": 1}], "returning": True}
+        )
         link = (await house.register(events[0], person("Ada"))).json()["link"]
         faster = (await house.register(events[1], person("Bo"))).json()["link"]
         for _ in range(2):

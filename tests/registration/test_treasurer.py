@@ -11,8 +11,8 @@ from python_calamine import CalamineWorkbook
 
 from tests.registration.house import person, strong_key
 from tests.registration.test_invoices import (
+    ADDRESS,
     BANK,
-    COMPANY,
     SELLER,
     TAXED,
     a_business,
@@ -39,7 +39,6 @@ OFFER = {
     ],
     "access_codes": [{"code": "third", "discount": {"percent": 33}}],
 }
-ADDRESS = COMPANY | {"street": "1 Example Road"}
 
 
 class Month:

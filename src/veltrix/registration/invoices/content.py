@@ -9,6 +9,7 @@ from typing import Final
 import msgspec
 from msgspec import UNSET
 
+from veltrix.domain.countries import WITHOUT_POSTCODES
 from veltrix.domain.invoicing import needs_address
 from veltrix.domain.payment_reference import payment_reference
 from veltrix.domain.registration import EncryptedPayload, Invoice, InvoiceLine, PaymentMethod, Registration
@@ -19,6 +20,7 @@ from veltrix.registration.bodies.registrations import BUYER_FIELDS, Buyer
 from veltrix.sealing import PayloadBroken, open_content
 
 _log = get_logger("registration")
+ADDRESS_FIELDS: Final = ("street", "postal_code", "city")
 WITH_IT: Final = "with it"
 """A receipt that somebody asked for with their order is written when everything is paid."""
 
@@ -37,6 +39,11 @@ class Party(msgspec.Struct, omit_defaults=True):
     tax_number: str = ""
     registration: str = ""
     order: str = ""
+
+    def missing(self) -> list[str]:
+        """The fields that its address lacks."""
+        wanted = ("street", "city") if self.country in WITHOUT_POSTCODES else ADDRESS_FIELDS
+        return [name for name in wanted if not getattr(self, name).strip()]
 
 
 class Account(msgspec.Struct, omit_defaults=True):
@@ -155,9 +162,8 @@ def gift_minor(invoice: Invoice, texts: InvoiceTexts) -> int:
 
 def lacks_address(invoice: Invoice, texts: InvoiceTexts) -> bool:
     """Whether it needs the buyer's address and has none: it may have grown since somebody asked for it."""
-    has_address = texts.buyer.street.strip() and texts.buyer.city.strip()
     needed = needs_address(invoice.currency, invoice.total_minor())
-    return needed and not has_address and not texts.receipt and not invoice.cancels
+    return needed and bool(texts.buyer.missing()) and not texts.receipt and not invoice.cancels
 
 
 def title_of(line: InvoiceLine, language: str) -> str:

@@ -123,15 +123,24 @@ class Invoices:
         await submit(IssueInvoice(found.id, prefix, language_of(language), box, lines, paid_minor))
 
     async def wish(
-        self, entry: CachedEvent, command: str, body: RegisterBody, made: Register, locale: str, dates: int
+        self,
+        entry: CachedEvent,
+        command: str,
+        body: RegisterBody,
+        made: Register,
+        locale: str,
+        dates: int,
+        moved: bool,
     ) -> InvoiceWish:
         """The invoice that somebody asks for while they register, for so many dates. The decider writes it
-        when there is something to pay for, and `Together` if it is for several. Raises `Problem`."""
+        when there is something to pay for, and `Together` if it is for several. Whoever has `moved` from
+        another date keeps their buyer as it is, and is asked later for what it lacks. Raises `Problem`."""
         core, event = self._core, entry.event
         details = await self.details.of(event.organizer)
         buyer, prices = body.invoice or Buyer(), ordered_minor(event.spec, made)
         currency = next((each.currency for each in event.spec.categories if each.may_cost), "")
-        if faults := list(_missing("/invoice", buyer, details, (currency, dates * sum(prices)), locale)):
+        faults = list(_missing("/invoice", buyer, details, (currency, dates * sum(prices)), locale))
+        if faults and not moved:
             raise invalid_body(*faults)
         texts = _texts(details, buyer, body.contact.name.strip())
         texts.account = _account(event.spec)
@@ -268,9 +277,8 @@ def _missing(
         return
     above_minor = limits.INVOICE_ADDRESS_ABOVE_MINOR[total[0]]
     above = {"above": amount(above_minor, total[0], language_of(language))}
-    for name in ("street", "city"):
-        if not getattr(buyer, name).strip():
-            yield FaultAt(f"{pointer}/{name}", "invoice_address", above)
+    for name in _texts(details, buyer, "").buyer.missing():
+        yield FaultAt(f"{pointer}/{name}", "invoice_address", above)
 
 
 def _texts(details: InvoiceDetails, buyer: Buyer, contact: str) -> InvoiceTexts:

@@ -16,7 +16,7 @@ from veltrix.registration.http.operations import html_page
 from veltrix.registration.http.problems import Problem
 from veltrix.registration.http.requests import Answer, Call
 from veltrix.registration.http.who import Who
-from veltrix.registration.invoices.content import Party, lacks_address
+from veltrix.registration.invoices.content import ADDRESS_FIELDS, Party, lacks_address
 from veltrix.registration.invoices.electronic import has_electronic
 from veltrix.registration.invoices.invoices import Invoices
 from veltrix.registration.pages.forms import is_decided
@@ -101,5 +101,5 @@ class InvoicePages:
             ],
             "known": known,
             "countries": partial(country_options, language),
-            "needed": ("street", "city") if await self._invoices.needs_address(subject) else (),
+            "needed": ADDRESS_FIELDS if await self._invoices.needs_address(subject) else (),
         }

@@ -41,7 +41,7 @@ from veltrix.registration.registrations.permissions import note_permissions
 from veltrix.sealing import NONCE_BYTES, EntryBefore, Person, seal
 from veltrix.text import is_clean_json
 
-WishMaker = Callable[[CachedEvent, str, RegisterBody, Register, str, int], Awaitable[InvoiceWish]]
+WishMaker = Callable[[CachedEvent, str, RegisterBody, Register, str, int, bool], Awaitable[InvoiceWish]]
 """Prepares the invoice that somebody asks for in this command, in the language of their mails. Raises
 `Problem`."""
 
@@ -200,7 +200,7 @@ class RegisterHandler:
         if public and not await self._core.is_alone(event):
             raise Problem("only_together")
 
-    async def envelope(
+    async def envelope(  # noqa: PLR0913 - each way to register has an option of its own
         self,
         request: Request,
         entry: CachedEvent,
@@ -212,12 +212,13 @@ class RegisterHandler:
         quiet: bool = False,
         listed: bool = False,
         dates: int = 1,
+        moved: bool = False,
         entry_before: EntryBefore | None = None,
     ) -> Envelope:
         """The command for a registration, with encrypted personal data. Raises `Problem`.
 
         `incomplete`: see `validated`. `quiet`, `listed` and `entry_before`: see `Person`. `dates`: how many
-        are booked together, all of which are on the invoice.
+        are booked together, all of which are on the invoice. `moved`: they come from another date.
         """
         core, event = self._core, entry.event
         await self._check_alone(event, public=source is Source.PUBLIC and dates == 1 and not incomplete)
@@ -249,7 +250,7 @@ class RegisterHandler:
         await self._add_choices(entry, body, made)
         if body.invoice and self._wish is not None:
             await core.rules.require(entry.partition, INVOICES)
-            made.invoice = await self._wish(entry, command, body, made, locale, dates)
+            made.invoice = await self._wish(entry, command, body, made, locale, dates, moved)
         return Envelope(
             command,
             event.organizer,

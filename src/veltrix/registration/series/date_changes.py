@@ -205,7 +205,7 @@ class DateChanges:
         )
         envelope = await self._register.envelope(
             request, entry, msgspec.convert(body, RegisterBody), Source.ORGANIZER, opened.person.locale,
-            entry_before=await self._entry(found, opened.person),
+            moved=True, entry_before=await self._entry(found, opened.person),
         )  # fmt: skip
         assert isinstance(envelope.body, Register)
         await core.rules.require(entry.partition, BOOKINGS)
