@@ -232,6 +232,7 @@ async def test_a_helper_takes_cash_with_one_tap(tab):
             await tab.click("Paid in cash: €25.00")
             kind, said = await result_of(tab, said)
             assert (kind, "Welcome" in said, name in said) == ("yes", True, True)
+            assert "Paid in cash: €25.00" in said
         await tab.offline(False)
         await seen(tab, "document.querySelector('[data-part=state]').textContent === 'Online'")
         for each in held:
@@ -468,6 +469,10 @@ async def test_people_with_the_same_name_are_told_apart(tab):
             await seen(tab, f"{shown}.includes('{hint}')")
         await searched(tab, "Mona")
         assert "@" not in await tab.run(shown)
+        await tab.run("document.querySelector('[data-part=input]').value = ''")
+        await tab.type("mia87@")
+        await tab.press("Enter")  # before the server has answered
+        await seen(tab, f"{shown}.includes('Mia Schmidt')")
 
 
 @needs_browser

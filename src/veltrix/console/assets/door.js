@@ -145,10 +145,11 @@ function owed(ticket, minor = ticket.due_minor) {
   return fill(count > 1 ? texts.due_all : texts.due, { amount: amount(minor, ticket.currency), count });
 }
 
-function welcome(tickets, undo = () => decideAll(tickets, true)) {
+function welcome(tickets, undo = () => decideAll(tickets, true), payment = "") {
   const due = Math.max(0, ...tickets.map((ticket) => ticket.due_minor ?? 0));
   const names = tickets.map((ticket) => ticket.name || texts.erased);
   const lines = [[...new Set(names)].join(", "), tickets.map(described).join(", ")];
+  if (payment) lines.push(payment);
   if (due) lines.push(owed(tickets[0], due));
   show(due ? "look" : "yes", due ? texts.pay : texts.welcome, lines, undo, due ? tickets[0] : null);
 }
@@ -221,8 +222,9 @@ async function enqueue(scan, ticket) {
   await save();
 }
 
-// Check several tickets of a registration in, or take check-ins back. `before`: takes back what let them in.
-async function decideAll(tickets, undo, before = null) {
+// Check several tickets of a registration in, or take check-ins back. `payment` says what let them in, and
+// `before` takes that back.
+async function decideAll(tickets, undo, payment = "", before = null) {
   const scans = tickets.map((ticket) => ({
     scan_id: newId(),
     list: chosen?.key ?? null,
@@ -259,7 +261,7 @@ async function decideAll(tickets, undo, before = null) {
   }
   clear();
   if (undo && done.length) show("look", texts.undone, [done.map((ticket) => ticket.name).join(", ")]);
-  else if (done.length) welcome(done, () => decideAll(done, true).then(before));
+  else if (done.length) welcome(done, () => decideAll(done, true).then(before), payment);
   draw();
 }
 
@@ -316,7 +318,7 @@ async function takeCash(ticket, minor, undo, dates = false) {
   const now = list.tickets.get(seat) ?? ticket;
   if (undo) return show("look", texts.not_paid, [ticket.name, owed(now), presence(now)], null, now);
   const said = fill(texts.cash, { amount: amount(minor, currency) });
-  return paid(ticket, [ticket.name, said], () => takeCash(ticket, minor, true, dates));
+  return paid(ticket, said, () => takeCash(ticket, minor, true, dates));
 }
 
 // Cash can be taken back as long as no other payment came after it. A tap alone is not enough then.
@@ -347,9 +349,10 @@ function payByPhone(ticket, undo = null) {
 
 // Whoever waited at the door for their payment comes in at once. Others may have paid before they come in: that
 // looks and sounds different from a welcome.
-function paid(ticket, lines, undo) {
+function paid(ticket, payment, undo) {
   const now = list.tickets.get(ticket.seat) ?? ticket;
-  if (ticket.status === "unpaid" && now.status === "valid") return decideAll([now], false, undo);
+  const lines = [now.name, payment];
+  if (ticket.status === "unpaid" && now.status === "valid") return decideAll([now], false, payment, undo);
   if (list.entries(now, chosen).times > 0) return show("yes", texts.welcome, lines, undo);
   const open = list.of([now.registration]).flat().filter((each) => !list.refusal(each, chosen, new Date()));
   const enter = open.length > 1 ? fill(texts.all, { count: open.length }) : texts.check;
@@ -478,7 +481,7 @@ async function follow() {
     chooseList();
   }
   const now = paying && stock.tickets.get(paying.seat);
-  if (now && !now.due_minor) paid(paying, [now.name, texts.by_phone_done], null);
+  if (now && !now.due_minor) paid(paying, texts.by_phone_done, null);
   if (page.tickets.length && part("found").children.length + !part("nobody").hidden) search();
   if (page.tickets.length || Date.now() - saved > SAVE_MS * 12) await save();
   return page.complete;
@@ -596,7 +599,8 @@ async function start() {
     event.preventDefault();
     const text = input.value.trim();
     const found = part("found").querySelector("button");
-    if (readScan(text) || !found) {
+    const address = text.includes("@"); // the server may still be looking for it
+    if (readScan(text) || !(found || address)) {
       input.value = "";
       if (text) scanned(text);
     }
