@@ -19,7 +19,7 @@ from veltrix.domain.rules.version_8 import VERSION_8
     [(VERSION_7, "old", NoticeKind.CHANGED), (VERSION_8, "new", NoticeKind.TICKET)],
 )
 def test_a_friend_with_another_address_gets_the_ticket_there(version, person, told):
-    """Their link and ticket stay, since nobody got them. Old logs replay as before."""
+    """Their link and ticket are new, since a stranger may have got them. Old logs replay as before."""
     partition = under_rules(version)
     event = partition.create(conference())
     party = of_decision(partition.register(event, "std", "std", guests=(None, "old")))
@@ -27,7 +27,8 @@ def test_a_friend_with_another_address_gets_the_ticket_there(version, person, to
     change = ask.ChangeAnswers(party.id, "new", sealed("cmd_" + "1" * 32), 1)
     (fact,) = by_ticket(partition, party, seat, change).facts
     after = fact.registration.seats[1]
-    assert (after.person, after.holder, after.box) == (person, seat.holder, change.box)
+    assert (after.person, after.box, after.is_transferred) == (person, change.box, False)
+    assert after.link_holders() == [2 if version == VERSION_8 else 1]
     assert [(each.kind, each.recipient) for each in addressees(fact)] == [(told, person)]
     assert fact.registration.seats[0] == party.seats[0]
 
@@ -48,10 +49,30 @@ def test_a_friend_s_ticket_outlives_a_corrected_address(version, friends):
         friends=(seat.number,) if friends else UNSET,
     )
     corrected = of_decision(by_contact(partition, party, body))
-    assert [each.holder for each in corrected.seats] == [2, 1 if friends else 2]
+    assert [1 in each.link_holders() for each in corrected.seats] == [False, friends]
     claim = ask.ChangeAnswers(party.id, "friend", sealed("cmd_" + "2" * 32), 1)
     claimed = of_decision(by_ticket(partition, corrected, corrected.seats[1], claim))
     left = of_decision(by_contact(partition, claimed, ask.Cancel(party.id)))
     kept = version == VERSION_7 and not friends
     assert [each.active for each in left.seats] == ([False, True] if kept else [True, True])
     assert (left.status == "cancelled") is not kept
+
+
+@pytest.mark.parametrize(("version", "holder"), [(VERSION_7, 1), (VERSION_8, 2)])
+def test_friends_get_new_codes_with_a_corrected_address(version, holder):
+    """The contact's mail had theirs too. Their links count until the ticket changes hands."""
+    partition = under_rules(version)
+    event = partition.create(conference())
+    party = of_decision(partition.register(event, "std", "std", guests=(None, "ben")))
+    body = ask.Transfer(party.id, "new", sealed("cmd_" + "1" * 32), corrects=True)
+    (fact,) = by_contact(partition, party, body).facts
+    corrected, seat = fact.registration, fact.registration.seats[1]
+    assert (seat.holder, seat.link_holders()[-1], seat.is_transferred) == (holder, 1, False)
+    told = [(NoticeKind.CONFIRMED, "new"), (NoticeKind.TICKET, "ben")]
+    assert [(each.kind, each.recipient) for each in addressees(fact)] == told[:holder]
+    change = ask.ChangeAnswers(party.id, "benjamin", sealed("cmd_" + "2" * 32), 1)
+    changed = of_decision(by_ticket(partition, corrected, seat, change))
+    assert changed.seats[1].link_holders() == [3 if version == VERSION_8 else 1]
+    given = ask.Transfer(party.id, "eve", sealed("cmd_" + "3" * 32), seat.number)
+    received = by_contact(partition, changed, given).facts[-1].registration
+    assert (received.person, received.seats[0].renewed) == ("eve", UNSET)

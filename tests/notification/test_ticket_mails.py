@@ -46,6 +46,7 @@ from veltrix.domain.identifiers import received_id
 from veltrix.domain.payment_reference import payment_reference, transfer_code
 from veltrix.domain.registration import MoneySource, PaymentMethod, Registration
 from veltrix.domain.rules.version_7 import VERSION_7
+from veltrix.domain.rules.version_8 import VERSION_8
 from veltrix.domain.seating import TICKETING
 from veltrix.notification.admin_actions import AdminActionRunner
 from veltrix.notification.mail.payment_codes import payment_picture
@@ -165,6 +166,19 @@ async def test_attendees_get_their_own_ticket(desk):
         assert tickets[0] not in each
         assert "€" not in each
     assert SIGNER.link(made.id, 1) not in guest.text
+
+
+async def test_a_guest_reads_why_their_ticket_comes_again(desk):
+    """The contact's address was corrected, and the code that went to the wrong one is over."""
+    await desk.stage.ask(AdoptRules(VERSION_8))
+    made = await desk.register("Eda", guests=["Grace"])
+    assert "new code" not in (await desk.mails())["Grace"].text
+    box = await desk.stage.box(desk.event, Person("Ada", address_of("Ada")))
+    await desk.ask(Transfer(made.id, person_of("Ada"), box, corrects=True))
+    mails = await desk.mails()
+    assert mails.keys() == {"Ada", "Grace"}
+    assert all(SIGNER.ticket(desk.event, made.seats[1].number, 2) in each.text for each in mails.values())
+    assert all("The earlier code no longer works." in each for each in shown(mails["Grace"]))
 
 
 async def test_who_pays_online_is_asked_for_no_transfer():

@@ -52,6 +52,14 @@ async def registered(house: House, event: str, email: str, name: str = "Ada") ->
     return str(made.json()["link"])
 
 
+async def admitted(house: House, event: str, ticket: str) -> bool:
+    """Whether a scan of this code checks somebody in."""
+    scan = {"ticket": ticket, "scan_id": strong_key()}
+    answer = await house.organizer.post(f"/v1/events/{event}/check-ins", json=scan)
+    assert answer.is_success or "ticket_replaced" in answer.text, answer.text
+    return answer.is_success
+
+
 async def test_no_page_promises_mail_that_nobody_sends():
     """A server that only writes mails to files says so wherever people wait for one."""
     async with a_house(quick(mail_leaves=False)) as house:
@@ -127,8 +135,30 @@ async def test_a_friend_s_link_outlives_a_new_address():
         assert cancelled.status_code == 200, cancelled.text
 
 
+async def test_no_code_in_the_mail_to_a_wrong_address_stays_valid():
+    """Friends' codes were in it too. The page says that they get new ones, which their links show."""
+    async with a_house() as house:
+        await house.adopted()
+        event = await house.open_event(attendee_names=True, pools=[{"key": "main", "capacity": 9}])
+        friends = [{"attendee": {"name": "Bob", "email": "bob@example.org"}}, {"answers_later": True}]
+        seats = [{"category": "std"} | each for each in ({}, *friends)]
+        made = (await house.register(event, person() | {"seats": seats})).json()
+        typed = {"key": strong_key(), "email": "ada@example.com"}
+        await house.public.post(f"/r/{made['link']}/address", data=typed)
+        proof = link_in(mails(house)[0][1])
+        assert "get a new ticket by e-mail" in (await house.public.get(proof)).text
+        await house.public.post(proof, data={"key": strong_key()})
+        before = made["registration"]["seats"]
+        assert not any([await admitted(house, event, seat["ticket"]) for seat in before])
+        for seat in before[1:]:
+            link = house.signer.seat_link(made["registration"]["id"], seat["number"], 1)
+            (now,) = (await house.public.get(f"/v1/registrations/{link}")).json()["registration"]["seats"]
+            assert await admitted(house, event, now["ticket"])
+
+
 async def test_a_friend_changes_their_own_address():
-    """By their ticket's link, which stays valid. The contact keeps theirs."""
+    """By their ticket's link, which ends with its code: a stranger may have both. The contact keeps
+    theirs."""
     async with a_house() as house:
         await house.adopted()
         event = await house.open_event()
@@ -140,14 +170,21 @@ async def test_a_friend_changes_their_own_address():
         sent = {"key": strong_key(), "email": "bob@gmail.com"}
         assert (await house.public.post(f"{own}/address", data=sent)).status_code == 303
         proof = link_in(mails(house)[0][1])
+        assert "get a new ticket by e-mail" not in (await house.public.get(proof)).text
+        new = f"/r/{house.signer.seat_link(made['id'], made['seats'][1]['number'], 2)}"
         for _ in range(2):
             done = await house.public.post(proof, data={"key": strong_key()})
-            assert (done.status_code, done.headers["location"].partition("?")[0]) == (303, own)
-        assert "bob@gmail.com" in (await house.public.get(f"{own}?all=1")).text
+            assert (done.status_code, done.headers["location"].partition("?")[0]) == (303, new)
+        assert "bob@gmail.com" in (await house.public.get(f"{new}?all=1")).text
+        assert (await house.public.get(own)).status_code == 410
+        assert not await admitted(house, event, made["seats"][1]["ticket"])
         assert [recipient for recipient, _ in mails(house)] == ["bob@gmail.com", "bob@gmial.com"]
         (row,) = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert row["contact"]["email"] == "ada@example.org"
         assert row["seats"][1]["attendee"]["email"] == "bob@gmail.com"
+        await house.public.post(f"{new}/address", data=sent | {"key": strong_key()})
+        same = await house.public.post(link_in(mails(house)[-1][1]), data={"key": strong_key()})
+        assert (await house.public.get(same.headers["location"])).status_code == 200
 
 
 async def test_the_api_changes_addresses_too():
@@ -204,9 +241,10 @@ async def test_a_friend_s_ticket_that_came_back_is_sent_to_another_address():
         page = (await house.public.get(path)).text
         assert "The ticket of bob did not arrive" in page and 'value="bob@gmail.com"' in page
         assert "eve did not arrive" not in page
-        typed = {"key": strong_key(), "seat": str(numbers[1]), "email": "bob"}
-        wrong = await house.public.post(f"{path}/friend", data=typed)
-        assert (wrong.status_code, 'aria-invalid="true"' in wrong.text) == (422, True)
+        for email in ("bob", "Bob@gmial.com"):
+            typed = {"key": strong_key(), "seat": str(numbers[1]), "email": email}
+            wrong = await house.public.post(f"{path}/friend", data=typed)
+            assert (wrong.status_code, 'aria-invalid="true"' in wrong.text) == (422, True)
         typed |= {"key": strong_key(), "email": "bob@gmail.com"}
         for _ in range(2):
             done = await house.public.post(f"{path}/friend", data=typed, follow_redirects=True)
@@ -217,6 +255,9 @@ async def test_a_friend_s_ticket_that_came_back_is_sent_to_another_address():
         assert [seat["attendee"]["email"] for seat in row["seats"][1:]] == ["bob@gmail.com", "eve@gmial.com"]
         facts = await house.ledger.facts(0, 0, 100)
         assert [str(each.kind) for each in addressees(facts[-1].fact)] == ["ticket"], "only bob gets a mail"
+        codes = [each["ticket"] for each in made["registration"]["seats"]]
+        assert [await admitted(house, event, code) for code in codes] == [True, False, True]
+        assert house.signer.ticket(event, numbers[1], 2) in done.text
 
 
 async def settled(house: House) -> None:

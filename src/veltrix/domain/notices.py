@@ -229,7 +229,8 @@ def _concerned(fact: Fact, registration: Registration) -> list[Addressee]:
     if fact.reason == DATE_CHANGED:
         return _once(_attendees(fact, registration))
     if fact.reason in _AS_NEW:
-        return [_contact(_STANDING[registration.status], registration)]
+        friends = [_attendee(NoticeKind.TICKET, registration, seat) for seat in with_new_codes(fact)]
+        return _once([_contact(_STANDING[registration.status], registration), *friends])
     if fact.kind is FactKind.REGISTRATION_CHANGED and fact.seat is not None:  # by the link of that ticket
         kind = NoticeKind.TICKET if fact.reason == TICKET_CLAIMED else kind
         return [
@@ -246,6 +247,15 @@ def _concerned(fact: Fact, registration: Registration) -> list[Addressee]:
         told.extend(_attendees(fact, registration))
         return _once(told)
     return told
+
+
+def with_new_codes(fact: Fact) -> list[Seat]:
+    """The tickets of attendees with their own data that got new codes, because this fact corrected the
+    contact's address."""
+    if fact.reason != ADDRESS_CORRECTED or fact.previous is None or fact.registration is None:
+        return []
+    pairs = zip(fact.previous.seats, fact.registration.seats, strict=True)
+    return [after for before, after in pairs if after.box is not None and after.holder != before.holder]
 
 
 def fan_out(fact: Fact) -> NoticeKind | None:

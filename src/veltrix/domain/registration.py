@@ -217,7 +217,8 @@ class Seat:
     `visits` has one entry for each check-in list that the ticket was checked in on. `kept_minor` is set once
     it is decided what comes back for a seat: so much of its price is kept, and the rest goes back. Before,
     `promised_minor` goes back in any case: it was promised when the organizer cancelled the seat. `claimed`:
-    its attendee entered their own data, after `holder` had risen for another reason.
+    it was not given to its attendee by somebody else, although `holder` has risen. `renewed`: the holder
+    versions that replaced only its code, and not its link.
     """
 
     number: int
@@ -236,6 +237,14 @@ class Seat:
     kept_minor: int | UnsetType = UNSET
     claimed: bool | UnsetType = UNSET
     promised_minor: int | UnsetType = UNSET
+    renewed: tuple[int, ...] | UnsetType = UNSET
+
+    def link_holders(self) -> list[int]:
+        """The holder versions whose links to this ticket are valid, the present one first."""
+        holders = [self.holder]
+        while holders[-1] in (self.renewed or ()):
+            holders.append(holders[-1] - 1)
+        return holders
 
     @property
     def is_transferred(self) -> bool:
@@ -428,6 +437,12 @@ class Registration:
     def tickets(self) -> list[Seat]:
         """The active seats that are not add-ons."""
         return [seat for seat in self.seats if seat.active and seat.addon is UNSET]
+
+    def mailed_tickets(self) -> list[Seat]:
+        """The tickets whose codes are in the contact's mails, and were not used yet."""
+        if self.status is not RegistrationStatus.CONFIRMED:
+            return []
+        return [seat for seat in self.tickets() if seat.checked_in_ms is None and not seat.is_transferred]
 
     def place_of(self, ticket: int) -> int:
         """Which of its tickets this is, from 1. Cancelled ones keep their place, and add-ons have none."""

@@ -13,16 +13,19 @@ from veltrix.domain.facts import DATE_CHANGED, REFUND, FactKind
 from veltrix.domain.outcomes import Decided
 from veltrix.domain.refunds import bought_ms
 from veltrix.domain.registration import Payment, Registration
-from veltrix.domain.rules import by_organizer, online
+from veltrix.domain.rules import by_organizer, guests, online
 from veltrix.domain.rules.context import Context
 
 
 def transfer(context: Context, body: Transfer) -> Decided:
-    """Pass on as before. The ticket keeps the time when it was bought, and an open payment its payer."""
+    """Pass on as before. The ticket keeps the time when it was bought, and an open payment its payer.
+    With a corrected address, friends get new codes."""
     decided = by_organizer.transfer(context, body)
     giver: Registration | None = None
     for fact in decided.facts:
         after, giver = fact.registration, fact.previous or giver
+        if body.corrects and after is not None and giver is not None:
+            guests.renew_codes(giver, after)
         if after is None or giver is None or after.payment is UNSET:
             continue
         if fact.kind is FactKind.REGISTRATION_RECEIVED:

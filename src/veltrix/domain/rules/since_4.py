@@ -409,21 +409,17 @@ def transfer(
     return accepted(fact)
 
 
+def _as_received(seat: Seat, number: int, ticket: int) -> Seat:
+    """A ticket or its add-on in the registration of its new holder, where they have other numbers."""
+    addon = UNSET if seat.addon is UNSET else replace(seat.addon, ticket=ticket)
+    return replace(seat, number=number, holder=1, renewed=UNSET, box=None, person=UNSET, addon=addon)
+
+
 def _split(context: Context, body: Transfer, found: Registration, ticket: Seat) -> Decided:
     """Make a registration of its own from a ticket and its add-ons. What was paid for them goes along."""
     going = [ticket, *addon_seats(found, ticket.number)]
     numbers = {seat.number: number for number, seat in enumerate(going, context.event.next_seat)}
-    taken = tuple(
-        replace(
-            seat,
-            number=numbers[seat.number],
-            holder=1,
-            box=None,
-            person=UNSET,
-            addon=UNSET if seat.addon is UNSET else replace(seat.addon, ticket=numbers[ticket.number]),
-        )
-        for seat in going
-    )
+    taken = tuple(_as_received(seat, numbers[seat.number], numbers[ticket.number]) for seat in going)
     old = after_change(context, found)
     old.set_seats(
         tuple(

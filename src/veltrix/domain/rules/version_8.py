@@ -1,5 +1,5 @@
 """Rules version 8: the invoice of a cancelled event keeps what was paid of it (`invoices.py`). Friends get
-another address (`guests.py`). Tickets that were passed on keep their refunds (`givers.py`). A payment
+another address and new codes (`guests.py`). Passed-on tickets keep their refunds (`givers.py`). A payment
 that was closed stays closed (`online.py`). Organizers can keep money that came after the time to pay
 (`payments.py`), but not what was promised (`refunds.py`), which goes back by itself if they cancel a ticket
 (`cards.py`). Real money makes a practice ticket real (`practice.py`). An invoice has a due date also if

@@ -123,7 +123,7 @@ class Details(NamedTuple):
     is about, and `addon_status` its status. `has_giver`: it is known who registered the reader or passed the
     ticket on. `by_transfer`, `by_online`: how the registration is paid. `has_earlier`: the reader had
     registered for the event before. `several`: they received more than one ticket. `practises`: no
-    money moved, and the tickets open no door.
+    money moved, and the tickets open no door. `renewed`: the reader's ticket got a new code.
     """
 
     linked: bool = False
@@ -135,6 +135,7 @@ class Details(NamedTuple):
     has_earlier: bool = False
     several: bool = False
     practises: bool = False
+    renewed: bool = False
 
 
 _NO_DETAILS: Final = Details()
@@ -270,6 +271,7 @@ class PreparedTemplate:
             "linked": details.linked,
             "several": details.several,
             "practises": details.practises,
+            "renewed": details.renewed,
             "series_date": self._series_date(variant),
             "by_card": variant.by_card,
             "may_take_other": spec.series is not None and not variant.single and variant.status in ACTIVE,

@@ -15,7 +15,7 @@ from veltrix.domain.codes import find_code
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventSpec, EventStatus
 from veltrix.domain.facts import LATE_PAYMENT, Fact, FactKind
-from veltrix.domain.notices import NoticeKind, choice_in
+from veltrix.domain.notices import NoticeKind, choice_in, with_new_codes
 from veltrix.domain.registration import (
     SEATED,
     AddOnStatus,
@@ -277,6 +277,7 @@ def _details(kind: NoticeKind, data: NoticeData) -> Details:
         by_online=by_online,
         several=kind is NoticeKind.RECEIVED and len(registration.tickets()) > 1,
         practises=registration.is_practice,
+        renewed=any(seat.box is data.payload for seat in with_new_codes(data.fact)),
     )
 
 

@@ -18,7 +18,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Actor, ChangeAnswers, Transfer
 from veltrix.domain.event import Event
 from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.registration import ACTIVE, Registration
+from veltrix.domain.registration import ACTIVE, Registration, Seat
 from veltrix.formats import language_of
 from veltrix.ports.access import Scope
 from veltrix.registration.bodies.mail_domains import meant
@@ -71,6 +71,13 @@ class _Wanted(NamedTuple):
 
 _decoder: Final = msgspec.json.Decoder(AddressBody)
 _wanted: Final = msgspec.msgpack.Decoder(_Wanted)
+
+
+def _held(wanted: _Wanted, registration: Registration) -> Registration | Seat | None:
+    """What is to get the address: the registration or one ticket. None if that ticket is gone."""
+    if not wanted.seat:
+        return registration
+    return next((seat for seat in registration.tickets() if seat.number == wanted.seat), None)
 
 
 class AddressChanges:
@@ -146,7 +153,7 @@ class AddressChanges:
         done = self._done(wanted, registration)
         if done is not None:
             return self._pages.redirect(call, f"/r/{done}")
-        return await self._confirm_page(call, wanted, entry)
+        return await self._confirm_page(call, wanted, registration, entry)
 
     @html_page("POST", "/a/{proof}", "newAddressForm", Who.ADDRESSEE, "address_link_over")
     async def confirm_from_page(self, call: Call) -> Answer:
@@ -157,7 +164,7 @@ class AddressChanges:
         try:
             link = await self._confirm(call, wanted, registration, entry)
         except Problem as problem:
-            return await self._confirm_page(call, wanted, entry, problem)
+            return await self._confirm_page(call, wanted, registration, entry, problem)
         return self._pages.redirect(call, f"/r/{link}", "&done=address")
 
     @Operation(
@@ -233,23 +240,22 @@ class AddressChanges:
         if found is None or over:
             raise Problem("address_link_over")
         entry = await core.event_cache.find(found.event)
-        if wanted.seat:
-            holders = [each.holder for each in found.tickets() if each.number == wanted.seat]
-            if holders != [wanted.holder]:
-                raise Problem("address_link_over")
-            return wanted, found, entry
-        if found.holder not in (wanted.holder, wanted.holder + 1):
-            raise Problem("address_link_over")
-        theirs = entry.hashes.person(canonical_email(wanted.email) or "")
-        if found.holder != wanted.holder and found.person != theirs:
+        held = _held(wanted, found)
+        confirmed = (wanted.holder + 1, entry.hashes.person(canonical_email(wanted.email) or ""))
+        if held is None or (held.holder != wanted.holder and (held.holder, held.person) != confirmed):
             raise Problem("address_link_over")
         return wanted, found, entry
 
     def _done(self, wanted: _Wanted, registration: Registration) -> str | None:
-        """The registration's new link, if the address was confirmed before."""
-        if wanted.seat or registration.holder == wanted.holder:
-            return None
-        return self._core.signer.link(registration.id, registration.holder)
+        """The new link, if the address was confirmed before."""
+        held = _held(wanted, registration)
+        return None if held is None or held.holder == wanted.holder else self._link(wanted, held.holder)
+
+    def _link(self, wanted: _Wanted, holder: int) -> str:
+        """The link to the registration or the single ticket, for this holder version."""
+        if wanted.seat:
+            return self._core.signer.seat_link(wanted.registration, wanted.seat, holder)
+        return self._core.signer.link(wanted.registration, holder)
 
     async def _confirm(
         self, call: Call, wanted: _Wanted, registration: Registration, entry: CachedEvent
@@ -259,6 +265,8 @@ class AddressChanges:
         if done is not None:
             return done
         core, before = self._core, await self._person(registration, wanted.seat)
+        if same_email(before.email, wanted.email):
+            return self._link(wanted, wanted.holder)
         request = Request(
             "POST /a/{proof}", wanted.registration, call.params["proof"][:256], False, Actor.REGISTRANT
         )
@@ -276,11 +284,8 @@ class AddressChanges:
         )
         if isinstance(outcome, Settled) and outcome.decision.outcome is not Outcome.ACCEPTED:
             raise core.refused(call, outcome)
-        if not same_email(before.email, wanted.email):
-            await self._tell(entry.event, before)
-        if wanted.seat:  # their link stays
-            return core.signer.seat_link(registration.id, wanted.seat, wanted.holder)
-        return core.signer.link(registration.id, wanted.holder + 1)
+        await self._tell(entry.event, before)
+        return self._link(wanted, wanted.holder + 1)
 
     async def _tell(self, event: Event, before: Person) -> None:
         """Tell the old address, which may be a stranger's."""
@@ -322,8 +327,9 @@ class AddressChanges:
         )
 
     async def _confirm_page(
-        self, call: Call, wanted: _Wanted, entry: CachedEvent, problem: Problem | None = None
-    ) -> Answer:
+        self, call: Call, wanted: _Wanted, registration: Registration, entry: CachedEvent,
+        problem: Problem | None = None,
+    ) -> Answer:  # fmt: skip
         pages, event = self._pages, entry.event
         await pages.brand(call, event.organizer, event.id)
         language = pages.language(call)
@@ -333,6 +339,7 @@ class AddressChanges:
             event=event_view(pages.translated(call, event), language, self._core.ports.clock.now_ms()),
             path=f"/a/{call.params['proof']}?lang={language}",
             email=wanted.email,
+            friends=not wanted.seat and any(seat.box for seat in registration.mailed_tickets()),
             problem=None if problem is None else problem.body(language, call.trace_id),
         )
         if problem is not None:

@@ -547,7 +547,7 @@ class Registrations:
         )
         if link is None or found is None or seat is None:
             raise Problem("unknown_registration")
-        if not core.signer.seat_link_holds(link, seat.holder):
+        if not any(core.signer.seat_link_holds(link, each) for each in seat.link_holders()):
             former = any(core.signer.seat_link_holds(link, each) for each in range(1, seat.holder))
             raise Problem("link_replaced" if former else "unknown_registration")
         if seat.passed_on is not UNSET:

@@ -233,6 +233,8 @@ class Corrections:
             raise Problem("person_erased")
         if faults := [*check_email("/email", email, core.settings.private_domains)]:
             raise invalid_body(*faults)
+        if same_email(email, before.email):
+            raise invalid_body(FaultAt("/email", "email_same"))
         await core.rules.require(entry.partition, VERSION_8)
         after = msgspec.structs.replace(before, email=cleaned_email(email))
         command, version = core.command_id(request, entry), entry.event.spec.form.version
