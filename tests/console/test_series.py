@@ -390,6 +390,8 @@ async def test_a_date_and_the_later_ones_change_at_once():
     async with a_console() as (house, _, browser):
         ada = await browser()
         event = await a_course(house)
+        at_door = await house.organizer.patch(f"/v1/events/{event}", json={"payment": {"at_door": True}})
+        assert at_door.is_success, "the form says that there are no other ways to pay"
         body = {"event": event, "rule": "FREQ=WEEKLY;COUNT=3"}
         series = (await house.organizer.post("/v1/series", json=body)).json()["id"]
         await settled(house, series)

@@ -86,12 +86,13 @@ class _Values:
         return str(value.get("size", ""))
 
     def _ways(self, payment: Mapping[str, Any]) -> Iterable[str]:
-        words, transfer = self._visitor.text["opening"], payment["transfer"]
-        if payment["online"]:
+        """The ways to pay. A merge patch leaves out those that are not offered."""
+        words, transfer = self._visitor.text["opening"], payment.get("transfer")
+        if payment.get("online"):
             yield words["online"]
         if transfer:
             yield words["transfer"].format(days=transfer["days"], holder=transfer["account_holder"])
-        if payment["at_door"]:
+        if payment.get("at_door"):
             yield words["at_door"]
 
     def _items(self, name: str, items: Sequence[Any]) -> Iterable[str]:
