@@ -171,3 +171,27 @@ async def test_the_mail_for_a_course_has_what_that_for_one_date_has():
             assert part in text
         assert text.count("the whole price until Tuesday, 18 March 2031, 19:00") == 1
         assert "Imprint: https://example.org/imprint" in text
+
+
+async def test_a_cancelled_date_is_no_part_of_the_course_any_more():
+    """Nobody pays for it, its pages say that it is only this date, and the others can still be given back."""
+    async with a_house() as house:
+        _, events = await a_course(house)
+        links = [
+            each["link"] for each in (await book(house, booking(events, payment="at_door"))).json()["dates"]
+        ]
+        assert (await house.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
+        for page in (f"/r/{links[0]}", f"/e/{events[0]}"):
+            assert "cancelled the date on Tuesday, 18\xa0March 2031" in (await house.public.get(page)).text
+        page = (await house.public.get(f"/r/{links[1]}")).text
+        assert re.findall(r'([^>]+)</a> <span class="badge plain">Cancelled', page) == [
+            "Tuesday, 18\xa0March 2031, 19:00"
+        ]
+        assert ("€125.00" in page, "€150.00" in page, "Give all dates back" in page) == (True, False, True)
+        left = (await house.public.get(f"/v1/registrations/{links[1]}/dates")).json()
+        assert (len(left["dates"]), left["total_minor"], left["due_minor"]) == (5, 12500, 12500)
+        path = f"/v1/registrations/{left['dates'][0]['registration']}/dates/payments"
+        paid = (await house.organizer.post(path, json={"amount_minor": 12500})).json()
+        assert [each["due_minor"] for each in paid["dates"]] == [0] * 5
+        gone = await house.public.post(f"/r/{links[1]}/dates/cancel", data={"key": strong_key()})
+        assert gone.status_code == 303, gone.text

@@ -467,6 +467,11 @@ class EventSpec:
         """Whether a person's existing registrations limit what they can get."""
         return self.one_per_email or self.seats_per_person is not None
 
+    @property
+    def is_date(self) -> bool:
+        """Whether it is a date of a series. The event that sells its cards is none."""
+        return self.series is not None and all(each.card is None for each in self.categories)
+
     def access_code(self, hashed: str | None) -> AccessCode | None:
         """The access code with that hash, if there is one."""
         return next((code for code in self.access_codes if code.hash == hashed), None)

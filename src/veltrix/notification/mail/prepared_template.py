@@ -280,7 +280,7 @@ class PreparedTemplate:
     def _series_date(self, variant: Variant) -> str:
         """The date of a series that the event is, as people know it; empty for other events."""
         spec = self._event.spec
-        if spec.series is None or any(category.card is not None for category in spec.categories):
+        if not spec.is_date:
             return ""
         return day_and_time(variant.moved_from or spec.starts_local, self.language).replace(NO_BREAK, " ")
 

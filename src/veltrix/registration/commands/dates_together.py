@@ -23,10 +23,21 @@ class DateTogether(NamedTuple):
     event: Event
 
     @property
+    def is_called_off(self) -> bool:
+        """Whether the organizer cancelled the date. That leaves its registration as it was."""
+        return self.event.status is EventStatus.CANCELLED
+
+    @property
+    def stands(self) -> bool:
+        """Whether somebody still has the date."""
+        return self.registration.status in ACTIVE and not self.is_called_off
+
+    @property
     def due_minor(self) -> int:
         """What is still to be paid for it; negative if a refund is owed."""
         payment = self.registration.payment
-        return 0 if payment is UNSET else self.registration.total_minor() - payment.paid_minor
+        due_minor = 0 if payment is UNSET else self.registration.total_minor() - payment.paid_minor
+        return min(0, due_minor) if self.is_called_off else due_minor
 
 
 class DatesTogether:
@@ -78,7 +89,9 @@ class DatesTogether:
         found = None
         for _ in range(_FOLLOWED):
             found = await self._core.ports.queries.registration(registration)
-            if found is None or found.status in ACTIVE:
+            if found is None:
+                return None
+            if DateTogether(found, (await self._core.event_cache.find(found.event)).event).stands:
                 return found
             taken = await self._taken.get(organizer, found.id)
             if taken is None or not taken.value.registration:
@@ -109,7 +122,7 @@ def back_together(dates: Sequence[DateTogether], now_ms: int) -> int:
 
 def owed_together(dates: Sequence[DateTogether]) -> int:
     """What is still to be paid for all dates that somebody has."""
-    return sum(max(0, each.due_minor) for each in dates if each.registration.status in ACTIVE)
+    return sum(max(0, each.due_minor) for each in dates if each.stands)
 
 
 def cash_to_take_back(dates: Sequence[DateTogether]) -> int:
@@ -127,5 +140,4 @@ def paid_minor(date: DateTogether, *, at_door: bool) -> int:
 
 def is_shown(date: DateTogether) -> bool:
     """Whether somebody has a date, or money of it is not settled."""
-    status = date.registration.status
-    return status in ACTIVE or (status is not RegistrationStatus.DELETED and date.due_minor != 0)
+    return date.stands or (date.registration.status is not RegistrationStatus.DELETED and date.due_minor != 0)

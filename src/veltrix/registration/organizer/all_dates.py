@@ -17,7 +17,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Cancel, Command, Envelope, RecordPayment
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.refunds import back_minor
-from veltrix.domain.registration import ACTIVE, MoneySource, Registration
+from veltrix.domain.registration import MoneySource, Registration
 from veltrix.domain.rules.version_7 import VERSION_7
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.registration.bodies.responses import decision_ref
@@ -105,12 +105,12 @@ class AllDates:
                 parts = split(dates, found.id, order["amount_minor"], undo=order["undo"])
                 state["parts"] = [each for each in parts if each[1] or order["accept_less"]]
             else:
-                theirs, now_ms = [each for each in dates if _has(each)], self._core.ports.clock.now_ms()
+                theirs, now_ms = [each for each in dates if each.stands], self._core.ports.clock.now_ms()
                 by_registrant = order.get("by") == _BY_REGISTRANT
                 whole = by_registrant and not await self._core.is_alone(dates[0].event)
                 if whole and theirs and not may_give_back(theirs[0], now_ms):  # the course has begun
                     raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
-                state["parts"] = [(each.registration.id, 0) for each in dates if _has(each)]
+                state["parts"] = [(each.registration.id, 0) for each in theirs]
             return 0
         if order["do"] == PAY:
             after = await self._pay(running, found, state["parts"])
@@ -230,7 +230,7 @@ def split(
     dates = [each for each in dates if each.registration.seats[0].currency == currency]
     parts, left_minor = {first: 0}, abs(amount_minor)
     if amount_minor >= 0:
-        rounds = [[(each, each.due_minor if _has(each) else 0) for each in dates]]
+        rounds = [[(each, each.due_minor if each.stands else 0) for each in dates]]
     else:  # what is owed goes back first, and then what was paid last
         owed = [(each, 0 if undo else -each.due_minor) for each in dates]
         rounds = [owed, [(each, paid_minor(each, at_door=undo)) for each in reversed(dates)]]
@@ -244,10 +244,6 @@ def split(
     parts[first] += left_minor
     sign = 1 if amount_minor >= 0 else -1
     return [(registration, sign * part) for registration, part in parts.items()]
-
-
-def _has(date: DateTogether) -> bool:
-    return date.registration.status in ACTIVE
 
 
 def _check(job: Record[Job]) -> None:

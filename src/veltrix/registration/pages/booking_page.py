@@ -71,13 +71,21 @@ class DateChoice(NamedTuple):
     seen: str
 
 
+class OtherDate(NamedTuple):
+    """Another date of the same booking, with the link to its registration."""
+
+    when: str
+    link: str
+    called_off: bool
+
+
 class TogetherView(NamedTuple):
-    """The other dates of the same booking, with their links, and what all cost together. `due` is still to be
+    """The other dates of the same booking, and what all cost together. `due` is still to be
     paid, and `online` is what one payment pays now. `returns` are the dates that can be given back together,
     and `back` is what comes back for them. `whole`: none can be given back alone, and
     `terms` say until when all can be."""
 
-    dates: list[tuple[str, str]]
+    dates: list[OtherDate]
     total: str
     due: str
     online: str
@@ -247,23 +255,24 @@ class BookingPages:
         return BookingBody(each.contact, dates, each.payment or UNSET, each.invoice or UNSET)
 
     async def together(self, call: Call, subject: Subject) -> TogetherView | None:
-        """The other dates of a booking that the same person still has."""
+        """The other dates of a booking that the same person still has, or that were called off."""
         registration, language = subject.registration, self._pages.language(call)
         if subject.seat is not None:
             return None
         found = await self._all.dates.of(registration)
         if len(found) == 1:
             return None
-        signer, yours = self._core.signer, [each for each in found if each.registration.status in ACTIVE]
+        signer, yours = self._core.signer, [each for each in found if each.stands]
         now_ms = self._core.ports.clock.now_ms()
         returned = [each for each in yours if may_give_back(each, now_ms)]
         dates = [
-            (
+            OtherDate(
                 day_and_time(each.event.spec.starts_local, language),
                 signer.link(each.registration.id, each.registration.holder),
+                each.is_called_off,
             )
-            for each in yours
-            if each.registration.id != registration.id
+            for each in found
+            if each.registration.status in ACTIVE and each.registration.id != registration.id
         ]
         sums = (
             sum(each.registration.total_minor() for each in yours),
@@ -277,11 +286,10 @@ class BookingPages:
         if whole and yours[0] not in returned:  # the course has begun
             returned, back = [], ""
         returns = [day_and_time(each.event.spec.starts_local, language) for each in returned]
-        first, own = (
-            BookedSpec(each.registration, each.event.spec)
-            for each in (yours[0] if yours else found[0], DateTogether(registration, subject.entry.event))
-        )
-        terms = date_terms(own, first, now_ms, language) if whole else ""
+        own, terms = DateTogether(registration, subject.entry.event), ""
+        if whole and own.stands:
+            this, first = (BookedSpec(each.registration, each.event.spec) for each in (own, yours[0]))
+            terms = date_terms(this, first, now_ms, language)
         returns = returns if len(returns) > 1 else []
         return TogetherView(dates, total, due, online, returns, back, whole, terms)
 

@@ -27,7 +27,7 @@ from veltrix.domain.event import (
 )
 from veltrix.domain.refunds import promised_now, promised_until
 from veltrix.domain.registration import PaymentMethod
-from veltrix.formats import minute, money, span, zone_label
+from veltrix.formats import day_and_time, minute, money, span, zone_label
 from veltrix.formatted_text import as_html
 from veltrix.ports.queries import PoolView
 from veltrix.refund_terms import refund_terms
@@ -135,7 +135,8 @@ def event_view(
     closed, opens, opens_ms = "", "", _opens_ms(spec, now_ms, tickets)
     full = False
     if event.status is not EventStatus.OPEN or opens_ms is None:
-        closed = text["not_open_closed" if opens_ms is None else f"not_open_{event.status.value}"]
+        closed = date_cancelled(event, language)
+        closed = closed or text["not_open_closed" if opens_ms is None else f"not_open_{event.status.value}"]
         tickets = [each._replace(note="", live=False) for each in tickets]
     elif opens_ms > now_ms:
         opens = text["opens"].format(time=minute(opens_ms, spec.time_zone, language))
@@ -178,6 +179,14 @@ def event_view(
         returning=returning_terms(spec, language, now_ms),
         names=spec.attendee_names,
     )
+
+
+def date_cancelled(event: Event, language: str) -> str:
+    """That one date of a series was cancelled, and which; empty for other events."""
+    if event.status is not EventStatus.CANCELLED or not event.spec.is_date:
+        return ""
+    words: str = texts(language, "pages")["date_cancelled"]
+    return words.format(date=day_and_time(event.spec.starts_local, language))
 
 
 def returning_terms(spec: EventSpec, language: str, now_ms: int, course_ms: int | None = None) -> str:

@@ -43,7 +43,7 @@ from veltrix.refund_terms import refund_terms
 from veltrix.registration.bodies.personal_data import RegistrationData
 from veltrix.registration.bodies.responses import arrival_text, is_unknown
 from veltrix.registration.links import Links
-from veltrix.registration.pages.event_view import paragraphs, transfer_is_late
+from veltrix.registration.pages.event_view import date_cancelled, paragraphs, transfer_is_late
 from veltrix.registration.pages.ticket_types import ON_SALE, AppliedCode, CategoryView, TicketTypes
 from veltrix.texts import texts
 
@@ -364,7 +364,8 @@ class RegistrationViewer:
         registration, event, text = self._registration, self._event, self._text
         status, zone = registration.status, event.spec.time_zone
         if event.status is EventStatus.CANCELLED:
-            return RegistrationStatus.CANCELLED, text["lead_event_cancelled"]
+            lead = date_cancelled(event, self._language) or text["lead_event_cancelled"]
+            return RegistrationStatus.CANCELLED, lead
         if event.status is EventStatus.ENDED and status in ACTIVE:
             return status, text["not_open_ended"]
         if status is RegistrationStatus.HELD:

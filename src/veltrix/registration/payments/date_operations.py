@@ -9,7 +9,7 @@ from msgspec import UNSET, UnsetType
 
 from veltrix.domain.event import Text
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import ACTIVE, RegistrationStatus
+from veltrix.domain.registration import RegistrationStatus
 from veltrix.ports.access import Scope
 from veltrix.registration.bodies.payments import TextOut
 from veltrix.registration.commands.core import Core
@@ -162,7 +162,7 @@ class DateOperations:
             if subject.link is not None:
                 shown.link = signer.link(registration.id, registration.holder)
             dates.append(shown)
-        total_minor = sum(each.total_minor for each in dates if each.status in ACTIVE)
+        total_minor = sum(each.registration.total_minor() for each in found if each.stands)
         currency = own.seats[0].currency
         return DatesTogetherOut(dates, currency, total_minor, owed_together(found))
 
