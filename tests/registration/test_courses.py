@@ -195,3 +195,32 @@ async def test_a_cancelled_date_is_no_part_of_the_course_any_more():
         assert [each["due_minor"] for each in paid["dates"]] == [0] * 5
         gone = await house.public.post(f"/r/{links[1]}/dates/cancel", data={"key": strong_key()})
         assert gone.status_code == 303, gone.text
+
+
+async def test_a_parent_books_several_dates_with_a_child():
+    """Each has their kind of ticket. A date that is nearly full limits only those who choose it."""
+    kinds = [
+        {"key": key, "title": key.title(), "price": {"amount_minor": price_minor}}
+        for key, price_minor in (("std", 2500), ("child", 1000))
+    ]
+    async with a_house() as house:
+        room = {"categories": kinds, "pools": [{"key": "main", "capacity": 2}]}
+        series = await a_series(house, event=await house.open_event(**TIMES, **(PRICED | room)))
+        events, page = [each["event"] for each in await dates_of(house, series)], f"/e/acme/{series}/dates"
+        assert (await house.register(events[0])).status_code == 201
+        assert re.findall(r'name="n\.(\w+)"[^>]*max="2"', (await house.public.get(page)).text) == [
+            "std",
+            "child",
+        ]
+        chosen = {"n.std": "1", "n.child": "1", f"d.{events[1]}": "1", f"d.{events[2]}": "1"}
+        for other, said in (
+            ({f"d.{events[0]}": "1"}, "Not enough room on Tuesday, 18\xa0March 2031, 19:00: 1 left."),
+            ({"n.std": "0", "n.child": ""}, "Please choose a ticket."),
+        ):
+            shown = (await house.public.get(page, params=chosen | other)).text
+            assert (said in shown, 'name="email"' in shown) == (True, False)
+        shown = (await house.public.get(page, params=chosen)).text
+        assert re.findall(r"\d × [^<]+", shown) == ["2 × Std, €25.00", "2 × Child, €10.00"]
+        assert re.search(r"Total: <strong>([^<]+)", shown)[1] == "€70.00"
+        booked = await house.public.post(page, data=hidden(shown) | ADA)
+        assert "All dates together: €70.00" in (await house.public.get(booked.headers["location"])).text

@@ -14,6 +14,7 @@ from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor
+from veltrix.domain.event import Event, EventSpec
 from veltrix.domain.identifiers import SERIES
 from veltrix.domain.refunds import course_returns_ms
 from veltrix.domain.registration import ACTIVE, PaymentMethod
@@ -36,11 +37,19 @@ from veltrix.registration.http.requests import Answer, Call
 from veltrix.registration.http.url_repair import parameters
 from veltrix.registration.http.who import Who
 from veltrix.registration.invoices.details import DetailsOperations
+from veltrix.registration.online_payment.accounts import Accounts
 from veltrix.registration.organizer.all_dates import AllDates
 from veltrix.registration.pages.course_terms import BookedSpec, date_terms
 from veltrix.registration.pages.event_page import next_key, seat_form
 from veltrix.registration.pages.event_view import EventPageView, WayToPay, event_view, returning_terms
-from veltrix.registration.pages.forms import body_of, copy_first, faults_by_field, seats_asked
+from veltrix.registration.pages.forms import (
+    COUNT,
+    body_of,
+    copy_first,
+    faults_by_field,
+    seats_asked,
+    take_counts,
+)
 from veltrix.registration.pages.pages import REDRAW, Pages
 from veltrix.registration.pages.registration_page import RegistrationPages
 from veltrix.registration.pages.series_page import SeriesPages, takes_several
@@ -154,13 +163,49 @@ def _choices(
     ]
 
 
-def _lines(dates: Sequence[EventView], ticket: CategoryView, count: int, language: str) -> list[str]:
-    """What is ordered, as on a receipt: a line for each price."""
-    prices = Counter(_price_minor(each, ticket) for each in dates)
+def _lines(dates: Sequence[EventView], tickets: Sequence[CategoryView], language: str) -> list[str]:
+    """What is ordered, as on a receipt: a line for each kind of ticket and price."""
+    prices = Counter(
+        (ticket.title, _price_minor(each, ticket), ticket.currency) for ticket in tickets for each in dates
+    )
     return [
-        f"{number * count} × {ticket.title}, {money(price_minor, ticket.currency, language)}"
-        for price_minor, number in prices.items()
+        f"{number} × {title}, {money(price_minor, currency, language)}"
+        for (title, price_minor, currency), number in prices.items()
     ]
+
+
+def _take_tickets(values: dict[str, str], spec: EventSpec) -> list[str]:
+    """Give the form its seats, and return the kind of each. Where people have one ticket at most, they choose
+    a `ticket`, and otherwise how many of each kind."""
+    most = limits.SEATS_PER_REGISTRATION_MAX
+    if "ticket" in values:
+        values[COUNT + values["ticket"][:64]] = str(seats_asked(values, most))
+    take_counts(values, spec)
+    return [key for index in range(seats_asked(values, most)) if (key := values.get(f"s{index}.category"))]
+
+
+def _offer(date: EventView, event: Event, language: str, now_ms: int, room: EventView) -> EventPageView:
+    """A date as the model for all, with as many tickets at most as another one has `room` for."""
+    shown = event_view(event, language, now_ms, date.pools, 0)
+    return shown._replace(
+        addons=[],
+        on_sale=[each._replace(choice=None) for each in shown.on_sale],
+        seats_most=event_view(room.event, language, now_ms, room.pools, 0).seats_most,
+    )
+
+
+def _missing(
+    dates: Sequence[EventView], tickets: Sequence[CategoryView], most: int, language: str
+) -> list[str]:
+    """Why this choice cannot be ordered."""
+    words = texts(language, "pages")
+    found = [words[name] for name, chosen in (("several_none", dates), ("no_ticket", tickets)) if not chosen]
+    found += [
+        words["several_room"].format(date=day_and_time(each.event.spec.starts_local, language), free=free)
+        for each in dates
+        if (free := places_of(each).free) < len(tickets)
+    ]
+    return found or ([words["several_most"].format(most=most)] if len(tickets) > most else [])
 
 
 def _seen(date: EventView) -> str:
@@ -191,7 +236,9 @@ class BookingPages:
         operations: BookingOperations,
         details: DetailsOperations,
         all_dates: AllDates,
+        accounts: Accounts,
     ) -> None:
+        self._accounts = accounts
         self._core = core
         self._pages = pages
         self._series = series
@@ -203,10 +250,11 @@ class BookingPages:
 
     @html_page("GET", "/e/{organizer}/{slug}/dates", "datesPage", Who.EVERYBODY)
     async def show(self, call: Call) -> Answer:
-        """Choose dates and a ticket; then see what they cost together, and order."""
+        """Choose dates and tickets; then see what they cost together, and order."""
         given = parameters(call.scope)
-        chosen = [name for name in given if name.startswith(_DATE)]
-        return await self._page(call, given, orders=bool(chosen) and "ticket" in given)
+        return await self._page(
+            call, given, orders=any(name == "ticket" or name.startswith(COUNT) for name in given)
+        )
 
     @html_page("POST", "/e/{organizer}/{slug}/dates", "datesForm", Who.EVERYBODY, "dates_refused")
     async def book(self, call: Call) -> Answer:
@@ -248,8 +296,7 @@ class BookingPages:
         """What the form asks for: the same tickets and answers for every date. Raises `Problem`."""
         events = [name.removeprefix(_DATE) for name in values if name.startswith(_DATE)]
         spec = (await self._core.event_cache.find(events[0] if events else "")).event.spec
-        for index in range(seats_asked(values, limits.SEATS_PER_REGISTRATION_MAX)):
-            values[f"s{index}.category"] = values.get("ticket", "")[:64]
+        _take_tickets(values, spec)
         each = body_of(values, spec, self._pages.language(call))
         dates = [DateIn(event, each.seats, each.answers) for event in events]
         return BookingBody(each.contact, dates, each.payment or UNSET, each.invoice or UNSET)
@@ -336,18 +383,20 @@ class BookingPages:
         await self._pages.brand(call, organizer, free[0].event.id)
         event, language = self._pages.translated(call, free[0].event), self._pages.language(call)
         now_ms, terms = self._core.ports.clock.now_ms(), event.spec.payment
-        shown = event_view(event, language, now_ms, free[0].pools, 0)
-        shown = shown._replace(addons=[], on_sale=[each._replace(choice=None) for each in shown.on_sale])
-        ticket = next((each for each in shown.on_sale if each.key == values.get("ticket")), None)
+        room = (min if whole else max)(free, key=lambda each: places_of(each).free)
+        shown = _offer(free[0], event, language, now_ms, room)
+        on_sale = {each.key: each for each in shown.on_sale}
+        keys = _take_tickets(values, event.spec)
+        tickets = [on_sale[key] for key in keys] if on_sale.keys() >= set(keys) else []
         ours = [each for each in free if "all" in values or _DATE + each.event.id in values]
         course_ms = course_returns_ms(min(free, key=_starts_ms).event.spec) if whole else None
-        priced = shown.on_sale if ticket is None else [ticket]
+        missing = _missing(ours, tickets, shown.seats_most, language) if orders else []
+        # Whoever has filled in the form keeps it, and reads there which date was refused.
+        orders = orders and bool(ours and tickets) and (call.method == "POST" or not missing)
+        priced = [each for each in shown.on_sale if not orders or each in tickets]
         dates = _choices(free, ours, priced, language, now_ms, course_ms)
-        chosen = [each for each in dates if each.chosen]
         errors = {} if problem is None else faults_by_field(explain(problem.errors, language), language)
-        count, key = seats_asked(values, shown.seats_most), "" if ticket is None else ticket.key
-        seats = [seat_form(values, index, errors, key, shown) for index in range(count)]
-        total = 0 if ticket is None else sum(_price_minor(each, ticket) for each in ours) * count
+        total = sum(_price_minor(each, ticket) for each in ours for ticket in tickets)
         details = await self._details.offered(organizer)
         return self._pages.refilled(
             call,
@@ -357,22 +406,21 @@ class BookingPages:
             event=shown,
             here=f"/e/{organizer}/{series}",
             dates=dates,
-            chosen=chosen,
-            ticket=ticket,
-            seats=seats,
+            chosen=[each for each in dates if each.chosen],
+            counts=Counter(each.key for each in tickets or shown.on_sale[:1]),
+            seats=[seat_form(values, index, errors, each.key, shown) for index, each in enumerate(tickets)],
+            missing=missing,
             whole=whole,
             prices=_prices(shown, free if whole else free[:1], language),
             changed=changed,
-            lines=_lines(ours, ticket, count, language) if ticket else [],
-            orders=orders and bool(chosen) and ticket is not None,
-            total=amount(total, ticket.currency, language) if ticket else "",
+            lines=_lines(ours, tickets, language),
+            orders=orders,
+            total=amount(total, tickets[0].currency, language) if tickets else "",
             owes=total > 0,
             ways=_ways(shown),
-            practice=terms is not None
-            and terms.online is not None
-            and not await self._core.takes_money(free[0].event),
+            caution=await self._accounts.caution(organizer) if terms and terms.online else "",
             key=values.get("key") or self._pages.new_key(),
-            currency=ticket.currency if ticket and total else "",
+            currency=tickets[0].currency if total else "",
             invoices=None if details is None else (details.country, details.receipts),
             address_above=limits.INVOICE_ADDRESS_ABOVE_MINOR,
             words=texts(language, "invoices")["page"],
