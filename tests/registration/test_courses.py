@@ -12,7 +12,9 @@ from tests.registration.test_bookings import book, booking
 from tests.registration.test_online_payment import a_shop, begun, eventually, noticed
 from tests.registration.test_series import a_series, settled
 from tests.registration.test_series import dates as dates_of
+from tests.registration.test_series_dates import registration
 from veltrix.domain import limits
+from veltrix.domain.event import instant_ms
 from veltrix.registration.pages import series_page
 
 ADA = {"name": "Ada", "email": "ada@example.org", "payment": "at_door"}
@@ -224,3 +226,29 @@ async def test_a_parent_books_several_dates_with_a_child():
         assert re.search(r"Total: <strong>([^<]+)", shown)[1] == "€70.00"
         booked = await house.public.post(page, data=hidden(shown) | ADA)
         assert "All dates together: €70.00" in (await house.public.get(booked.headers["location"])).text
+
+
+async def test_refunds_for_a_course_count_from_its_first_date():
+    """Three days before it begins, half comes back for every date, as all pages said before."""
+    steps = [{"hours": 168, "percent": 100}, {"hours": 24, "percent": 50}]
+    async with a_house() as house:
+        series, events = await a_course(house, returning=True, refund_steps=steps)
+        chosen = {"n.std": "1"} | {f"d.{each}": "1" for each in events}
+        order = (await house.public.get(f"/e/acme/{series}/dates", params=chosen)).text
+        links = [
+            each["link"] for each in (await book(house, booking(events, payment="at_door"))).json()["dates"]
+        ]
+        for shown in (
+            order,
+            *[(await house.public.get(each)).text for each in (f"/e/{events[-1]}", f"/r/{links[-1]}")],
+        ):
+            assert re.findall(r"price until \w+, (\d+)\sMarch", shown) == ["11", "17"]
+        ids = [(await registration(house, each))["id"] for each in links]
+        paid = await house.organizer.post(
+            f"/v1/registrations/{ids[0]}/dates/payments", json={"amount_minor": 15000}
+        )
+        assert paid.is_success, paid.text
+        now_ms = house.clock.now_ms
+        ahead_ms = instant_ms("2031-03-15T19:00", "UTC") - now_ms()
+        house.clock.now_ms = lambda: now_ms() + ahead_ms
+        assert "€75.00 comes back in all." in (await house.public.get(f"/r/{links[-1]}")).text

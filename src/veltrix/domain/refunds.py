@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence, Set
 from dataclasses import replace
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec import UNSET
 
@@ -32,9 +32,22 @@ _COIN_OF_THOUSANDTHS: Final = 10
 """Payment providers move no smaller amounts of currencies with three digits, nor parts of an ariary."""
 
 
-def promised_now(spec: EventSpec) -> tuple[PromisedRefund, ...]:
+class Course(NamedTuple):
+    """When a course begins that is sold only as a whole, and until when it can be given back: see
+    `course_returns_ms`."""
+
+    starts_ms: int
+    returns_ms: int
+
+    @classmethod
+    def beginning_with(cls, first: EventSpec) -> Course:
+        """The course with this first date."""
+        return cls(first.starts_ms(), course_returns_ms(first))
+
+
+def promised_now(spec: EventSpec, lead_ms: int = 0) -> tuple[PromisedRefund, ...]:
     """What the event promises to whoever registers now, the earliest time first. After the time until which
-    tickets can be given back, nothing comes back."""
+    tickets can be given back, nothing comes back. `lead_ms`: see `Payment`."""
     if not spec.returning or not spec.refund_steps:
         return ()
     starts_ms, ends_ms = spec.starts_ms(), spec.returning_ends_ms()
@@ -45,7 +58,11 @@ def promised_now(spec: EventSpec) -> tuple[PromisedRefund, ...]:
             promised.append(PromisedRefund(ends_ms, step.percent))
             break
         promised.append(PromisedRefund(until_ms, step.percent))
-    return tuple(promised)
+    return tuple(PromisedRefund(each.until_ms - lead_ms, each.percent) for each in promised)
+
+
+def _promised_now_to(spec: EventSpec, found: Registration) -> tuple[PromisedRefund, ...]:
+    return promised_now(spec, 0 if found.payment is UNSET else found.payment.lead_ms or 0)
 
 
 def course_returns_ms(first: EventSpec) -> int:
@@ -72,9 +89,11 @@ def promised_to(spec: EventSpec, found: Registration) -> tuple[PromisedRefund, .
     to a later day; the earliest time first."""
     own = UNSET if found.payment is UNSET else found.payment.promised
     if own is UNSET:  # the organizer decides, unless everything comes back for everybody
-        return tuple(each for each in promised_now(spec) if each.percent == _ALL)
+        return tuple(each for each in _promised_now_to(spec, found) if each.percent == _ALL)
     best: list[PromisedRefund] = []
-    for each in sorted({*own, *promised_now(spec)}, key=lambda step: (-step.until_ms, -step.percent)):
+    for each in sorted(
+        {*own, *_promised_now_to(spec, found)}, key=lambda step: (-step.until_ms, -step.percent)
+    ):
         if not best or each.percent > best[-1].percent:
             best.append(each)
     return tuple(reversed(best))
@@ -90,7 +109,7 @@ def percent_back(spec: EventSpec, found: Registration, now_ms: int) -> int | Non
     nothing was promised, and not everything comes back for everybody."""
     if may_return_moved(spec, found, now_ms):
         return _ALL
-    present = percent_of(promised_now(spec), now_ms)
+    present = percent_of(_promised_now_to(spec, found), now_ms)
     if found.payment is UNSET or found.payment.promised is UNSET:
         return _ALL if present == _ALL else None
     return max(present, percent_of(found.payment.promised, now_ms))

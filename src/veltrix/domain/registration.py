@@ -148,7 +148,8 @@ class Payment:
     `overdue`: its places are still held, although their time is over. `opened` is an online payment.
     `returned` is what was given back since rules version 7, the oldest first. `promised` says what comes back
     for tickets that are given back, the earliest time first. `practice`: no money moved, and the tickets open
-    no door. `bought_ms` is when the ticket was bought, in log time, if it was passed on since.
+    no door. `bought_ms` is when the ticket was bought, in log time, if it was passed on since. `lead_ms`:
+    it is a date of a course that begins so much earlier, and all times for refunds count from then.
     """
 
     method: PaymentMethod
@@ -161,6 +162,18 @@ class Payment:
     promised: tuple[PromisedRefund, ...] | UnsetType = UNSET
     practice: bool | UnsetType = UNSET
     bought_ms: int | UnsetType = UNSET
+    lead_ms: int | UnsetType = UNSET
+
+    def passed_on(self, paid_minor: int, money: tuple[Money, ...]) -> Payment:
+        """The payment of a ticket that takes this money along to somebody else, on the same terms."""
+        return Payment(
+            self.method,
+            paid_minor,
+            money or UNSET,
+            promised=self.promised,
+            practice=self.practice,
+            lead_ms=self.lead_ms,
+        )
 
     def last_cash_minor(self) -> int:
         """The cash that was recorded at the door last. Only that can be taken back as a mistake: money is

@@ -82,11 +82,12 @@ def payment_of(context: Context, body: Register) -> Payment | UnsetType:
     spec = context.event.event.spec
     if spec.payment is None:
         return UNSET
-    promised = promised_now(spec) or UNSET
-    if body.payment is not UNSET:
-        return Payment(body.payment, promised=promised)
-    late = [PaymentMethod.TRANSFER] if _transfers_ended(context) else []
-    return next((Payment(method, promised=promised) for method in (*_offered(context), *late)), UNSET)
+    method = body.payment
+    if method is UNSET:
+        late = [PaymentMethod.TRANSFER] if _transfers_ended(context) else []
+        method = next(iter((*_offered(context), *late)), UNSET)
+    promised = promised_now(spec, body.lead_ms or 0) or UNSET
+    return UNSET if method is UNSET else Payment(method, promised=promised, lead_ms=body.lead_ms)
 
 
 def confirm_hold(context: Context, body: ConfirmHold) -> Decided:

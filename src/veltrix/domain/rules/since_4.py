@@ -40,7 +40,6 @@ from veltrix.domain.registration import (
     SEATED,
     AddOn,
     AddOnStatus,
-    Payment,
     Registration,
     RegistrationStatus,
     Seat,
@@ -446,13 +445,7 @@ def _split(context: Context, body: Transfer, found: Registration, ticket: Seat) 
         kept_minor = owed_first(old) if unpaid_last else old.total_minor()
         moved_minor = max(0, min(new.total_minor(), found.payment.paid_minor - kept_minor))
         old.payment, moved = without_money(found.payment, moved_minor)
-        new.payment = Payment(
-            found.payment.method,
-            moved_minor,
-            tuple(moved) or UNSET,
-            promised=found.payment.promised,
-            practice=found.payment.practice,
-        )
+        new.payment = found.payment.passed_on(moved_minor, tuple(moved))
     if found.status is RegistrationStatus.HELD:
         new.hold_number, new.hold_deadline_ms = 1, found.hold_deadline_ms
         if is_paid(new):

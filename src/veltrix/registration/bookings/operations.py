@@ -14,6 +14,7 @@ from veltrix.domain.event import EventSpec
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.registration import PaymentMethod, RegistrationStatus, Source
 from veltrix.domain.rules.bookings import BOOKINGS
+from veltrix.domain.rules.version_8 import VERSION_8
 from veltrix.formats import day_and_time
 from veltrix.ports.access import Scope
 from veltrix.registration.bodies.registrations import (
@@ -145,12 +146,29 @@ class BookingOperations:
                 await self._envelope(call, request, entry, body, index, booking)
                 for index, entry in enumerate(entries)
             ]
+            await self._count_from_first(entries, envelopes)
             record = await self._bookings.take(organizer, booking, envelopes)
         else:
             record = await self._bookings.advance(known)
         if record.value.stage in _OVER:
             raise Problem("dates_refused", errors=await self._refused(record.value, call.language))
         return record
+
+    async def _count_from_first(self, entries: list[CachedEvent], envelopes: list[Envelope]) -> None:
+        """Let the times for refunds count from the first date of each course that is sold only as a whole."""
+        first_ms = dict[str, int]()
+        pairs = sorted(zip(entries, envelopes, strict=True), key=lambda pair: pair[0].event.spec.starts_ms())
+        for entry, envelope in pairs:
+            spec = entry.event.spec
+            if spec.series is None or spec.payment is None:
+                continue
+            if spec.series.id not in first_ms:
+                if not await self._core.is_alone(entry.event):
+                    first_ms[spec.series.id] = spec.starts_ms()
+                continue
+            await self._core.rules.require(entry.partition, VERSION_8)
+            assert isinstance(envelope.body, Register)
+            envelope.body.lead_ms = spec.starts_ms() - first_ms[spec.series.id]
 
     async def _refused(self, booking: Booking, language: str) -> list[FaultAt]:
         """The dates that cannot be booked, and why."""

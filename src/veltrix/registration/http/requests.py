@@ -16,6 +16,7 @@ import msgspec
 from starlette.types import Message, Receive, Scope, Send
 
 from veltrix.domain.event import EventSpec, OfSeries
+from veltrix.domain.refunds import Course
 from veltrix.ports.access import ApiKey
 from veltrix.ports.branding import NO_BRANDING
 from veltrix.registration.http import headers
@@ -136,11 +137,11 @@ class Call:
     organizer's `branding`. `sites` may show this page in a frame. `caution` names the text that says why
     nobody pays real money for the event online. `invoices` is set if people can get some: the seller's
     country, and whether they are receipts. `series` is set when a series changes one of its dates.
-    `course_ms` is set if the event is sold only with others: until when all can be given back.
+    `course` is set if the event is sold only with others.
     """
 
     __slots__ = (
-        "_first_message", "branding", "caution", "course_ms", "event_language", "headers", "invoices", "key",
+        "_first_message", "branding", "caution", "course", "event_language", "headers", "invoices", "key",
         "languages", "method", "operation", "params", "receive", "scope", "series", "sites", "still", "trace",
         "trace_id",
     )  # fmt: skip
@@ -163,7 +164,7 @@ class Call:
         self.sites: tuple[str, ...] = ()
         self.invoices: tuple[str, bool] | None = None
         self.caution = ""
-        self.course_ms: int | None = None
+        self.course: Course | None = None
         self.series: OfSeries | None = None
         pairs: list[tuple[bytes, bytes]] = scope["headers"]
         self.headers = dict(pairs)

@@ -16,7 +16,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.event import Event, EventSpec
 from veltrix.domain.identifiers import SERIES
-from veltrix.domain.refunds import course_returns_ms
+from veltrix.domain.refunds import Course
 from veltrix.domain.registration import ACTIVE, PaymentMethod
 from veltrix.domain.rules.bookings import awaits_payment
 from veltrix.formats import amount, day_and_time, money
@@ -146,7 +146,7 @@ def _choices(
     tickets: Sequence[CategoryView],
     language: str,
     now_ms: int,
-    course_ms: int | None,
+    course: Course | None,
 ) -> list[DateChoice]:
     """The dates as the page shows them, with these tickets."""
     return [
@@ -156,7 +156,7 @@ def _choices(
             str(places_of(each).free),
             each in chosen,
             _other_prices(each, tickets, language),
-            returning_terms(each.event.spec, language, now_ms, course_ms),
+            returning_terms(each.event.spec, language, now_ms, course),
             _seen(each),
         )
         for each in free
@@ -389,12 +389,12 @@ class BookingPages:
         keys = _take_tickets(values, event.spec)
         tickets = [on_sale[key] for key in keys] if on_sale.keys() >= set(keys) else []
         ours = [each for each in free if "all" in values or _DATE + each.event.id in values]
-        course_ms = course_returns_ms(min(free, key=_starts_ms).event.spec) if whole else None
+        course = Course.beginning_with(min(free, key=_starts_ms).event.spec) if whole else None
         missing = _missing(ours, tickets, shown.seats_most, language) if orders else []
         # Whoever has filled in the form keeps it, and reads there which date was refused.
         orders = orders and bool(ours and tickets) and (call.method == "POST" or not missing)
         priced = [each for each in shown.on_sale if not orders or each in tickets]
-        dates = _choices(free, ours, priced, language, now_ms, course_ms)
+        dates = _choices(free, ours, priced, language, now_ms, course)
         errors = {} if problem is None else faults_by_field(explain(problem.errors, language), language)
         total = sum(_price_minor(each, ticket) for each in ours for ticket in tickets)
         details = await self._details.offered(organizer)

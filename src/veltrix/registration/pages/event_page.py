@@ -16,7 +16,7 @@ from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.domain.event import Event, EventSpec, EventStatus, QuestionScope
 from veltrix.domain.identifiers import EVENT, SERIES, is_id
 from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.refunds import course_returns_ms
+from veltrix.domain.refunds import Course
 from veltrix.domain.registration import PaymentMethod, Source
 from veltrix.formats import amount, clock_time, whole
 from veltrix.ports.queries import EventView
@@ -191,7 +191,7 @@ class EventPages:
             call.branding,
             call.sites,
             call.caution,
-            call.course_ms,
+            call.course,
             is_framed(call),
             is_light(call),
             _shows_seats_only(call),
@@ -319,7 +319,7 @@ class EventPages:
         details = await self._details.offered(view.event.organizer)
         call.invoices = None if details is None else (details.country, details.receipts)
         course = await self._core.course_of(view.event)
-        call.course_ms = course_returns_ms(course[0].spec) if course else None
+        call.course = Course.beginning_with(course[0].spec) if course else None
         terms = view.event.spec.payment
         if terms is not None and terms.online is not None:
             call.caution = await self._accounts.caution(view.event.organizer)
@@ -424,9 +424,9 @@ def _for_reader(
     call: Call, shown: EventPageView, values: dict[str, str], language: str, spec: EventSpec, now_ms: int
 ) -> EventPageView:
     """The event for this reader."""
-    if call.course_ms is not None:
+    if call.course is not None:
         closed = shown.closed or texts(language, "pages")["several_whole_only"]
-        returning = returning_terms(spec, language, now_ms, call.course_ms)
+        returning = returning_terms(spec, language, now_ms, call.course)
         shown = shown._replace(closed=closed, returning=returning)
     if call.caution == NOT_SET_UP:
         ways = [each for each in shown.ways_to_pay if each.value != PaymentMethod.ONLINE]

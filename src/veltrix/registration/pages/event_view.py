@@ -25,7 +25,7 @@ from veltrix.domain.event import (
     Text,
     Window,
 )
-from veltrix.domain.refunds import promised_now, promised_until
+from veltrix.domain.refunds import Course, promised_now, promised_until
 from veltrix.domain.registration import PaymentMethod
 from veltrix.formats import day_and_time, minute, money, span, zone_label
 from veltrix.formatted_text import as_html
@@ -189,14 +189,15 @@ def date_cancelled(event: Event, language: str) -> str:
     return words.format(date=day_and_time(event.spec.starts_local, language))
 
 
-def returning_terms(spec: EventSpec, language: str, now_ms: int, course_ms: int | None = None) -> str:
+def returning_terms(spec: EventSpec, language: str, now_ms: int, course: Course | None = None) -> str:
     """Until when tickets can be given back, and what people get for them. Empty if they cannot be.
-    `course_ms`: until when they can be, if that is decided by other dates, see `course_returns_ms`."""
+    Of a `course`, the first date decides that."""
     ends_ms, promised = spec.returning_ends_ms(), promised_now(spec)
-    if not spec.returning or course_ms == 0:
+    if not spec.returning or (course is not None and not course.returns_ms):
         return ""
-    if course_ms is not None:
-        ends_ms, promised = course_ms, promised_until(promised, course_ms)
+    if course is not None:
+        ends_ms = course.returns_ms
+        promised = promised_until(promised_now(spec, spec.starts_ms() - course.starts_ms), ends_ms)
     back = refund_terms(promised, now_ms, spec.time_zone, language)
     if ends_ms is None or (back and now_ms < ends_ms):
         return back
