@@ -185,6 +185,7 @@ async def test_a_cancelled_date_is_no_part_of_the_course_any_more():
         assert (await house.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
         for page in (f"/r/{links[0]}", f"/e/{events[0]}"):
             assert "cancelled the date on Tuesday, 18\xa0March 2031" in (await house.public.get(page)).text
+        assert "You keep the others." in (await house.public.get(f"/r/{links[0]}")).text
         page = (await house.public.get(f"/r/{links[1]}")).text
         assert re.findall(r'([^>]+)</a> <span class="badge plain">Cancelled', page) == [
             "Tuesday, 18\xa0March 2031, 19:00"

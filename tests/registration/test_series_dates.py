@@ -185,6 +185,23 @@ async def test_a_cancelled_date_can_be_exchanged():
         assert moved.status_code == 303, moved.text
 
 
+async def test_who_has_their_money_back_pays_for_another_date():
+    """The page says so before, and there is no ticket until they have paid."""
+    async with a_house() as house:
+        _, events = await a_course(house, categories=EVENT["categories"], **TERMS)
+        made = (await house.register(events[0], person("Ada", payment="transfer"))).json()
+        path = f"/v1/registrations/{made['registration']['id']}"
+        assert (await house.organizer.post(f"{path}/payments", json={"amount_minor": 2500})).is_success
+        assert (await house.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
+        assert "goes along" in (await house.public.get(f"/r/{made['link']}")).text
+        assert (await house.organizer.post(f"{path}/payments", json={"amount_minor": -2500})).is_success
+        page = (await house.public.get(f"/r/{made['link']}")).text
+        assert ("you pay €25.00 for another one" in page, "goes along" in page) == (True, False)
+        moved = await take(house, made["link"], events[1])
+        new = await registration(house, moved.headers["location"].split("/r/")[1].partition("?")[0])
+        assert (new["status"], new["payment"]["due_minor"]) == ("held", 2500)
+
+
 @pytest.mark.parametrize("hours", [100_000, None])
 async def test_it_is_too_late_or_not_allowed(hours):
     """Then the page offers nothing, and the form is refused."""

@@ -6,7 +6,7 @@ from typing import Any
 
 from msgspec import UNSET
 
-from veltrix.formats import day_and_time
+from veltrix.formats import amount, day_and_time
 from veltrix.registration.commands.core import Core
 from veltrix.registration.http.operations import html_page
 from veltrix.registration.http.problems import Problem
@@ -15,7 +15,7 @@ from veltrix.registration.http.who import Who
 from veltrix.registration.pages.pages import Pages
 from veltrix.registration.pages.registration_page import RegistrationPages
 from veltrix.registration.registrations.actions import Registrations, Subject
-from veltrix.registration.series.date_changes import DateChanges
+from veltrix.registration.series.date_changes import DateChanges, due_again_minor
 from veltrix.registration.series.places import places_of
 from veltrix.texts import texts
 
@@ -39,8 +39,9 @@ class DatePages:
         own_page.add_part("other_dates", self.part)
 
     async def part(self, call: Call, subject: Subject) -> dict[str, Any] | None:
-        """The `dates` to choose from: event, when, and how many places are left; or the one that they have
-        taken `instead`; or `why` they cannot. None if the registration cannot change."""
+        """The `dates` to choose from: event, when, and how many places are left, with what is `due` there
+        again; or the one that they have taken `instead`; or `why` they cannot. None if the registration
+        cannot change."""
         if subject.seat is not None:
             return None
         if instead := await self._instead(call, subject):
@@ -55,7 +56,9 @@ class DatePages:
             (each.event.id, day_and_time(each.event.spec.starts_local, language), places_of(each).free)
             for each in found
         ]
-        return {"dates": dates, "instead": None, "why": ""}
+        due_minor = due_again_minor(subject.registration)
+        due = amount(due_minor, subject.registration.seats[0].currency, language) if due_minor else ""
+        return {"dates": dates, "instead": None, "why": "", "due": due}
 
     async def _why_not(self, call: Call, subject: Subject) -> str:
         """Why somebody cannot change where others can."""

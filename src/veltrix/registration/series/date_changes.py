@@ -149,7 +149,7 @@ class DateChanges:
         if found is None:
             raise Problem("unknown_registration")
         if "made" not in state:
-            state["confirmed"] = found.status is RegistrationStatus.CONFIRMED
+            state["confirmed"] = found.status is RegistrationStatus.CONFIRMED and not due_again_minor(found)
             state["made"] = await self._taken_once(running, found)
             return 0
         if "money" not in state:
@@ -263,6 +263,14 @@ class DateChanges:
 def booking_of(job: str) -> str:
     """The booking that a new date belongs to, while it is held until what was paid has gone along."""
     return BOOKING + job.partition("_")[2]
+
+
+def due_again_minor(found: Registration) -> int:
+    """What is to be paid for another date, if the money for this one has gone back, as it does when the date
+    is cancelled."""
+    if found.payment is UNSET or not found.payment.returned:
+        return 0
+    return max(0, sum(each.price_minor for each in found.active_seats()) - found.payment.paid_minor)
 
 
 def money_of(found: Registration) -> Iterator[Money]:
