@@ -126,6 +126,7 @@ class CardPages:
         found = [
             each for each in await self._cards.visits.of_card(event.organizer, card.id) if each.id in used
         ]
+        found.sort(key=lambda each: each.value.starts_ms, reverse=True)
         booked = [each for each in found if each.value.starts_ms > now_ms]
         taken = {each.value.date for each in booked}
         paid = card.payment_state() is not PaymentState.DUE
