@@ -100,6 +100,19 @@ async def test_the_organizer_reads_what_a_whole_course_costs():
         await settled(house, series)
         assert "Course: €1,600.00 for 8 dates" in await ada.open(f"/console/events/{event}/tickets")
         assert "Course: €1,600.00 for 8 dates" in await ada.open(f"/console/series/{series}/calendar")
+        last = (await dates(house, series))[-1]["event"]
+        assert (await house.organizer.post(f"/v1/events/{last}/cancel")).is_success
+        assert "Course: €1,400.00 for 7 dates" in await ada.open(f"/console/series/{series}/calendar")
+
+
+async def test_the_page_of_a_series_says_what_cannot_be_practised():
+    """Changes of date, and the visits of a card."""
+    async with a_console() as (house, _, browser):
+        ada = await browser()
+        assert (await house.organizer.put("/v1/payment-account", json={"provider": "practice"})).is_success
+        body = {"event": await a_course(house, payment={"online": {}}), "rule": "FREQ=WEEKLY;COUNT=2"}
+        series = (await house.organizer.post("/v1/series", json=body)).json()["id"]
+        assert "a practice card books no dates" in await ada.open(f"/console/series/{series}")
 
 
 async def test_a_rule_that_the_form_cannot_show_ends_as_it_says():

@@ -8,7 +8,7 @@ from typing import Any, Final
 from zoneinfo import ZoneInfo
 
 from veltrix.console.common.course_prices import prices_for
-from veltrix.console.common.events import event_of
+from veltrix.console.common.events import event_of, practises
 from veltrix.console.common.forms import new_key, price_of
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.setup.series_calendar import Planned, fields_of, planned, rule_of
@@ -122,6 +122,7 @@ class SeriesPages:
             cards=await visitor.api.get(f"/v1/series/{series['id']}/cards"),
             tickets=[each for each in event["categories"] if each["addon_to"] is None],
             series=series,
+            practising=dated is not None and await practises(visitor, event),
             draft=draft and draft["event"],
             rule=calendar_text(_calendar_of(series), visitor.language),
             month=month_name(first, visitor.language),
@@ -181,7 +182,8 @@ class SeriesPages:
         """The form about an event or a series, with its dates once they are planned."""
         new = what["id"].startswith("evt_")
         starts = datetime.fromisoformat(calendar.starts)
-        count = 0 if plan is None or plan.faults else sum(on for _, on in plan.dates)
+        gone = set() if new else await _cancelled_of(visitor, what)
+        count = 0 if plan is None or plan.faults else sum(on for at, on in plan.dates if at not in gone)
         dated = what if new else await _next_of(visitor, what)
         return visitor.page(
             "repeat.html",
@@ -223,6 +225,12 @@ async def _next_of(visitor: Visitor, series: dict[str, Any]) -> dict[str, Any] |
     """The event of the next date."""
     found = await visitor.api.get("/v1/events", series=series["id"], limit=1)
     return next(iter(found["items"]), None)
+
+
+async def _cancelled_of(visitor: Visitor, series: dict[str, Any]) -> set[str]:
+    """Which times of the calendar were cancelled."""
+    found = await visitor.api.get(f"/v1/series/{series['id']}/dates", limit=limits.PAGE_MAX_ROWS)
+    return {each["planned_at"] for each in found["items"] if each["status"] == "cancelled"}
 
 
 def _calendar_of(series: dict[str, Any]) -> Calendar:
