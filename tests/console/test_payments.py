@@ -17,6 +17,7 @@ from tests.registration.test_online_payment import begun, bought, eventually
 from tests.registration.test_payment_questions import Desk
 from tests.registration.test_payments import TERMS, paid_by_transfer
 from tests.registration.test_refund_files import IBAN, Office
+from tests.registration.test_refunds import gone_back
 from veltrix.domain.identifiers import received_id
 from veltrix.formats import calendar_day
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
@@ -487,24 +488,24 @@ async def test_the_end_of_practice_names_the_sales_that_it_stops():
 
 
 async def test_the_console_says_what_was_promised_back():
-    """It cannot be kept, and a moved event that is cancelled returns everything."""
+    """It goes back by itself and cannot be kept, and a moved event that is cancelled returns everything."""
     provider = SimulatedProvider()
     async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
         await house.adopted()
         await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
         event = await house.open_event(payment={"online": {}})
         made = [await bought(house, event, name) for name in ("Ada", "Bo")]
-        for _, link in made:
-            provider.pay((await begun(house, link))["id"])
+        payments = [(await begun(house, link))["id"] for _, link in made]
+        for (_, link), payment in zip(made, payments, strict=True):
+            provider.pay(payment)
             await house.public.get(f"/r/{link}/paid")
         await house.organizer.patch(f"/v1/events/{event}", json={"venue": "New Barn"})
         ada = made[0][0]
         await house.organizer.post(f"/v1/registrations/{ada}/cancel")
         owner = await browser()
         text = await owner.open(f"/console/events/{event}/people/{ada}")
-        assert "€25.00 was promised when" in text
         assert "Keep it" not in text
-        assert "Give it back" in text
+        await gone_back(provider, payments[0], 2500)
         await owner.open(f"/console/events/{event}")
         asks = await owner.client.post(f"/console/events/{event}", data=owner.hidden() | {"action": "cancel"})
         assert "Everybody gets their money back, as was promised when the event was moved" in asks.text

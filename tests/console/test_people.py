@@ -547,7 +547,7 @@ async def test_whoever_cancels_a_paid_ticket_reads_what_was_paid():
         ada, path = await browser(), f"/console/events/{event}/people/{made['id']}"
         await ada.open(path)
         await ada.send({"action": "cancel"}, path)
-        assert "€119.00 was paid. You decide afterwards what of it goes back" in ada.asked
+        assert "€119.00 was paid. What was promised goes back in any case" in ada.asked
 
 
 async def test_a_wrong_address_is_corrected_and_not_passed_on():

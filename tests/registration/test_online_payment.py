@@ -179,6 +179,16 @@ async def test_a_lost_notice_costs_minutes_however_often_people_come_back():
         assert len(await house.documents.due("online_payment", soon_ms, 1)) == 1
 
 
+async def refund_is(house, event, refund, *states):
+    """Wait until a refund of the event's newest payment is in one of these states."""
+
+    async def has():
+        listed = (await house.organizer.get(f"/v1/events/{event}/online-payments")).json()["items"]
+        return any(each["id"] == refund and each["state"] in states for each in listed[0]["refunds"])
+
+    await eventually(has)
+
+
 async def test_a_refund_goes_back_the_way_the_money_came():
     """It is taken from the registration first. One that the bank returns days later is owed again."""
     async with a_shop() as (house, provider, event):
@@ -196,18 +206,12 @@ async def test_a_refund_goes_back_the_way_the_money_came():
             found = (await house.organizer.get(f"/v1/registrations/{registration}")).json()
             return found["registration"]["payment"]["paid_minor"]
 
-        async def refund_is(state):
-            async def has():
-                listed = await house.organizer.get(f"/v1/events/{event}/online-payments")
-                return listed.json()["items"][0]["refunds"][0]["state"] == state
-
-            await eventually(has)
-
-        await refund_is("on_its_way")
+        refund = made.json()["refunds"][0]["id"]
+        await refund_is(house, event, refund, "on_its_way", "done")
         await noticed(house, payment["id"])
-        await refund_is("done")
+        await refund_is(house, event, refund, "done")
         assert await paid_minor() == 1500
-        provider.fail_refund(made.json()["refunds"][0]["id"])
+        provider.fail_refund(refund)
         await noticed(house, payment["id"])
 
         async def owed_again():

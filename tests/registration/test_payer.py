@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from tests.registration.house import a_house
-from tests.registration.test_online_payment import a_shop, eventually, noticed, practised
+from tests.registration.test_online_payment import a_shop, eventually, noticed, practised, refund_is
 from tests.registration.test_refunds import STEPS, gone_back, paid
 from tests.registration.test_series_changes import letters
 from veltrix.notification.mail.seat_lines import balance_of
@@ -29,7 +29,7 @@ async def test_who_paid_hears_of_refunds_for_a_ticket_that_was_passed_on(whole):
     async with a_shop() as (house, provider, event):
         registration, _, payment = await paid(house, provider, event)
         own = await refunded(house, registration, payment, 100)
-        await gone_back(provider, payment, 100)
+        await refund_is(house, event, own, "on_its_way", "done")
         assert letters(house) == [], "the registration's own mail says it"
         seats = (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"][
             "seats"
@@ -45,6 +45,7 @@ async def test_who_paid_hears_of_refunds_for_a_ticket_that_was_passed_on(whole):
         assert (to, subject) == ("ada@example.org", "Money back: Party")
         assert "€10.00 is on its way back" in text
         assert "Bo" not in text
+        await refund_is(house, event, refund, "on_its_way", "done")
         provider.fail_refund(refund)
         await noticed(house, payment)
         await eventually(lambda: told(house, 2))
@@ -68,17 +69,18 @@ async def test_the_page_of_who_paid_says_what_became_of_the_money():
         listed = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         (holder,) = [each["id"] for each in listed if each["contact"]["name"] == "Bo"]
         await house.organizer.post(f"/v1/registrations/{holder}/cancel")
+        await gone_back(provider, payment, 1250)  # as was promised
         text = html.unescape((await house.public.get(page)).text)
         assert "A ticket that you had paid and passed on was cancelled." in text
         assert (
-            "The organizer still has to decide how much of the €25.00 that you had paid comes back." in text
+            "The organizer still has to decide how much of the €12.50 that you had paid comes back." in text
         )
         returned = await house.organizer.post(f"/v1/registrations/{holder}/money-returns", json={})
         assert returned.status_code == 200, returned.text
         await gone_back(provider, payment, 2500)
         await eventually(lambda: told(house))
         text = html.unescape((await house.public.get(page)).text)
-        assert "€25.00 that you had paid was sent back on" in text
+        assert text.count("€12.50 that you had paid was sent back on") == 2
         assert "Bo" not in re.sub(r"<[^>]*>", "", text)
 
 

@@ -6,9 +6,11 @@ import re
 import pytest
 
 from tests.registration.browser import browser, needs_browser
-from tests.registration.house import person, strong_key
+from tests.registration.house import a_house, person, strong_key
 from tests.registration.test_browser import served
 from tests.registration.test_online_payment import a_shop, begun, bought, came, eventually, noticed, practised
+from tests.registration.test_payments import TERMS
+from tests.registration.test_refund_files import Office
 
 STEPS = {"refund_steps": [{"hours": 24, "percent": 50}]}
 
@@ -80,6 +82,16 @@ async def test_what_was_promised_goes_back_before_the_organizer_decides_the_rest
             f"/v1/registrations/{registration}/money-returns", headers={"idempotency-key": strong_key()}
         )
         await gone_back(provider, payment, 2500)
+
+
+async def test_what_was_promised_is_named_until_it_is_sent():
+    """On the page of somebody who paid by transfer, after the organizer cancelled the ticket."""
+    async with a_house() as house:
+        office = Office(house, await house.open_event(**TERMS, **STEPS))
+        ada = await office.paid("Ada")
+        await office.cancel(ada)
+        page = await house.public.get(f"/r/{house.service.core.signer.link(ada['id'], 1)}?lang=en")
+        assert "At least €12.50 comes back: that was promised." in page.text
 
 
 async def test_the_total_says_what_is_kept_of_a_ticket():
