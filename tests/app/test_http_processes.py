@@ -1,4 +1,4 @@
-"""How the deciding process sees its HTTP processes."""
+"""How the deciding process sees its child processes."""
 
 from __future__ import annotations
 
@@ -6,12 +6,15 @@ import asyncio
 import socket
 from typing import Any
 
+import msgspec
 import pytest
 
+from veltrix.app.children.facts import Incoming, Outgoing
+from veltrix.app.children.link import Link
+from veltrix.app.children.pool import Child
 from veltrix.app.http_processes.child import FarLog
-from veltrix.app.http_processes.facts import Incoming, Outgoing
-from veltrix.app.http_processes.link import Link
 from veltrix.app.http_processes.parent import OpenCommands
+from veltrix.app.notice_process.child import Held
 from veltrix.domain import limits
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.outcomes import Decision, Outcome
@@ -32,6 +35,32 @@ def test_a_rush_does_not_seem_over_between_two_groups():
     assert commands.most(1.5) == 20
     commands.add(2.0)
     assert commands.most(2.0) == 2
+
+
+def test_a_rush_is_over_for_notices_when_no_facts_come():
+    """Their process learns with the facts how many wait. Nothing tells it that the last ones are answered."""
+    held = Held()
+    assert held.count(0.0) == 0
+    held.tell(20, 1.0)
+    assert [held.count(1.4), held.count(2.0)] == [20, 0]
+
+
+async def test_a_process_that_is_slow_to_tell_its_metrics_keeps_the_last(monkeypatch: pytest.MonkeyPatch):
+    """If it were left out, it would count as ended, and from then on twice."""
+    told = {"veltrix_decisions_total": [(("accepted",), 7.0)]}
+    answers = [msgspec.msgpack.encode(told), asyncio.Future()]
+    loop, (ours, theirs) = asyncio.get_running_loop(), socket.socketpair()
+    _, link = await loop.create_connection(lambda: Link({}, lambda: None), sock=ours)
+    handlers = {"values": lambda _: answers.pop(0)}
+    _, other = await loop.create_connection(lambda: Link(handlers, lambda: None), sock=theirs)
+    process: Any = None
+    child = Child("http-1", process, link, serving=True)
+    await child.measure()
+    monkeypatch.setattr(limits, "METRICS_WAIT_S", 0)
+    await child.measure()
+    assert child.values == told
+    link.close()
+    other.close()
 
 
 def test_a_lost_reply_does_not_keep_a_rush_alive():

@@ -5,11 +5,12 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import re
 import signal
 import subprocess
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -117,11 +118,15 @@ class Platform:
         serving = [each for each in (first, *first.children(recursive=True)) if "serve" in each.cmdline()]
         serving[-1].send_signal(number)
 
-    def http_processes(self) -> list[psutil.Process]:
-        """The processes that answer HTTP requests for the platform."""
+    def children(self, kind: str = "") -> list[psutil.Process]:
+        """Its processes beside the deciding one: all, or those for `http` or for `notice`s."""
         assert self.process is not None
-        children = psutil.Process(self.process.pid).children(recursive=True)
-        return [each for each in children if "veltrix.app.http_processes.child" in each.cmdline()]
+        found = []
+        for each in psutil.Process(self.process.pid).children(recursive=True):
+            with suppress(psutil.NoSuchProcess):
+                if any(re.fullmatch(rf"veltrix\.app\.{kind}\w+\.child", word) for word in each.cmdline()):
+                    found.append(each)
+        return found
 
     async def kill(self) -> None:
         """kill -9."""

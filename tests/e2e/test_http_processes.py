@@ -20,12 +20,13 @@ SETTINGS = {
     "VELTRIX_HTTP_STREAMS_MAX": str(STREAMS),
 }
 REGISTERED = 'veltrix_commands_accepted_total{kind="register"}'
+PLANNED = 'veltrix_notices_planned_total{kind="confirmed"}'
 
 
 @pytest.mark.parametrize("platform", [SETTINGS], indirect=True, ids=["two"])
 async def test_several_http_processes_are_one_platform(platform: Platform) -> None:
-    """They share rate limits, streams with their limit, and metrics. One that is killed is replaced, and none
-    outlives the platform."""
+    """They share rate limits, streams with their limit, and metrics, also with the process for notices. One
+    that is killed is replaced, and none outlives the platform or ends before it."""
     key = await platform.key()
     event = await platform.open_event(key)
     path = f"/v1/events/{event}/registrations"
@@ -46,8 +47,14 @@ async def test_several_http_processes_are_one_platform(platform: Platform) -> No
                         return seen
         return seen
 
+    [sender] = platform.children("notice")
+    sender.suspend()  # it loses the facts that are on their way when it is killed
+    for each in platform.children("http"):
+        each.terminate()  # as systemd does with all processes; the deciding one says when to stop
     streams = [asyncio.create_task(free_seats()) for _ in range(6)]
     assert await asyncio.gather(*map(register, range(PEOPLE))) == [201] * PEOPLE
+    sender.kill()
+    await until(lambda: len(platform.mails()) == PEOPLE, "the mails, from another process")
     async with asyncio.timeout(90):
         await asyncio.gather(*streams)
         opened = 0
@@ -58,15 +65,17 @@ async def test_several_http_processes_are_one_platform(platform: Platform) -> No
     assert opened <= STREAMS
 
     assert await _metric(platform, REGISTERED) == PEOPLE
+    assert await _metric(platform, PLANNED) == PEOPLE
     async with platform.organizer(key) as http:  # it looks for everything in the log that names the person
         erased = await http.post(
             f"/v1/events/{event}/erasures", json={"email": person(1)["contact"]["email"]}
         )
     assert erased.status_code == 200, erased.text
-    first, second = platform.http_processes()
+    await until(lambda: not platform.mails("person1@"), "the erasure of the mail")
+    first, second = platform.children("http")
     first.kill()
     await until(
-        lambda: len(platform.http_processes()) == 2 and first not in platform.http_processes(),
+        lambda: len(platform.children("http")) == 2 and first not in platform.children("http"),
         "another HTTP process",
     )
     assert await _metric(platform, REGISTERED) == PEOPLE, "a counter fell"
@@ -75,9 +84,9 @@ async def test_several_http_processes_are_one_platform(platform: Platform) -> No
     assert 429 in answers
     assert answers.count(201) <= 200 - PEOPLE, "each process gave a whole burst"
 
-    left = platform.http_processes()
+    left = platform.children()
     await platform.kill()
-    await until(lambda: not any(each.is_running() for each in left), "the end of the HTTP processes")
+    await until(lambda: not any(each.is_running() for each in left), "the end of all processes")
     assert second in left
     assert not psutil.pid_exists(first.pid)
 

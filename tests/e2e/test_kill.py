@@ -70,7 +70,7 @@ class Crowd:
 async def test_acknowledged_commands_survive_kill_9(platform: Platform) -> None:
     """Under load and killed at random moments: nothing acknowledged is lost, doubled or reordered.
 
-    With processes for HTTP, these are killed too, and replaced without a restart of the platform.
+    With processes for HTTP and notices, these are killed too, and replaced without a restart of the platform.
     """
     seed = int(os.environ.get("VELTRIX_TEST_SEED", str(random.SystemRandom().randrange(10**6))))
     sys.stdout.write(f"seed {seed}, {ROUNDS} kills\n")
@@ -85,7 +85,7 @@ async def test_acknowledged_commands_survive_kill_9(platform: Platform) -> None:
         await crowd.until_answered(enough)
         await asyncio.sleep(chance.random() * 0.02)
         if platform.settings[HTTP] != "0" and chance.random() < 0.5:
-            chance.choice(platform.http_processes()).kill()
+            chance.choice(platform.children()).kill()
             continue
         crowd.up.clear()
         await platform.kill()

@@ -154,7 +154,7 @@ async def test_a_collector_that_is_away_costs_nobody_anything(tmp_path: Path, co
                 page = (await http.get("/metrics")).text
                 if 'veltrix_spans_total{outcome="dropped"} 0.0' not in page:
                     break
-        processes = len(platform.http_processes())
+        processes = len(platform.children())
     finally:
         assert await platform.stop() == 0
     said = [line for line in platform.tail if "spans do not reach the collector" in line]

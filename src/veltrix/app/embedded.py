@@ -11,7 +11,6 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from veltrix.adapters.generations import renumbered
-from veltrix.adapters.isolation import Processes
 from veltrix.adapters.memory import MemoryFeed, MemoryReplies
 from veltrix.adapters.sql.access import SqlAccess
 from veltrix.adapters.sql.documents import SqlDocuments
@@ -39,12 +38,12 @@ from veltrix.app.http_processes.messages import Status
 from veltrix.app.http_processes.parent import HttpProcesses, Served
 from veltrix.app.http_server import connections_of
 from veltrix.app.log_check import LogCheck
-from veltrix.app.notification_ports import optional_stores_of
+from veltrix.app.notice_process.parent import NoticeProcess
+from veltrix.app.notification import NoticePorts, notification_of
 from veltrix.app.people_search import people_search
 from veltrix.app.registration import RegistrationPorts, registration_of
-from veltrix.app.service_settings import channel_of, notification_config, passes_of, registration_settings
+from veltrix.app.service_settings import channel_of, passes_of, registration_settings
 from veltrix.app.telemetry import embedded_metrics, tracer_of, watch_bounds, watch_registration, watch_storage
-from veltrix.app.throttle import MailThrottle
 from veltrix.config import Config
 from veltrix.console.common.sign_in import SignIns
 from veltrix.domain import limits
@@ -60,8 +59,6 @@ from veltrix.ports.log import Appended, Log, Record
 from veltrix.ports.people_search import PeopleSearch
 from veltrix.ports.system import Clock, Entropy
 from veltrix.processing.service import ProcessingService
-from veltrix.registration.invoices.mailed import MailedInvoices
-from veltrix.registration.records.brandings import BrandingStore
 
 if TYPE_CHECKING:
     from veltrix.registration.service import RegistrationService
@@ -73,7 +70,7 @@ class Platform:
 
     registration: RegistrationService | HttpProcesses
     processing: ProcessingService
-    notification: NotificationService
+    notification: NotificationService | NoticeProcess
     metrics: Metrics
     connections: Connections | None
     erasure_check: ErasureCheck
@@ -83,7 +80,7 @@ class Platform:
 
     async def start(self) -> None:
         """Start notification, then processing, then registration: each needs the ones started before it."""
-        watch_bounds(self.metrics, self.processing.bounded() | self.notification.bounded())
+        watch_bounds(self.metrics, self.processing.bounded())
         started = await self.erasure_check.before_reading()
         await self.notification.start()
         if not started:
@@ -187,6 +184,13 @@ class _Stores:
             signer=signer,
         )
 
+    def notice_ports(self, ports: RegistrationPorts, channel: MailTransport) -> NoticePorts:
+        """What notification works on."""
+        return NoticePorts(
+            *(self.notices, self.ledger, ports.feed, self.vault, self.documents, self.notification_settings),
+            *(channel, ports.clock, ports.entropy, ports.signer),
+        )
+
 
 @asynccontextmanager
 async def embedded(config: Config, port: int, http: HttpProcesses | None = None) -> AsyncIterator[Platform]:
@@ -232,9 +236,15 @@ async def embedded(config: Config, port: int, http: HttpProcesses | None = None)
         else:
             registration = http
             http.offer(Served(config, port, ports, stores.append_all, addresses, metrics, status))
-        notification = _notification(
-            config, port, stores, ports, lambda: registration.held, channel, metrics, tracer, stack
-        )
+        notification: NotificationService | NoticeProcess
+        if http is None or http.notices is None:
+            notice_ports = stores.notice_ports(ports, channel)
+            notification = notification_of(
+                config, port, notice_ports, lambda: registration.held, metrics, tracer, stack
+            )
+        else:
+            notification = http.notices
+            notification.offer(config, port, ports)
         erasure_check = ErasureCheck(log, stores.ledger, stores.vault, processing)
         background = _checker(stores, clock, metrics, log.identity.partitions), disk.run, jumps.run
         yield Platform(
@@ -264,43 +274,6 @@ def _registration(
     service = registration_of(config, port, ports, settings, metrics, tracer, stack)
     watch_registration(metrics, service)
     return service
-
-
-def _notification(
-    config: Config,
-    port: int,
-    stores: _Stores,
-    ports: RegistrationPorts,
-    held: Callable[[], int],
-    channel: MailTransport,
-    metrics: Metrics,
-    tracer: Tracer,
-    stack: AsyncExitStack,
-) -> NotificationService:
-    throttle = MailThrottle(ports.clock, held, config.notification.rush_delay_s)
-    brandings = BrandingStore(stores.documents, ports.signer, ports.entropy, ports.clock)
-    attachments = MailedInvoices(
-        stores.vault, stores.documents, brandings, ports.signer, ports.entropy, Processes(1)
-    )
-    stack.push_async_callback(attachments.close)
-    return NotificationService(
-        notices=stores.notices,
-        queries=stores.ledger,
-        feed=ports.feed,
-        vault=stores.vault,
-        mail=[channel],
-        clock=ports.clock,
-        entropy=ports.entropy,
-        settings=notification_config(config, port, ports.signer),
-        stores=optional_stores_of(config, stores.notification_settings, stores.notices, stack),
-        brandings=brandings,
-        attachments=attachments,
-        throttle=throttle.between,
-        before_sending=throttle.before_sending,
-        requests_first=throttle.requests_first,
-        metrics=metrics,
-        tracer=tracer,
-    )
 
 
 def _checker(

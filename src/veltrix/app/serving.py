@@ -1,4 +1,4 @@
-"""Runs `veltrix serve`: begins to listen, starts HTTP processes, and runs the platform behind them."""
+"""Runs `veltrix serve`: begins to listen, starts child processes, and runs the platform behind them."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from veltrix.adapters.sqlite.database import check_space, check_version
 from veltrix.app.data_directory import DataDirectory
 from veltrix.app.http_processes.parent import HttpProcesses
 from veltrix.app.http_server import listen_on, open_to, served, steady_loop, uncancel
+from veltrix.app.notice_process.parent import NoticeProcess
 from veltrix.app.process import http_processes_of
 from veltrix.config import Config
 from veltrix.domain import limits
@@ -79,10 +80,11 @@ async def serve(config: Config, *, ready: Callable[[Started], None] | None = Non
         port = listener.getsockname()[1]
         lock.publish(config.http.url(port), config.http.local_url(port))
         count = http_processes_of(config.http)
-        http = HttpProcesses(listener, count, config.data.directory) if count else None
+        notices = NoticeProcess() if count >= limits.NOTICE_PROCESS_FROM else None
+        http = HttpProcesses(listener, count, config.data.directory, notices) if count else None
         if http is not None:
             await http.launch()
-        from veltrix.app.embedded import embedded  # takes a second, in which the HTTP processes load theirs
+        from veltrix.app.embedded import embedded  # takes a second, in which the children load theirs
 
         async with embedded(config, port, http) as platform:
             await platform.start()

@@ -1,4 +1,4 @@
-"""Throttles notifications while HTTP requests wait, as both share one event loop."""
+"""Throttles notifications while HTTP requests wait, as both share one machine, or even one event loop."""
 
 from __future__ import annotations
 

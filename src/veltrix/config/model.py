@@ -133,7 +133,7 @@ class Http:
         Integer(0, limits.HTTP_PROCESSES_MAX),
         None,
         "Processes that answer HTTP requests beside the one that decides (`veltrix serve`); with 0 that one "
-        "does both.",
+        "does both. From 2 on, notices have a process of their own too.",
         derived="half of the cores, at most 4",
     )
     backlog: int = setting(
@@ -252,7 +252,7 @@ class Notification:
         Duration(0.0, 3600.0),
         limits.RUSH_DELAY_S,
         "How long mails wait while many people register at once (`veltrix serve`). After that, mails and "
-        "answers share the processor.",
+        "answers share the machine.",
     )
 
 

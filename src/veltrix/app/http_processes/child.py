@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import os
 import socket
 import sys
 from collections.abc import Callable, Sequence
@@ -12,14 +11,12 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-import msgspec
-
 from veltrix.adapters.memory import MemoryFeed
-from veltrix.adapters.sqlite import SqliteLedger, SqliteVault
 from veltrix.adapters.system import SystemClock, SystemEntropy
+from veltrix.app.children.facts import Incoming
+from veltrix.app.children.inside import connected, inherited, ledger_and_vault
+from veltrix.app.children.link import Far, Handler, Link, unpickled
 from veltrix.app.data_directory import signer_of
-from veltrix.app.http_processes.facts import Incoming
-from veltrix.app.http_processes.link import Far, Link, unpickled
 from veltrix.app.http_processes.messages import Setup, Status
 from veltrix.app.http_processes.shared_times import SharedTimes
 from veltrix.app.http_server import connections_of, open_to, served
@@ -30,7 +27,6 @@ from veltrix.app.telemetry import embedded_metrics, tracer_of, watch_registratio
 from veltrix.config import Config
 from veltrix.domain import limits
 from veltrix.observability.logging import configure
-from veltrix.observability.merged import values_of
 from veltrix.observability.metrics import Metrics
 from veltrix.ports.feed import Reply
 from veltrix.ports.log import Appended, LogIdentity, LogRecord, Record
@@ -111,21 +107,6 @@ class FarReplies:
         self.receive = receive
 
 
-class SharedVault(SqliteVault):
-    """Reads keys from the file. The deciding process makes and destroys them: its file has one writer."""
-
-    far: Far
-
-    async def reserve(self, count: int) -> list[tuple[str, bytes]]:
-        """Create keys."""
-        made: list[tuple[str, bytes]] = await self.far.reserve(count)
-        return made
-
-    async def destroy(self, key_ids: Sequence[str]) -> None:
-        """Overwrite keys."""
-        await self.far.destroy(key_ids)
-
-
 class _HttpProcess:
     """The process while it runs."""
 
@@ -139,18 +120,15 @@ class _HttpProcess:
         self._status = Status({}, "", ())
         self._stop = asyncio.Event()
 
-    async def run(self, connection: socket.socket) -> None:
+    async def run(self, connection: int) -> None:
         """Serve until the deciding process says stop, or ends."""
         facts = Incoming()
-        handlers = {
+        handlers: dict[str, Handler] = {
             "replies": lambda content: self._replies.receive(facts.replies(content)),
             "facts": lambda content: self._feed.hand_out(facts.published(content)),
             "status": lambda content: self._learn(unpickled(content)),
-            "values": lambda _: msgspec.msgpack.encode(values_of(self._metrics.read())),
-            "stop": lambda _: self._stop.set(),
         }
-        loop = asyncio.get_running_loop()
-        _, link = await loop.create_connection(lambda: Link(handlers, lambda: os._exit(0)), sock=connection)
+        link = await connected(connection, handlers, self._metrics, self._stop)
         setup: Setup = unpickled(await link.ask("setup", None))
         logging = setup.config.logging
         configure(logging.level, logging.format, sys.stderr)
@@ -202,12 +180,7 @@ async def _ports(
     link: Link, setup: Setup, feed: MemoryFeed, replies: FarReplies, stack: AsyncExitStack
 ) -> RegistrationPorts:
     config, clock = setup.config, SystemClock()
-    directory = config.data.directory
-    ledger = await SqliteLedger.open(directory / "ledger.db", clock=clock, read_only=True)
-    stack.push_async_callback(ledger.close)
-    vault = await SharedVault.open(directory / "vault.db")
-    stack.push_async_callback(vault.close)
-    vault.far = Far(link, "vault")
+    ledger, vault = await ledger_and_vault(config.data.directory, link, clock, stack)
 
     def far(name: str) -> Any:
         return Far(link, name)
@@ -237,12 +210,6 @@ def _share_of(config: Config, processes: int) -> Config:
     return replace(config, http=replace(http, held_requests_max=held, streams_max=streams))
 
 
-def _inherited(number: int) -> socket.socket:
-    inherited = socket.socket(fileno=number)
-    inherited.setblocking(False)
-    return inherited
-
-
 def main() -> None:
     """Run with the numbers of inherited files: the connection to the deciding process, what rate limits
     share, and the listening sockets."""
@@ -250,8 +217,8 @@ def main() -> None:
     raise_file_limit()
 
     async def run() -> None:
-        process = _HttpProcess([_inherited(each) for each in listeners], SharedTimes(times))
-        await process.run(_inherited(connection))
+        process = _HttpProcess([inherited(each) for each in listeners], SharedTimes(times))
+        await process.run(connection)
 
     run_on_fast_loop(run())
 

@@ -1,4 +1,4 @@
-"""Sends replies and published facts to HTTP processes, each fact once.
+"""Sends replies and published facts to child processes, each fact once.
 
 The fact that answers a command comes with its reply, and again when it is published, which is how all
 processes learn of it. So the deciding process encodes it once, and who has got it already gets its number.
@@ -75,7 +75,7 @@ class Outgoing:
 
 
 class Incoming:
-    """The end of an HTTP process."""
+    """The end of a child process."""
 
     def __init__(self) -> None:
         self._received: defaultdict[int, dict[int, NumberedFact]] = defaultdict(dict)

@@ -17,7 +17,7 @@ import msgspec
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import Unavailable
 
-_log = get_logger("http_processes")
+_log = get_logger("serve")
 
 _SIZE: Final = Struct("<I")
 _ANSWER: Final = ""

@@ -1,0 +1,69 @@
+"""What every child process does: it connects to the deciding process, and opens the files that it reads."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import signal
+import socket
+from collections.abc import Mapping, Sequence
+from contextlib import AsyncExitStack
+from pathlib import Path
+
+import msgspec
+
+from veltrix.adapters.sqlite import SqliteLedger, SqliteVault
+from veltrix.app.children.link import Far, Handler, Link
+from veltrix.observability.merged import values_of
+from veltrix.observability.metrics import Metrics
+from veltrix.ports.system import Clock
+
+
+class SharedVault(SqliteVault):
+    """Reads keys from the file. The deciding process makes and destroys them: its file has one writer."""
+
+    far: Far
+
+    async def reserve(self, count: int) -> list[tuple[str, bytes]]:
+        """Create keys."""
+        made: list[tuple[str, bytes]] = await self.far.reserve(count)
+        return made
+
+    async def destroy(self, key_ids: Sequence[str]) -> None:
+        """Overwrite keys."""
+        await self.far.destroy(key_ids)
+
+
+def inherited(number: int) -> socket.socket:
+    """The socket that this process got under a number."""
+    found = socket.socket(fileno=number)
+    found.setblocking(False)
+    return found
+
+
+async def connected(
+    number: int, handlers: Mapping[str, Handler], metrics: Metrics, stop: asyncio.Event
+) -> Link:
+    """The link to the deciding process, which reads `metrics` and sets `stop`. This process ends with it."""
+    loop = asyncio.get_running_loop()
+    # systemd sends it to all processes at once; the deciding one stops the others in order.
+    loop.add_signal_handler(signal.SIGTERM, lambda: None)
+    common: dict[str, Handler] = {
+        "values": lambda _: msgspec.msgpack.encode(values_of(metrics.read())),
+        "stop": lambda _: stop.set(),
+    }
+    link = Link({**handlers, **common}, lambda: os._exit(0))
+    await loop.create_connection(lambda: link, sock=inherited(number))
+    return link
+
+
+async def ledger_and_vault(
+    directory: Path, link: Link, clock: Clock, stack: AsyncExitStack
+) -> tuple[SqliteLedger, SharedVault]:
+    """The files that the deciding process writes and this one reads; `stack` closes them."""
+    ledger = await SqliteLedger.open(directory / "ledger.db", clock=clock, read_only=True)
+    stack.push_async_callback(ledger.close)
+    vault = await SharedVault.open(directory / "vault.db")
+    stack.push_async_callback(vault.close)
+    vault.far = Far(link, "vault")
+    return ledger, vault

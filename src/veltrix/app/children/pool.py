@@ -1,0 +1,156 @@
+"""Starts child processes of one kind, replaces those that end, and stops them."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+import sys
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext, suppress
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+import msgspec
+
+from veltrix.app.children.link import Handler, Link
+from veltrix.app.process import child_environment
+from veltrix.domain import limits
+from veltrix.observability.merged import Values
+from veltrix.ports.errors import Unavailable
+
+_decode_values: Final = msgspec.msgpack.Decoder(Values).decode
+
+
+@dataclass(slots=True)
+class Child:
+    """One process. It is `serving` once it has said so, and `values` are its metrics."""
+
+    address: str
+    process: asyncio.subprocess.Process
+    link: Link
+    serving: bool = False
+    values: Values = field(default_factory=dict)
+
+    async def measure(self) -> None:
+        """Ask for `values`. Those of the last time stay if it does not answer soon."""
+        if self.serving:
+            with suppress(TimeoutError, Unavailable):
+                async with asyncio.timeout(limits.METRICS_WAIT_S):
+                    self.values = _decode_values(await self.link.ask("values", None))
+
+
+@dataclass(frozen=True, slots=True)
+class Kind:
+    """A kind of child process: `module` is run, and has `stopping_s` to end when it is told to.
+
+    `handlers` returns those for the messages of the process with an address. `ended` is called with its
+    address and, unless it was told to stop, a reason. `files` gives what a process inherits beside its link.
+    """
+
+    name: str
+    module: str
+    stopping_s: float
+    handlers: Callable[[str], Mapping[str, Handler]]
+    ended: Callable[[str, str], None]
+    files: Callable[[], AbstractContextManager[Sequence[int]]] = lambda: nullcontext(())
+    environment: Mapping[str, str] = field(default_factory=dict)
+
+
+class Pool:
+    """A number of processes of one kind. `children` has those that run, by address."""
+
+    def __init__(self, kind: Kind, count: int) -> None:
+        self.children: dict[str, Child] = {}
+        self._kind = kind
+        self._count = count
+        self._started = 0
+        self._tasks: list[asyncio.Task[None]] = []
+        self._stopping = False
+        self._launched = asyncio.Event()
+        self._ready = asyncio.Event()
+
+    async def launch(self) -> None:
+        """Start the processes. They load their code while this one loads its own and opens its stores."""
+        self._tasks = [
+            asyncio.create_task(self._keep_running(), name=f"{self._kind.name}-process/{number}")
+            for number in range(self._count)
+        ]
+        await self._reached(self._launched)
+
+    async def serving(self) -> bool:
+        """Wait until a process serves; False if none can start."""
+        return await self._reached(self._ready)
+
+    async def ended(self) -> None:
+        """Return when no process can run any more."""
+        await asyncio.wait(self._tasks)
+
+    async def stop(self) -> None:
+        """Let them finish their work, and end them. Safe to call twice."""
+        self._stopping = True
+        children = list(self.children.values())
+        for child in children:
+            if child.serving:
+                child.link.tell("stop", None)
+            else:  # it has no work yet, and may wait for a setup that never comes
+                child.link.close()
+        if children:
+            ends = [asyncio.create_task(child.process.wait()) for child in children]
+            await asyncio.wait(ends, timeout=self._kind.stopping_s)
+            for child in children:
+                if child.process.returncode is None:
+                    child.process.kill()
+            await asyncio.gather(*ends)
+        for task in self._tasks:
+            task.cancel()
+        await asyncio.gather(*self._tasks, return_exceptions=True)
+
+    async def _reached(self, event: asyncio.Event) -> bool:
+        """Wait for an event; returns whether it came before a task ended."""
+        waiting = asyncio.create_task(event.wait())
+        await asyncio.wait([waiting, *self._tasks], return_when=asyncio.FIRST_COMPLETED)
+        waiting.cancel()
+        return event.is_set()
+
+    async def _keep_running(self) -> None:
+        """Run a process, and another one whenever it ends."""
+        failures = 0
+        while not self._stopping:
+            child = await self._launch()
+            code = await child.process.wait()
+            child.link.close()
+            del self.children[child.address]
+            self._kind.ended(child.address, "" if self._stopping else f"exit code {code}")
+            failures = 0 if child.serving else failures + 1
+            if failures >= limits.PROCESS_STARTS_MAX and not self._ready.is_set():
+                return
+            await asyncio.sleep(min(limits.BACKOFF_MAX_S, limits.BACKOFF_MIN_S * 2 ** min(failures, 16)))
+
+    async def _launch(self) -> Child:
+        kind = self._kind
+        self._started += 1
+        address = f"{kind.name}-{self._started}"
+        ours, theirs = socket.socketpair()
+        with theirs, kind.files() as inherited:
+            files = [theirs.fileno(), *inherited]
+            process = await asyncio.create_subprocess_exec(
+                *(sys.executable, "-P", "-m", kind.module),
+                *map(str, files),
+                stdin=asyncio.subprocess.DEVNULL,
+                pass_fds=files,
+                env={**child_environment(), **kind.environment},
+                start_new_session=True,  # Ctrl-C is for this process, which then stops the other
+            )
+        ours.setblocking(False)
+
+        def serving(_: Any) -> None:
+            child.serving = True
+            self._ready.set()
+
+        link = Link({**kind.handlers(address), "serving": serving}, lambda: None)
+        child = Child(address, process, link)
+        await asyncio.get_running_loop().create_connection(lambda: link, sock=ours)
+        self.children[address] = child
+        if len(self.children) == self._count:
+            self._launched.set()
+        return child

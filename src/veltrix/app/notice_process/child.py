@@ -1,0 +1,89 @@
+"""The process of notification, which the deciding process starts."""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+import time
+from contextlib import AsyncExitStack
+from dataclasses import dataclass
+from typing import Any, Final
+
+from veltrix.adapters.memory import MemoryFeed
+from veltrix.adapters.sqlite import SqliteNotices
+from veltrix.adapters.system import SystemClock, SystemEntropy
+from veltrix.app.children.facts import Incoming
+from veltrix.app.children.inside import connected, ledger_and_vault
+from veltrix.app.children.link import Far, Handler, unpickled
+from veltrix.app.data_directory import signer_of
+from veltrix.app.http_server import steady_loop
+from veltrix.app.notification import NoticePorts, notification_of
+from veltrix.app.process import raise_file_limit, run_on_fast_loop
+from veltrix.app.service_settings import channel_of
+from veltrix.app.telemetry import embedded_metrics, tracer_of
+from veltrix.observability.logging import configure
+
+_HELD_S: Final = 0.5
+
+
+@dataclass(slots=True)
+class Held:
+    """How many requests wait for a decision. That comes with all facts, so without facts nobody waits."""
+
+    _count: int = 0
+    _told_s: float = float("-inf")
+
+    def tell(self, count: int, now_s: float) -> None:
+        """So many wait now."""
+        self._count, self._told_s = count, now_s
+
+    def count(self, now_s: float) -> int:
+        """How many wait, as far as this process knows."""
+        return self._count if now_s - self._told_s <= _HELD_S else 0
+
+
+async def _run(connection: int) -> None:
+    """Plan and send until the deciding process says stop, or ends."""
+    clock, entropy = SystemClock(), SystemEntropy()
+    metrics, feed, facts, held = embedded_metrics(clock), MemoryFeed(), Incoming(), Held()
+    stop = asyncio.Event()
+    handlers: dict[str, Handler] = {
+        "facts": lambda content: feed.hand_out(facts.published(content)),
+        "held": lambda count: held.tell(count, time.monotonic()),
+    }
+    link = await connected(connection, handlers, metrics, stop)
+    config, port = unpickled(await link.ask("setup", None))
+    configure(config.logging.level, config.logging.format, sys.stderr)
+
+    def far(name: str) -> Any:
+        return Far(link, name)
+
+    async with AsyncExitStack() as stack:
+        channel = channel_of(config)
+        stack.push_async_callback(channel.close)
+        ledger, vault = await ledger_and_vault(config.data.directory, link, clock, stack)
+        notices = await SqliteNotices.open(config.data.directory / "notices.db", clock=clock)
+        stack.push_async_callback(notices.close)
+        ports = NoticePorts(
+            *(notices, ledger, feed, vault, far("documents"), far("notification_settings"), channel),
+            *(clock, entropy, signer_of(config)),
+        )
+        tracer = tracer_of(config, "embedded", clock, entropy, metrics, stack)
+        service = notification_of(
+            config, port, ports, lambda: held.count(time.monotonic()), metrics, tracer, stack
+        )
+        await service.start()
+        async with steady_loop(metrics):
+            link.tell("serving", None)
+            await stop.wait()
+            await service.stop()
+
+
+def main() -> None:
+    """Run with the number of the inherited connection to the deciding process."""
+    raise_file_limit()
+    run_on_fast_loop(_run(int(sys.argv[1])))
+
+
+if __name__ == "__main__":
+    main()

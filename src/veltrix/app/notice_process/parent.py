@@ -1,0 +1,59 @@
+"""Runs the process of notification from the deciding process."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any, Final
+
+from veltrix.app.children.link import Handler, call_near, pickled
+from veltrix.app.children.pool import Kind, Pool
+from veltrix.config import Config
+from veltrix.domain import limits
+from veltrix.observability.logging import get_logger
+from veltrix.ports.errors import Unavailable
+
+if TYPE_CHECKING:
+    from veltrix.app.registration import RegistrationPorts
+
+_log = get_logger("notification")
+
+_STOPPING_S: Final = 2 * (limits.DRAIN_MAX_S + limits.BACKOFF_MAX_S)
+"""As long as the service may take to stop planning, and then sending."""
+
+
+class NoticeProcess:
+    """The process that plans and sends notices. HTTP processes and it get their facts together."""
+
+    def __init__(self) -> None:
+        module = "veltrix.app.notice_process.child"
+        self.pool = Pool(Kind("notices", module, _STOPPING_S, self._handlers, _ended), 1)
+        self._setup = b""
+        self._ports: RegistrationPorts | None = None
+        self._started = asyncio.Event()
+
+    def offer(self, config: Config, port: int, ports: RegistrationPorts) -> None:
+        """Tell what it will work on."""
+        self._setup, self._ports = pickled((config, port)), ports
+
+    async def start(self) -> None:
+        """Let it begin; before, it reads no key. Raises `Unavailable` if it cannot start."""
+        self._started.set()
+        if not await self.pool.serving():
+            raise Unavailable("the process for notices cannot start; see the log")
+
+    async def stop(self) -> None:
+        """Let it finish what is being sent, and end it. Safe to call twice."""
+        await self.pool.stop()
+
+    def _handlers(self, _address: str) -> Mapping[str, Handler]:
+        async def setup(_: Any) -> bytes:
+            await self._started.wait()
+            return self._setup
+
+        return {"setup": setup, "call": lambda content: call_near(self._ports, content)}
+
+
+def _ended(address: str, reason: str) -> None:
+    if reason:
+        _log.error("notice_process_ended", member=address, reason=reason)

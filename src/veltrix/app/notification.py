@@ -1,0 +1,82 @@
+"""Puts notification together for one machine, in the deciding process or in one of its own."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import AsyncExitStack
+from dataclasses import dataclass
+
+from veltrix.adapters.isolation import Processes
+from veltrix.adapters.sqlite import SqliteNotices
+from veltrix.app.notification_ports import optional_stores_of
+from veltrix.app.service_settings import notification_config
+from veltrix.app.telemetry import watch_bounds
+from veltrix.app.throttle import MailThrottle
+from veltrix.config import Config
+from veltrix.domain.credentials import Signer
+from veltrix.notification.service import NotificationService
+from veltrix.observability.metrics import Metrics
+from veltrix.observability.tracing import Tracer
+from veltrix.ports.channel import MailTransport
+from veltrix.ports.documents import Documents
+from veltrix.ports.feed import Feed
+from veltrix.ports.notification_settings import NotificationSettingsStore
+from veltrix.ports.queries import Queries
+from veltrix.ports.system import Clock, Entropy
+from veltrix.ports.vault import Vault
+from veltrix.registration.invoices.mailed import MailedInvoices
+from veltrix.registration.records.brandings import BrandingStore
+
+
+@dataclass(frozen=True, slots=True)
+class NoticePorts:
+    """What notification works on."""
+
+    notices: SqliteNotices
+    queries: Queries
+    feed: Feed
+    vault: Vault
+    documents: Documents
+    notification_settings: NotificationSettingsStore
+    channel: MailTransport
+    clock: Clock
+    entropy: Entropy
+    signer: Signer
+
+
+def notification_of(
+    config: Config,
+    port: int,
+    ports: NoticePorts,
+    held: Callable[[], int],
+    metrics: Metrics,
+    tracer: Tracer,
+    stack: AsyncExitStack,
+) -> NotificationService:
+    """The service. `held` returns how many requests wait for a decision: they go first."""
+    throttle = MailThrottle(ports.clock, held, config.notification.rush_delay_s)
+    brandings = BrandingStore(ports.documents, ports.signer, ports.entropy, ports.clock)
+    attachments = MailedInvoices(
+        ports.vault, ports.documents, brandings, ports.signer, ports.entropy, Processes(1)
+    )
+    stack.push_async_callback(attachments.close)
+    service = NotificationService(
+        notices=ports.notices,
+        queries=ports.queries,
+        feed=ports.feed,
+        vault=ports.vault,
+        mail=[ports.channel],
+        clock=ports.clock,
+        entropy=ports.entropy,
+        settings=notification_config(config, port, ports.signer),
+        stores=optional_stores_of(config, ports.notification_settings, ports.notices, stack),
+        brandings=brandings,
+        attachments=attachments,
+        throttle=throttle.between,
+        before_sending=throttle.before_sending,
+        requests_first=throttle.requests_first,
+        metrics=metrics,
+        tracer=tracer,
+    )
+    watch_bounds(metrics, service.bounded())
+    return service
