@@ -3,7 +3,7 @@
 import argparse
 import os
 import sys
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any, Protocol
@@ -38,6 +38,22 @@ PARTS = (
     "processes",
     "growth",
 )
+QUICK = {
+    "rounds": 1,
+    "crowd": 60,
+    "connections": 10,
+    "people": 100,
+    "rate": 100.0,
+    "duration": 0.5,
+    "open": 50,
+    "clients": 20,
+    "wait": 3,
+    "changes": 1,
+    "doors": 2,
+    "scans": 20.0,
+    "stored": 30,
+    "full": 60,
+}
 Row = tuple[str, str, str]
 
 
@@ -81,7 +97,19 @@ def arguments() -> argparse.Namespace:
         help="its data: filled if missing, kept for the next time (default: removed)",
     )
     parser.add_argument(
-        "--against", type=Path, help="a checkout of another version with its .venv, which takes turns too"
+        "--against",
+        type=Path,
+        action="append",
+        default=[],
+        metavar="DIR",
+        help="a checkout of another version with its .venv, which takes turns too; may be repeated",
+    )
+    parser.add_argument(
+        "--set",
+        action="append",
+        default=[],
+        metavar="VARIABLE=VALUE",
+        help="a setting of the servers in throughput, crowd and processing; may be repeated",
     )
     parser.add_argument(
         "--data", type=Path, help="directory for the data (default: the system's temporary one)"
@@ -89,21 +117,10 @@ def arguments() -> argparse.Namespace:
     chosen = parser.parse_args()
     if unknown := set(chosen.parts) - set(PARTS):
         parser.error(f"there is no part {', '.join(sorted(unknown))}; there are {', '.join(PARTS)}")
+    if not all("=" in setting for setting in chosen.set):
+        parser.error("--set takes VARIABLE=VALUE, such as VELTRIX_HTTP_PROCESSES=2")
     if chosen.quick:
-        small = {"rounds": 1, "crowd": 60, "connections": 10, "people": 100, "rate": 100.0, "duration": 0.5}
-        vars(chosen).update(
-            {
-                **small,
-                "open": 50,
-                "clients": 20,
-                "wait": 3,
-                "changes": 1,
-                "doors": 2,
-                "scans": 20.0,
-                "stored": 30,
-                "full": 60,
-            }
-        )
+        vars(chosen).update(QUICK)
     return chosen
 
 
@@ -117,22 +134,8 @@ def measure(chosen: argparse.Namespace, say: Callable[[str], None]) -> Iterator[
         yield "processes", processes.compare(chosen.data, os.cpu_count() or 1, *by_turns)
     if "growth" in parts:
         yield "growth", growth.compare(chosen.data, chosen.full_data, chosen.full, *by_turns)
-    if not set(parts) - {"observed", "processes", "growth"}:
-        return
-    sizes = {"throughput": (chosen.connections, chosen.people), "crowd": (chosen.crowd, chosen.crowd)}
-    with ExitStack() as stack:
-        veltrix = stack.enter_context(servers.veltrix(chosen.data))
-        ceiling = stack.enter_context(servers.ceiling())
-        other = None
-        if chosen.against is not None:
-            other = stack.enter_context(
-                servers.veltrix(chosen.data, "the other version", None, chosen.against)
-            )
-        for part in (part for part in sizes if part in parts):
-            connections, people = sizes[part]
-            yield part, throughput.compare(ceiling, veltrix, connections, people, chosen.rounds, say, other)
-        if "processing" in parts:
-            yield "processing", throughput.measure(veltrix, chosen.rate, chosen.duration, chosen.open)
+    if {"throughput", "crowd", "processing"} & set(parts):
+        yield from _beside_the_ceiling(chosen, parts, say)
     if "streams" in parts:
         # A platform of its own: what earlier runs left in memory is no client's.
         with servers.veltrix(chosen.data, settings=streams.settings_for(chosen.clients)) as fresh:
@@ -149,6 +152,30 @@ def measure(chosen: argparse.Namespace, say: Callable[[str], None]) -> Iterator[
         with servers.veltrix(chosen.data) as fresh:
             sizes_of = (chosen.stored, chosen.people, chosen.connections, chosen.rounds)
             yield "console", console.measure(fresh, *sizes_of)
+
+
+def _beside_the_ceiling(
+    chosen: argparse.Namespace, parts: Sequence[str], say: Callable[[str], None]
+) -> Iterator[tuple[str, Sized]]:
+    """Yield the parts in which this version takes turns with the ceiling and other versions."""
+    sizes = {"throughput": (chosen.connections, chosen.people), "crowd": (chosen.crowd, chosen.crowd)}
+    settings = dict(setting.split("=", 1) for setting in chosen.set)
+    with ExitStack() as stack:
+        veltrix = stack.enter_context(servers.veltrix(chosen.data, settings=settings))
+        ceiling = stack.enter_context(servers.ceiling())
+        others = [
+            stack.enter_context(servers.veltrix(chosen.data, str(checkout), settings, checkout))
+            for checkout in chosen.against
+        ]
+        for part in (part for part in sizes if part in parts):
+            yield part, throughput.compare(ceiling, veltrix, *sizes[part], chosen.rounds, say, others)
+        if "processing" in parts:
+            versions = [veltrix, *others]
+            for server in versions * (chosen.rounds if others else 1):
+                yield (
+                    "processing",
+                    throughput.measure(server, chosen.rate, chosen.duration, chosen.open, versions),
+                )
 
 
 def rows_of(part: str, coroutine: Sized, say: Callable[[str], None]) -> list[Row]:

@@ -10,6 +10,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
+from itertools import pairwise
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from urllib.request import urlopen
@@ -22,6 +23,8 @@ from veltrix.lab.load.mailbox import notice_counts
 from veltrix.lab.load.platform import LocalPlatform
 
 ROOT = Path(__file__).parents[1]
+DECIDING = "deciding process"
+_ROLES = {"veltrix.app.http_processes.child": "HTTP", "veltrix.app.notice_process.child": "notices"}
 _NOTICES_TIMEOUT_S = 300.0
 
 
@@ -41,7 +44,7 @@ class Server:
 
     @property
     def processes(self) -> list[psutil.Process]:
-        """Return its processes: those that serve HTTP are children of the one that decides."""
+        """Return its processes: those for HTTP and notices are children of the one that decides."""
         first = psutil.Process(self.pid)
         return [first, *first.children(recursive=True)]
 
@@ -58,7 +61,7 @@ class Server:
         """Return the CPU time of each thread, by the names of its process and its own."""
         times: defaultdict[str, float] = defaultdict(float)
         for process in self.processes:
-            role = "HTTP" if "veltrix.app.http_processes.child" in process.cmdline() else "first process"
+            role = DECIDING if process.pid == self.pid else _ROLES.get(_module(process), "other processes")
             for thread in process.threads():
                 times[f"{role}, {_thread_name(process.pid, thread.id)}"] += (
                     thread.user_time + thread.system_time
@@ -78,6 +81,11 @@ class Server:
     def http(self) -> HttpClient:
         """Somebody who can ask it things."""
         return HttpClient(Target.of(self.url), self.key)
+
+
+def _module(process: psutil.Process) -> str:
+    """Return the module that a process runs with `python -m`, if any."""
+    return next((after for word, after in pairwise(process.cmdline()) if word == "-m"), "")
 
 
 def _thread_name(process: int, thread: int) -> str:

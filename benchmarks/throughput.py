@@ -1,18 +1,20 @@
 """Measures registrations for one popular event: throughput compared with the ceiling, and processing latency.
 
-The machine also runs the load generator and perhaps other programs. So the two servers take turns, and only
+The machine also runs the load generator and perhaps other programs. So the servers take turns, and only
 medians and ratios of the same run count. Latency is read from the server's histogram during an open loop,
 which does not slow down for a slow server.
 """
 
+import asyncio
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import chain
 from operator import attrgetter
 from statistics import median
 
 from benchmarks.metrics import Histogram, look, look_now
-from benchmarks.servers import Server, until_told
+from benchmarks.servers import DECIDING, Server, until_told
 from veltrix.lab.load.command import execute
 from veltrix.lab.load.options import SINGLES_ONLY, LoadOptions
 from veltrix.lab.load.report import LoadReport
@@ -36,21 +38,25 @@ class Turn:
     server_kb: float = 0.0
     threads_us: Mapping[str, float] = field(default_factory=dict)
 
+    @property
+    def deciding_us(self) -> float:
+        """Return the CPU time of the deciding process, with all its threads."""
+        return sum(spent_us for name, spent_us in self.threads_us.items() if name.startswith(DECIDING))
+
 
 @dataclass(frozen=True)
 class Comparison:
-    """The turns of the servers at one number of connections. `other` is another version, if there is one."""
+    """The turns of the servers at one number of connections. `others` are other versions, by name."""
 
     connections: int
     people: int
     ceiling: list[Turn]
     veltrix: list[Turn]
-    other: list[Turn]
+    others: Mapping[str, list[Turn]]
 
-    @property
-    def ratio(self) -> float:
-        """Return the median of the ratios of neighbouring turns."""
-        pairs = zip(self.veltrix, self.ceiling, strict=True)
+    def ratio(self, turns: list[Turn]) -> float:
+        """Return the median of the ratios of these turns' rates to those of the ceiling beside them."""
+        pairs = zip(turns, self.ceiling, strict=True)
         return median(ours.rate_per_s / theirs.rate_per_s for ours, theirs in pairs)
 
     def rows(self) -> list[tuple[str, str, str]]:
@@ -61,7 +67,7 @@ class Comparison:
         rows = [
             (f"ceiling {at}", f"{rates[0]:,.0f}/s", _spread(self.ceiling)),
             (f"registrations {at}", f"{rates[1]:,.0f}/s", _spread(self.veltrix)),
-            ("ratio", f"{self.ratio:.2f}", "goal: at least 0.5"),
+            ("ratio", f"{self.ratio(self.veltrix):.2f}", "goal: at least 0.5"),
         ]
         if self.connections == self.people:
             goal = "goal: 2 s" if self.people == 10_000 else ""
@@ -69,35 +75,38 @@ class Comparison:
             rows.append(("the ceiling's answers", f"{after[0]:.2f} s", ""))
         notices = median(turn.notices for turn in self.veltrix)
         rows.append(("notices recorded meanwhile", f"{notices:,.0f}", f"of {self.people:,} owed"))
-        verdicts = {turn.verdict for turn in [*self.ceiling, *self.veltrix, *self.other]}
+        turns = chain(self.ceiling, self.veltrix, *self.others.values())
+        verdicts = {turn.verdict for turn in turns}
         rows.append(("answers checked", " / ".join(sorted(verdicts)), "all servers, all turns"))
-        return [*rows, *self._costs("each registration", self.veltrix), *self._compared()]
+        rows += self._costs("each registration", self.veltrix)
+        for name, other in self.others.items():
+            rows += self._compared(name, other)
+        return rows
 
     def _costs(self, name: str, turns: list[Turn]) -> Iterator[tuple[str, str, str]]:
         """CPU time by process and thread, beside that of the ceiling for a request, and what was written."""
-        yield (f"{name}: CPU", f"{median(turn.server_us for turn in turns):.0f} µs", self._times(turns))
+        yield f"{name}: CPU", *self._cpu([turn.server_us for turn in turns])
+        yield f"· {DECIDING} in all", *self._cpu([turn.deciding_us for turn in turns])
         for thread in sorted({thread for turn in turns for thread in turn.threads_us}):
-            spent_us = median(turn.threads_us.get(thread, 0) for turn in turns)
-            if spent_us >= SHOWN_US:
-                yield f"· {thread}", f"{spent_us:.0f} µs", self._times(turns, thread)
+            spent_us = [turn.threads_us.get(thread, 0) for turn in turns]
+            if median(spent_us) >= SHOWN_US:
+                yield f"· {thread}", *self._cpu(spent_us)
         yield "· written to disk", f"{median(turn.server_kb for turn in turns):.1f} KB", ""
 
-    def _times(self, turns: list[Turn], thread: str = "") -> str:
-        pairs = zip(turns, self.ceiling, strict=True)
-        ratios = [
-            (ours.threads_us.get(thread, 0) if thread else ours.server_us) / theirs.server_us
-            for ours, theirs in pairs
-            if theirs.server_us
-        ]
-        return f"{median(ratios):.1f} × the ceiling's for a request" if ratios else ""
+    def _cpu(self, spent_us: list[float]) -> tuple[str, str]:
+        """The median of a CPU time of each turn, and of its ratios to the ceiling's."""
+        pairs = zip(spent_us, self.ceiling, strict=True)
+        ratios = [ours_us / theirs.server_us for ours_us, theirs in pairs if theirs.server_us]
+        times = f"{median(ratios):.1f} × the ceiling's for a request" if ratios else ""
+        return f"{median(spent_us):.0f} µs", times
 
-    def _compared(self) -> Iterator[tuple[str, str, str]]:
-        """The same of the other version, and how this one compares to it."""
-        if not self.other:
-            return
-        yield from self._costs("the other version", self.other)
-        pairs = list(zip(self.veltrix, self.other, strict=True))
-        for name, value in (
+    def _compared(self, name: str, other: list[Turn]) -> Iterator[tuple[str, str, str]]:
+        """The same of another version, and how this one compares to it."""
+        yield f"{name}: registrations", f"{median(turn.rate_per_s for turn in other):,.0f}/s", _spread(other)
+        yield f"{name}: ratio", f"{self.ratio(other):.2f}", ""
+        yield from self._costs(name, other)
+        pairs = list(zip(self.veltrix, other, strict=True))
+        for what, value in (
             ("registrations a second", attrgetter("rate_per_s")),
             ("CPU", attrgetter("server_us")),
             ("written to disk", attrgetter("server_kb")),
@@ -105,7 +114,7 @@ class Comparison:
             ratios = sorted(value(ours) / value(theirs) for ours, theirs in pairs if value(theirs))
             if ratios:
                 spread = f"{ratios[0]:.2f} to {ratios[-1]:.2f}"
-                yield f"this version / the other: {name}", f"{median(ratios):.2f}", spread
+                yield f"this version / {name}: {what}", f"{median(ratios):.2f}", spread
 
 
 def _spread(turns: list[Turn]) -> str:
@@ -127,18 +136,17 @@ async def compare(
     people: int,
     rounds: int,
     say: Callable[[str], None],
-    other: Server | None = None,
+    others: Sequence[Server] = (),
 ) -> Comparison:
     """Take turns, after a short first turn of each that does not count."""
-    comparison = Comparison(connections, people, [], [], [])
+    comparison = Comparison(connections, people, [], [], {other.name: [] for other in others})
     servers = [(ceiling, comparison.ceiling), (veltrix, comparison.veltrix)]
-    if other is not None:
-        servers.append((other, comparison.other))
+    servers += [(other, comparison.others[other.name]) for other in others]
     for server, _ in servers:
         await take_turn(server, min(connections, 100), min(people, 500), 0)
     for number in range(1, rounds + 1):
         for server, turns in servers:
-            turn = await take_turn(server, connections, people, number)
+            turn = await take_turn_beside([veltrix, *others], server, connections, people, number)
             turns.append(turn)
             say(f"{server.name} at {connections:,} connections, turn {number}: {turn.rate_per_s:,.0f}/s")
     return comparison
@@ -148,8 +156,7 @@ async def take_turn_beside(
     others: Iterable[Server], server: Server, connections: int, people: int, seed: int
 ) -> Turn:
     """Run a turn while other servers are idle: their mails would take CPU from it."""
-    for other in others:
-        await until_told(other)
+    await asyncio.gather(*map(until_told, others))
     return await take_turn(server, connections, people, seed)
 
 
@@ -228,6 +235,7 @@ DECISION = "veltrix_decision_seconds"
 class Processing:
     """The results of a latency run."""
 
+    name: str
     rate_per_s: float
     connections: int
     decisions: Histogram
@@ -240,7 +248,11 @@ class Processing:
         assert lateness is not None, "an open loop"
         at = f"at {self.rate_per_s:,.0f}/s over {self.connections:,} open connections"
         return [
-            (f"processing {at}", f"mean {self.decisions.mean_s * 1e3:.1f} ms", "goal: mean at most 5 ms"),
+            (
+                f"{self.name}: processing {at}",
+                f"mean {self.decisions.mean_s * 1e3:.1f} ms",
+                "goal: mean at most 3 ms",
+            ),
             ("", f"p50 {self.decisions.quantile_s(0.5) * 1e3:.1f} ms", ""),
             ("", f"p99 {self.decisions.quantile_s(0.99) * 1e3:.1f} ms", "goal: at most 50 ms"),
             (
@@ -252,9 +264,11 @@ class Processing:
         ]
 
 
-async def measure(veltrix: Server, rate_per_s: float, duration_s: float, connections: int) -> Processing:
-    """Run an open loop on a new event."""
-    await until_told(veltrix)
+async def measure(
+    veltrix: Server, rate_per_s: float, duration_s: float, connections: int, others: Iterable[Server] = ()
+) -> Processing:
+    """Run an open loop on a new event, while other servers are idle."""
+    await asyncio.gather(*map(until_told, [veltrix, *others]))
     http = veltrix.http()
     options = LoadOptions(
         url=veltrix.url,
@@ -274,4 +288,4 @@ async def measure(veltrix: Server, rate_per_s: float, duration_s: float, connect
         after = (await look(http)).histogram(DECISION)
     finally:
         await http.close()
-    return Processing(rate_per_s, report.connections, after.since(before), report)
+    return Processing(veltrix.name, rate_per_s, report.connections, after.since(before), report)

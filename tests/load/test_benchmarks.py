@@ -25,7 +25,7 @@ def test_a_quick_run_fills_the_table():
         "ceiling at 10 connections",
         "registrations at 10 connections",
         "each registration: CPU",
-        "first process, event loop",
+        "deciding process, event loop",
         "60 at once, all answered after",
         "processing at 100/s over 50 open connections",
         "20 clients of a seats stream",
