@@ -208,6 +208,34 @@ async def test_people_withdraw_from_a_card():
         assert (await book(house, link, date)).json()["type"].endswith("not_active")
 
 
+async def test_who_is_in_already_pays_for_that_visit_when_they_withdraw():
+    """Also before the date begins. They keep its ticket, and give up the other one."""
+    async with a_house() as house:
+        series, sale = await a_sale(house)
+        events, link = (
+            [each["event"] for each in await dates_of(house, series)][:2],
+            await a_card(house, sale),
+        )
+        for event in events:
+            assert (await book(house, link, event)).status_code == 200
+        (first, _) = re.findall(r'<li><a href="/r/(r1\w+)', (await house.public.get(f"/r/{link}")).text)
+        ticket = (await house.public.get(f"/v1/registrations/{first}")).json()["registration"]["seats"][0][
+            "ticket"
+        ]
+        came = await house.organizer.post(
+            f"/v1/events/{events[0]}/check-ins", json={"ticket": ticket, "scan_id": "one"}
+        )
+        assert came.is_success, came.text
+        assert "You get €20.00 back." in (await house.public.get(f"/r/{link}/withdraw")).text
+        assert (await act(house, link, "withdraw")).json()["registration"]["payment"]["due_minor"] == -2000
+
+        async def only_the_first():
+            seats = [(await house.public.get(f"/v1/events/{each}/seats")).json() for each in events]
+            return [each["pools"][0]["taken"] for each in seats] == [1, 0]
+
+        await eventually(only_the_first)
+
+
 async def test_the_organizer_corrects_a_card():
     """People cannot."""
     async with a_house() as house:

@@ -105,10 +105,11 @@ def with_visits_kept(spec: EventSpec, found: Registration) -> tuple[Seat, ...]:
     return tuple(seats)
 
 
-def set_withdrawn(spec: EventSpec, after: Registration, now_ms: int) -> None:
-    """Let somebody pay only for visits to dates that have begun, because they withdraw."""
+def set_withdrawn(spec: EventSpec, after: Registration, now_ms: int, admitted: tuple[str, ...]) -> None:
+    """Let somebody who withdraws pay only for visits to dates that have begun, or to which they were
+    `admitted` already."""
     state = state_of(after)
-    uses = tuple(each for each in state.uses if each.starts_ms <= now_ms)
+    uses = tuple(each for each in state.uses if each.starts_ms <= now_ms or each.id in admitted)
     if uses != state.uses:
         after.card = replace(state, uses=uses)
     after.seats = with_visits_kept(spec, after)

@@ -391,9 +391,10 @@ class CorrectCard:
 @dataclass(frozen=True, slots=True)
 class Withdraw:
     """Withdraw from the contract about a card, as the law allows for some days. What was not used is paid
-    back."""
+    back. `admitted`, since rules version 8, are visits that were checked in before their dates begin."""
 
     registration: str
+    admitted: tuple[str, ...] | UnsetType = UNSET
 
 
 @dataclass(frozen=True, slots=True)

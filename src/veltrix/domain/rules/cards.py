@@ -107,7 +107,7 @@ def withdraw(context: Context, body: Withdraw) -> Decided:
     if context.envelope.seat is not None or not may_withdraw(spec, found, context.now_ms):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "the time to withdraw from the contract is over")
     after = after_change(context, found, status=RegistrationStatus.CANCELLED, hold_deadline_ms=None)
-    set_withdrawn(spec, after, context.now_ms)
+    set_withdrawn(spec, after, context.now_ms, body.admitted or ())
     fact = context.fact(FactKind.REGISTRATION_CANCELLED, after)
     fact.reason = WITHDRAWN
     return accepted(fact)

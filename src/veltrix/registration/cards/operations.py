@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Annotated, Final
 
 import msgspec
-from msgspec import Meta
+from msgspec import UNSET, Meta
 
 from veltrix.domain import limits
 from veltrix.domain.cards import (
@@ -22,6 +22,7 @@ from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import RegistrationStatus
 from veltrix.domain.rules.cards import CARDS
+from veltrix.domain.rules.version_8 import VERSION_8
 from veltrix.ports.access import Scope
 from veltrix.registration.bodies.codes import Instant
 from veltrix.registration.bodies.personal_data import decrypt_registrations
@@ -237,8 +238,14 @@ class CardOperations:
         body = await call.json(_withdraw, self._core.settings.body_max_bytes, empty=b"{}")
         subject = await self._single.subject(call)
         _require_card(subject)
-        await self._core.rules.require(subject.entry.partition, CARDS)
-        return await self._single.act(call, "withdraw", subject, Withdraw(subject.registration.id), body)
+        return await self._single.act(call, "withdraw", subject, await self.withdrawal(subject), body)
+
+    async def withdrawal(self, subject: Subject) -> Withdraw:
+        """The command that ends the contract about a card. Raises `Problem`."""
+        card = subject.registration.id
+        admitted = await self.visits.admitted(subject.entry.event.organizer, card)
+        await self._core.rules.require(subject.entry.partition, VERSION_8 if admitted else CARDS)
+        return Withdraw(card, admitted or UNSET)
 
     async def shown(self, subject: Subject) -> CardOut:
         """What is left of a card, and its visits. Raises `Problem`."""

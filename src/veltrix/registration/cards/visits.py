@@ -18,7 +18,7 @@ from typing import Final
 import msgspec
 
 from veltrix.domain import limits
-from veltrix.domain.cards import cards_of, has_visit
+from veltrix.domain.cards import cards_of, has_visit, state_of
 from veltrix.domain.commands import Actor, Cancel, Envelope, Register, ReleaseHold, ReturnVisit, UseCard
 from veltrix.domain.event import EventStatus
 from veltrix.domain.facts import FactKind, NumberedFact
@@ -127,6 +127,16 @@ class CardVisits:
     async def of_card(self, organizer: str, card: str) -> list[Record[Visit]]:
         """The latest visits of a card, the newest first."""
         return await self.records.page(organizer, _PAGE, about=card)
+
+    async def admitted(self, organizer: str, card: str) -> tuple[str, ...]:
+        """The visits of a card for which somebody has come in, although their dates have not begun."""
+        now_ms, found = self._core.ports.clock.now_ms(), []
+        for each in await self.of_card(organizer, card):
+            if each.value.stage is VisitStage.BOOKED and each.value.starts_ms > now_ms:
+                ticket = await self._core.ports.queries.registration(each.value.registration)
+                if ticket is not None and _has_come(ticket):
+                    found.append(each.id)
+        return tuple(found)
 
     async def advance(self, record: Record[Visit], taken: Decision | None = None) -> Record[Visit]:
         """Do what can be done now, and return the visit as it is then. `taken`: how its card was decided."""
@@ -242,7 +252,7 @@ class CardVisits:
 
     async def _follow(self, record: Record[Visit], value: Visit) -> int:
         """See whether a place was lost or given back in time, until its date is over. Without its card,
-        nobody keeps a place at a date to come."""
+        nobody keeps a place at a date to come, unless they are in already."""
         core, now_ms = self._core, self._core.ports.clock.now_ms()
         queries = core.ports.queries
         await queries.barrier()  # the next look is hours away
@@ -257,7 +267,8 @@ class CardVisits:
             return 0 if now_ms >= spec.ends_ms() else spec.ends_ms()
         card = await queries.registration(value.card)
         gone = card is None or card.status is RegistrationStatus.CANCELLED
-        if gone and found.status in ACTIVE:
+        counted = card is not None and any(each.id == record.id for each in state_of(card).uses)
+        if gone and found.status in ACTIVE and not (counted and _has_come(found)):
             if await self._commands.settled(date, Cancel(found.id), "card", f"{record.id}/cancel") is None:
                 return now_ms + _SOON_MS
             return await self._give_back(record, value)
@@ -348,3 +359,7 @@ class CardVisits:
         made.body.visit = CardVisit(visit, card.id)
         made.fingerprint = date.hashes.request(visit.encode())
         return made
+
+
+def _has_come(found: Registration) -> bool:
+    return any(seat.checked_in_ms is not None for seat in found.active_seats())

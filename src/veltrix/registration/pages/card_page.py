@@ -22,10 +22,8 @@ from veltrix.domain.cards import (
     visits_of,
     withdrawal_ends_ms,
 )
-from veltrix.domain.commands import Withdraw
 from veltrix.domain.event import EventStatus
 from veltrix.domain.registration import PaymentState, RegistrationStatus
-from veltrix.domain.rules.cards import CARDS
 from veltrix.formats import amount, day_and_time, language_of, local_time, long_day, minute
 from veltrix.ports.queries import EventView
 from veltrix.registration.bodies.personal_data import decrypt_registrations
@@ -224,9 +222,8 @@ class CardPages:
             contact = Contact(name[: limits.NAME_MAX_CHARS], email[: limits.EMAIL_MAX_CHARS])
             if faults := list(check_contact("", contact, self._core.settings.private_domains)):
                 raise invalid_body(*faults)
-            await self._core.rules.require(subject.entry.partition, CARDS)
             request = self._pages.request(subject, "withdraw", values)
-            command = Withdraw(subject.registration.id)
+            command = await self._cards.withdrawal(subject)
             answer = await self._pages.decide(call, subject, request, command, "")
         except Problem as problem:
             return await self._ask(call, subject, values, problem)
@@ -249,7 +246,7 @@ class CardPages:
         person = opened.person
         known = {} if person is None else {"name": person.name, "email": person.email}
         after = card.following(now_ms)
-        set_withdrawn(spec, after, now_ms)
+        set_withdrawn(spec, after, now_ms, await self._cards.visits.admitted(event.organizer, card.id))
         kept_minor, currency = after.kept_minor(), card.seats[0].currency
         paid_minor = card.payment.paid_minor if card.payment else 0
         return self._pages.refilled(
