@@ -44,12 +44,20 @@ def _dated(payment: Payment, day: str, now_ms: int) -> Payment:
     return replace(payment, money=money, returned=returned)
 
 
+def _is_givers(payment: Payment, body: RecordPayment) -> bool:
+    """Whether money is the former holder's: they had begun the payment, or it could not go back to them."""
+    if body.refund_failed:
+        taken = (part for each in payment.returned or () for part in each.taken or ())
+        return any(part.of_giver and part.reference == body.reference for part in taken)
+    opened = payment.opened
+    return opened is not UNSET and opened.of_giver is True and opened.id == body.reference
+
+
 def record_payment(context: Context, body: RecordPayment) -> Decided:
     """Record money as before, whose it is, and on which day it moved. Nobody gets a second mail about a
     refund."""
     found = context.event.registrations.get(body.registration)
-    payment = UNSET if found is None else found.payment
-    opened = UNSET if payment is UNSET else payment.opened
+    of_giver = found is not None and found.payment is not UNSET and _is_givers(found.payment, body)
     decided = online.record_payment(context, body)
     if body.day is not UNSET:
         for fact in decided.facts:
@@ -57,13 +65,13 @@ def record_payment(context: Context, body: RecordPayment) -> Decided:
                 fact.registration.payment = _dated(fact.registration.payment, body.day, context.now_ms)
     for fact in decided.facts if body.told else ():
         fact.reason = DATE_CHANGED if fact.reason == REFUND else fact.reason
-    if opened is UNSET or not opened.of_giver or opened.id != body.reference:
+    if not of_giver:
         return decided
     for fact in decided.facts:
         after = fact.registration
         if after is not None and after.id == body.registration and after.payment is not UNSET:
             money = tuple(
-                replace(each, of_giver=True) if each.reference == opened.id else each
+                replace(each, of_giver=True) if each.reference == body.reference else each
                 for each in after.payment.money or ()
             )
             after.payment = replace(after.payment, money=money or UNSET)
