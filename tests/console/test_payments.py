@@ -8,16 +8,20 @@ import re
 import zipfile
 from datetime import UTC, datetime, timedelta
 
+import pytest
 from python_calamine import CalamineWorkbook
 
 from tests.console.browsing import a_console
+from tests.registration import test_refunds
 from tests.registration.house import POLL_S, person, strong_key
 from tests.registration.test_invoices import BANK, books
 from tests.registration.test_online_payment import begun, bought, eventually
+from tests.registration.test_payer import BO
 from tests.registration.test_payment_questions import Desk
 from tests.registration.test_payments import TERMS, paid_by_transfer
 from tests.registration.test_refund_files import IBAN, Office
-from tests.registration.test_refunds import gone_back
+from tests.registration.test_refunds import failed, gone_back
+from tests.registration.test_series_changes import letters
 from veltrix.domain.identifiers import received_id
 from veltrix.formats import calendar_day
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
@@ -211,6 +215,37 @@ async def test_a_dispute_and_a_failed_refund_wait_on_the_overview(monkeypatch):
         assert "wants the money back from their bank" in text and "could not be given back" in text
         await owner.send({"action": "dealt_with", "payment": payment}, money)
         assert "with a problem" not in await owner.open(overview)
+
+
+@pytest.mark.parametrize("action", ["returned", "dealt_with"])
+async def test_a_failed_refund_is_owed_to_who_paid(action):
+    """Not to whom they passed the ticket on. Until it was sent, nobody reads that it goes back by itself."""
+    provider = SimulatedProvider()
+    async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
+        await house.adopted()
+        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
+        event = await house.open_event(payment={"online": {}})
+        registration, _, payment = await test_refunds.paid(house, provider, event)
+        path = f"/v1/registrations/{registration}"
+        await house.organizer.post(f"{path}/transfer", json=BO)
+        await house.organizer.post(f"{path}/cancel")
+        await house.organizer.post(f"{path}/money-returns", json={})
+        await gone_back(provider, payment, 2500)
+        await failed(house, provider, event, payment)
+        owner, money = await browser(), f"/console/events/{event}/payments"
+        page, whose = f"/console/events/{event}/people/{registration}", "belongs to Ada (ada@example.org)"
+        assert whose in await owner.open(page)
+        assert whose in await owner.open(money)
+        await owner.send({"action": action, "payment": payment}, money)
+        if action == "dealt_with":
+            text = await owner.open(page)
+            assert whose in text and "by itself" not in text
+            return
+        assert "Record that you have given €25.00 back?" in owner.asked
+        assert "2 people get a mail." in owner.asked
+        assert whose not in await owner.open(page)
+        to, _, text = letters(house)[-1]
+        assert to == "ada@example.org" and "has returned €25.00 to you in another way" in text
 
 
 async def test_who_got_money_back_need_not_pay_it_again():

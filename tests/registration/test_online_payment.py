@@ -189,6 +189,16 @@ async def refund_is(house, event, refund, *states):
     await eventually(has)
 
 
+async def test_whoever_opens_their_page_has_the_ticket_although_the_notice_is_lost(monkeypatch):
+    """They closed the browser after paying, and come back from the mail."""
+    monkeypatch.setattr(payments, "_JUST_LOOKED_MS", 0)
+    async with a_shop() as (house, provider, event):
+        registration, link = await bought(house, event)
+        provider.pay((await begun(house, link))["id"])
+        await house.public.get(f"/r/{link}")
+        await came(house, registration, "confirmed")
+
+
 async def test_a_refund_goes_back_the_way_the_money_came():
     """It is taken from the registration first. One that the bank returns days later is owed again."""
     async with a_shop() as (house, provider, event):

@@ -225,8 +225,7 @@ async def test_a_failed_refund_waits_until_the_money_went_back_otherwise():
         registration, link, payment = await paid(house, provider, event)
         assert (await give_back(house, link)).status_code == 200
         await gone_back(provider, payment, 1250)
-        provider.fail_refund(f"{payment}-1")
-        await noticed(house, payment)
+        problem = await failed(house, provider, event, payment)
         path = f"/v1/events/{event}/online-payment-problems"
 
         async def listed():
@@ -236,12 +235,43 @@ async def test_a_failed_refund_waits_until_the_money_went_back_otherwise():
             found = (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
             return found["payment"]["due_minor"]
 
-        (problem,) = await eventually(listed)
         assert [each["state"] for each in problem["refunds"]] == ["failed"]
         assert await due_minor() == -1250
         answer = await house.organizer.post(f"{path}/{payment}/dismiss", json={"returned": True})
         assert answer.status_code == 200, answer.text
         assert (await listed(), await due_minor()) == ([], 0)
+
+
+async def failed(house, provider, event, payment):
+    """The first refund of a payment fails. Returns the payment as the list of problems has it."""
+    provider.fail_refund(f"{payment}-1")
+    await noticed(house, payment)
+
+    async def listed():
+        return (await house.organizer.get(f"/v1/events/{event}/online-payment-problems")).json()["items"]
+
+    (problem,) = await eventually(listed)
+    return problem
+
+
+@pytest.mark.parametrize(("recorded", "returned"), [(False, True), (True, True), (True, False)])
+async def test_money_that_went_back_otherwise_counts_once(recorded, returned):
+    """Wherever the organizer says so. What is promised for another ticket still goes back in full."""
+    async with a_shop(**STEPS) as (house, provider, event):
+        registration, link, payment = await paid(house, provider, event, "Ada", 2)
+        path = f"/v1/registrations/{registration}"
+        seats = (await house.organizer.get(path)).json()["registration"]["seats"]
+        await give_back(house, link, seats[0]["number"])
+        await gone_back(provider, payment, 1250)
+        await failed(house, provider, event, payment)
+        if recorded:
+            assert (await house.organizer.post(f"{path}/payments", json={"amount_minor": -1250})).is_success
+        dismiss = f"/v1/events/{event}/online-payment-problems/{payment}/dismiss"
+        answer = await house.organizer.post(dismiss, json={"returned": returned})
+        assert not answer.json()["refunds"][0]["owed"]
+        assert (await house.organizer.get(path)).json()["registration"]["payment"]["paid_minor"] == 3750
+        await give_back(house, link)
+        await gone_back(provider, payment, 1250)
 
 
 @pytest.mark.parametrize("why", ["given back", "paid again by transfer"])

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 from urllib.parse import quote, urlencode
 
+from veltrix.console.common.confirmation import ask, confirmed
 from veltrix.console.common.events import event_of, names_of, practises
+from veltrix.console.common.givers import owed_to_giver
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
+from veltrix.formats import amount
 from veltrix.numbers import read_amount
 from veltrix.ports.access import Scope
 from veltrix.registration.http.problems import Problem
@@ -40,6 +44,8 @@ class PaymentPages:
             f"/v1/events/{visitor.call.params['event']}/payment-questions/{quote(fields.get('payment', ''))}"
         )
         action = fields.get("action", "")
+        if action == "returned" and not confirmed(fields):
+            return await self._ask_returned(visitor, fields) or visitor.go(page)
         try:
             if action in ("dealt_with", "returned"):
                 event = visitor.call.params["event"]
@@ -57,6 +63,19 @@ class PaymentPages:
         except Problem as problem:
             return await self._page(visitor, fields, problem)
         return visitor.go(page, "saved")
+
+    async def _ask_returned(self, visitor: Visitor, fields: Fields) -> Answer | None:
+        """The question before failed refunds are recorded as sent. None if somebody else was faster."""
+        event = await event_of(visitor)
+        for each in await self._problems(visitor, event["id"]):
+            if each["id"] == fields.get("payment") and each["owed"]:
+                told = {refund["registration"] for refund in each["owed"]}
+                givers = [refund["owed_to"] for refund in each["owed"] if refund["owed_to"]]
+                people = len(told) + any(giver["email"] for giver in givers)
+                minor = sum(refund["amount_minor"] for refund in each["owed"])
+                money = amount(minor, each["currency"], visitor.language)
+                return ask(visitor, event, fields, "returned_otherwise", people, money=money)
+        return None
 
     async def _page(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> Answer:
         event, given = await event_of(visitor), parameters(visitor.call.scope)
@@ -77,6 +96,7 @@ class PaymentPages:
             practising=await practises(visitor, event),
             questions=questions,
             problems=await self._problems(visitor, event["id"]),
+            owed_to=partial(owed_to_giver, visitor),
             chosen=chosen,
             sought=sought,
             people=people,
@@ -91,7 +111,7 @@ class PaymentPages:
         path = f"/v1/events/{event}"
         found = (await visitor.api.get(f"{path}/online-payment-problems"))["items"][:_LISTED]
         for each in found:
-            failed = [refund for refund in each["refunds"] if refund["unsettled"]]
+            failed = each["owed"] = [refund for refund in each["refunds"] if refund["owed"]]
             each["person"] = failed[-1]["registration"] if failed else each["registration"]
         names = await names_of(visitor, event, [each["person"] for each in found])
         return [each | {"name": names.get(each["person"])} for each in found]

@@ -7,6 +7,7 @@ from datetime import datetime
 from typing import Any, NamedTuple
 from urllib.parse import urlencode
 
+from veltrix.console.common.givers import owed_to_giver
 from veltrix.console.common.pages import Visitor
 from veltrix.formats import amount, plain_amount, short_minute
 
@@ -81,6 +82,8 @@ def _money(
             return
         back = (("amount", plain_amount(-due_minor, currency, visitor.language)), ("refund", "1"))
         given = Way(words["given_back"], "paid", fields=back)
+        for giver in [each["owed_to"] for each in _failed(it, online) if each["owed_to"]][:1]:
+            said += f" {owed_to_giver(visitor, giver)}"
         yield Ask(title, words["give_back_text"] + said, (given, *keep))
     elif (
         due_minor > 0
@@ -110,5 +113,10 @@ def _goes_online(it: dict[str, Any], online: list[dict[str, Any]]) -> bool:
     left_minor = sum(
         each["amount_minor"] for each in payment.get("money", ()) if each["source"] == "provider"
     )
-    refunds = [refund for each in online for refund in each["refunds"] if refund["registration"] == it["id"]]
-    return left_minor >= -payment["due_minor"] and not any(each["unsettled"] for each in refunds)
+    return left_minor >= -payment["due_minor"] and not _failed(it, online)
+
+
+def _failed(it: dict[str, Any], online: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    """The refunds that the provider could not make for a registration, and whose money is still here."""
+    refunds = [refund for each in online for refund in each["refunds"]]
+    return [each for each in refunds if each["owed"] and each["registration"] == it["id"]]

@@ -30,6 +30,7 @@ from veltrix.registration.http.operations import (
 from veltrix.registration.http.problems import FaultAt, Problem, Sum, invalid_body
 from veltrix.registration.http.requests import Answer, Call, json_answer
 from veltrix.registration.http.who import Who
+from veltrix.registration.online_payment.payer import payer_of
 from veltrix.registration.online_payment.payments import OnlinePayments, ask_again_s
 from veltrix.registration.online_payment.records import PaymentRecord, RefundReason, Stage
 from veltrix.registration.online_payment.refunds import left_of
@@ -56,9 +57,17 @@ class DismissBody(msgspec.Struct, forbid_unknown_fields=True):
     returned: bool = False
 
 
+class Giver(msgspec.Struct):
+    """Who paid for a ticket and passed it on. Name and address are null if they are not known."""
+
+    name: str | None
+    email: str | None
+
+
 class RefundOut(msgspec.Struct):
     """A refund of money that `registration` had. `detail` says why it failed, in the provider's words.
-    `unsettled`: it failed, and you have not dealt with that."""
+    `unsettled`: it failed, and you have not dealt with that. `owed`: it failed, and the money was not sent
+    since. `owed_to` says who gets it then, if the ticket was passed on."""
 
     id: str
     registration: str
@@ -68,6 +77,8 @@ class RefundOut(msgspec.Struct):
     at: str
     detail: str
     unsettled: bool
+    owed: bool
+    owed_to: Giver | None
 
 
 class PaymentShown(msgspec.Struct):
@@ -166,7 +177,7 @@ class OnlinePaymentOperations:
         if len(found) > limit:
             last = found[limit - 1]
             following = write_position("online-payments", event.id, last.document.created_ms, last.id)
-        return json_answer(PaymentList([payment_out(each) for each in found[:limit]], following))
+        return json_answer(PaymentList([await self._out(each) for each in found[:limit]], following))
 
     @Operation(
         "GET",
@@ -190,7 +201,7 @@ class OnlinePaymentOperations:
             wanted += [paid.opened.id] if paid.opened is not UNSET else []
         organizer = subject.entry.event.organizer
         found = [await self._payments.records.get(organizer, each) for each in dict.fromkeys(wanted)]
-        return json_answer(PaymentList([payment_out(each) for each in found if each is not None], None))
+        return json_answer(PaymentList([await self._out(each) for each in found if each is not None], None))
 
     @Operation(
         "POST",
@@ -210,7 +221,7 @@ class OnlinePaymentOperations:
         body = await call.json(_refund, self._core.settings.body_max_bytes)
         for _ in range(_TRIES):
             if (record := await self._with_refund(call, body)) is not None:
-                return json_answer(payment_out(await self._payments.advance(record)))
+                return json_answer(await self._out(await self._payments.advance(record)))
         raise Problem("unavailable").retry_after(1)
 
     async def _with_refund(self, call: Call, body: RefundBody) -> Record[PaymentRecord] | None:
@@ -258,7 +269,7 @@ class OnlinePaymentOperations:
         call.query()
         event = (await owned(self._core, call)).event
         found = await self._payments.problems.of(event.organizer, event.id)
-        return json_answer(PaymentList([payment_out(each) for each in found], None))
+        return json_answer(PaymentList([await self._out(each) for each in found], None))
 
     @Operation(
         "POST",
@@ -280,12 +291,21 @@ class OnlinePaymentOperations:
         record = await self._payments.records.get(event.organizer, call.params["payment"])
         if record is None or record.document.event != event.id:
             raise Problem("unknown_payment")
-        if body.returned and not await self._payments.returned_by_hand(record):
+        changed = await self._payments.problems.dismiss(record, returned=body.returned)
+        if changed is None:
             raise Problem("unavailable").retry_after(1)
-        changed = await self._payments.problems.dismiss(record)
-        if changed is None:  # somebody else works on it
-            raise Problem("unavailable").retry_after(1)
-        return json_answer(payment_out(changed))
+        return json_answer(await self._out(changed))
+
+    async def _out(self, record: Record[PaymentRecord]) -> PaymentShown:
+        """A payment as its organizer sees it: with whom to send what the provider could not return."""
+        shown = payment_out(record)
+        for refund in shown.refunds:
+            holder = await self._core.ports.queries.registration(refund.registration) if refund.owed else None
+            money = holder.payment.money or () if holder and holder.payment else ()
+            if any(each.of_giver and each.reference == record.id for each in money):
+                payer = await payer_of(self._core, record.value)
+                refund.owed_to = Giver(payer.name, payer.email) if payer else Giver(None, None)
+        return shown
 
     @Operation(
         "POST",
@@ -341,6 +361,8 @@ def payment_out(record: Record[PaymentRecord]) -> PaymentShown:
                 time_of(each.at_ms),
                 each.detail,
                 value.waits(each),
+                each.is_owed,
+                None,
             )
             for each in value.refunds
         ],

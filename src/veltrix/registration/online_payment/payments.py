@@ -17,7 +17,7 @@ from typing import Final, NamedTuple
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.commands import OpenPayment, RecordPayment
+from veltrix.domain.commands import OpenPayment
 from veltrix.domain.event import EventStatus
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.outcomes import Outcome
@@ -62,6 +62,7 @@ _PATIENCE_S: Final = 2.0
 """How long a person's request waits for the provider's turn."""
 _JUST_PAID_MS: Final = 5_000
 """A notice so soon after a payment is about the payment itself. To look again would keep others waiting."""
+_JUST_LOOKED_MS: Final = 5_000
 _PAGE_LEAST_MS: Final = 31 * 60_000
 _LOOKS_WAITING: Final = 2
 _LOOK_MAX_S: Final = 60
@@ -99,7 +100,7 @@ class OnlinePayments:
         )
         self.accounts = Accounts(core, {**providers, PRACTICE: self.practice}, self.practice_tickets)
         self.refunds = Refunds(self.records, self.accounts, self.purchases.submit, self._turn, ports.clock)
-        self.problems = PaymentProblems(core, self.records)
+        self.problems = PaymentProblems(core, self.records, self.refunds, self.purchases.submit)
         self._paces: dict[str, Pace] = {}
         self._wake = asyncio.Event()
         self._overpaid: dict[tuple[str, str], dict[str, int]] = {}
@@ -201,18 +202,17 @@ class OnlinePayments:
             _log.warning("payment_provider_unavailable", payment=record.id, error=str(error))
             return await self._changed(record, record.value, now_ms + limits.PROVIDER_RETRY_S * 1000)
 
-    async def returned_by_hand(self, record: Record[PaymentRecord]) -> bool:
-        """Record that the organizer returned the money of failed refunds in another way. False if that is not
-        decided yet; then it can be repeated."""
-        for refund in record.value.refunds:
-            found = await self.core.ports.queries.registration(refund.registration)
-            if refund.id not in record.value.problems or found is None:
-                continue
-            amount_minor = min(refund.amount_minor, left_of(found, record.id))
-            body = RecordPayment(found.id, found.person, -amount_minor, record.id, MoneySource.BY_HAND)
-            if amount_minor and await self.purchases.submit(record, body, f"{refund.id}/by-hand") is None:
-                return False
-        return True
+    async def look_soon(self, organizer: str, registration: Registration) -> None:
+        """Somebody is back who may have paid, and the provider's notice may be lost. Those who wait to pay
+        come first."""
+        record, now_ms = await self.opened(organizer, registration), self.core.ports.clock.now_ms()
+        if record is None or record.value.stage is not Stage.OPEN:
+            return
+        quiet_ms = now_ms - max(record.value.looked_ms, record.document.created_ms)
+        is_due = record.document.due_ms <= now_ms + _LEASE_MS
+        if quiet_ms >= _JUST_LOOKED_MS and not is_due and self._pace(organizer).wait_s <= _PATIENCE_S:
+            await self.records.change(record, record.value, due_ms=now_ms)
+            self._wake.set()
 
     async def only_practises(self, organizer: str) -> bool:
         """Whether an organizer only tries the sale out."""

@@ -44,8 +44,8 @@ class RefundReason(StrEnum):
 class Refund(msgspec.Struct):
     """Money that goes back. `provider_id` is the provider's. `attempt` counts orders to the provider, and
     `detail` says why it failed. `registration` had the money, unless it was never `recorded`. `seen`: the
-    organizer has dealt with a failed one. `key` is that of the request, which may come again. With
-    `accept_less`, tickets that stay cost that much less."""
+    money of a failed one was sent again, or in another way. `key` is that of the request, which may come
+    again. With `accept_less`, tickets that stay cost that much less."""
 
     id: str
     amount_minor: int
@@ -60,6 +60,11 @@ class Refund(msgspec.Struct):
     seen: bool = False
     key: str = ""
     accept_less: bool = False
+
+    @property
+    def is_owed(self) -> bool:
+        """Whether it failed, and its money stays here until the organizer sends it."""
+        return self.state is RefundState.FAILED and not self.seen
 
 
 class PaymentRecord(msgspec.Struct):
@@ -122,11 +127,11 @@ class PaymentRecord(msgspec.Struct):
 
     def waits(self, refund: Refund) -> bool:
         """Whether a refund failed, and nobody has dealt with that."""
-        return refund.state is RefundState.FAILED and not refund.seen and refund.id not in self.dismissed
+        return refund.is_owed and refund.id not in self.dismissed
 
     def has_failed(self, registration: str) -> bool:
-        """Whether such a refund is of money that this registration has."""
-        return any(each.registration == registration and self.waits(each) for each in self.refunds)
+        """Whether this registration has money that the provider could not return."""
+        return any(each.registration == registration and each.is_owed for each in self.refunds)
 
     @property
     def problems(self) -> list[str]:

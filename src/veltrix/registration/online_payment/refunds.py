@@ -207,7 +207,14 @@ class Refunds:
             value.decided(settled)
         before, refund.state, refund.detail = refund.state, found.state, found.detail
         refund.provider_id = found.id or refund.provider_id
-        if (before in _MAY_FAIL) == (found.state in _MAY_FAIL) or self.tell is None:
+        if (before in _MAY_FAIL) != (found.state in _MAY_FAIL):
+            await self.tell_payer(record, refund, registration)
+
+    async def tell_payer(
+        self, record: Record[PaymentRecord], refund: Refund, registration: Registration
+    ) -> None:
+        """Tell who paid what became of a refund, if this registration is somebody else's."""
+        if self.tell is None:
             return
         try:
             await self.tell(record, refund, registration)

@@ -37,6 +37,7 @@ class PayPages:
         self._own_page = own_page
         self._payments = payments
         own_page.add_part("refund_failed", self.refund_failed)
+        own_page.visited = payments.look_soon
 
     async def refund_failed(self, _: Call, subject: Subject) -> bool:
         """Whether money is owed to somebody because the provider could not return it."""

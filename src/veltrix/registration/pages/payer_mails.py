@@ -7,11 +7,11 @@ from veltrix.formats import amount, language_of
 from veltrix.ports.payment_provider import RefundState
 from veltrix.registration.bodies.personal_data import decrypt_payloads
 from veltrix.registration.commands.core import Core
+from veltrix.registration.online_payment.payer import payer_of
 from veltrix.registration.online_payment.records import PaymentRecord, Refund
 from veltrix.registration.organizer.mail_trouble import MailTrouble, mail_trouble
 from veltrix.registration.pages.letters import Letters, LetterText
 from veltrix.registration.records.records import Record
-from veltrix.sealing import Person
 from veltrix.texts import texts
 
 
@@ -23,9 +23,10 @@ class PayerMails:
         self._letters = letters
 
     async def tell(self, record: Record[PaymentRecord], refund: Refund, owner: Registration) -> None:
-        """Tell who paid that money comes back, or that this failed, each once. `owner` had the money."""
+        """Tell who paid that money comes back, that this failed, or that it was sent in another way, each
+        once. `owner` had the money."""
         core, organizer = self._core, record.document.organizer
-        payer = await self._payer(record)
+        payer = await payer_of(core, record.value)
         if payer is None or not payer.email:
             return
         (holder,) = await decrypt_payloads(core.ports.vault, owner.event, [owner.box])
@@ -38,7 +39,9 @@ class PayerMails:
         if spec.languages and language not in spec.languages:
             language = language_of(*spec.languages)
         words = texts(language, "pages")
-        about = "payer_refund_failed" if refund.state is RefundState.FAILED else "payer_refund"
+        about = "payer_refund"
+        if refund.state is RefundState.FAILED:
+            about = "payer_refund_failed" if refund.is_owed else "payer_refund_otherwise"
         text = LetterText(
             language,
             words[about].format(title=spec.title.best(language)),
@@ -49,15 +52,3 @@ class PayerMails:
             words["practice_note" if record.value.practice else "payer_refund_note"],
         )
         await self._letters.send(organizer, payer.email, payer.name, text, once=f"{refund.id} {about}")
-
-    async def _payer(self, record: Record[PaymentRecord]) -> Person | None:
-        """Who began the payment, with their present address if they still have that registration. None if
-        they were erased, or if somebody paid at the door."""
-        value = record.value
-        found = await self._core.ports.queries.registration(value.registration)
-        if value.at_door or found is None:
-            return None
-        same = found.person == value.person if value.person else found.holder == 1
-        box = found.box if same else value.payer
-        (person,) = await decrypt_payloads(self._core.ports.vault, found.event, [box])
-        return person

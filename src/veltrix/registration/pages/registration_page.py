@@ -56,6 +56,8 @@ class RegistrationPages:
         self._single = single
         self._recent = RecentRegistrations(core.signer)
         self._parts: dict[str, Part] = {}
+        self.visited: Callable[[str, Registration], Awaitable[None]] | None = None
+        """Hears that somebody opens the page of a registration, of this organizer."""
 
     def add_part(self, name: str, part: Part) -> None:
         """Show what this function returns as `name` in the template."""
@@ -67,6 +69,8 @@ class RegistrationPages:
         subject = await self._single.of_page(call)
         registration = subject.registration
         given = parameters(call.scope)
+        if self.visited is not None:
+            await self.visited(subject.entry.event.organizer, registration)
         if subject.is_unclaimed and can_change(registration, subject.entry.event):
             return self._pages.redirect(call, f"/r/{subject.link}/change")
         if not given.keys() & {"all", "done"} and comes_first(subject, self._core.ports.clock.now_ms()):
