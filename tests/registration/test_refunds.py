@@ -8,7 +8,16 @@ import pytest
 from tests.registration.browser import browser, needs_browser
 from tests.registration.house import a_house, person, strong_key
 from tests.registration.test_browser import served
-from tests.registration.test_online_payment import a_shop, begun, bought, came, eventually, noticed, practised
+from tests.registration.test_online_payment import (
+    a_shop,
+    begun,
+    bought,
+    came,
+    eventually,
+    noticed,
+    practised,
+    refund_is,
+)
 from tests.registration.test_payments import TERMS
 from tests.registration.test_refund_files import Office
 
@@ -220,11 +229,23 @@ async def test_who_pays_for_a_cancelled_event_has_the_money_back():
 
 
 async def test_a_failed_refund_waits_until_the_money_went_back_otherwise():
-    """The organizer sees it until they say so, and then nothing is owed any more."""
+    """The organizer sees it until they say so, and then nothing is owed any more. It is not made again, also
+    if the registration has the money before the payment knows why."""
     async with a_shop(**STEPS) as (house, provider, event):
         registration, link, payment = await paid(house, provider, event)
+        payments = house.service._online_payments
+        submit, disturbed = payments.refunds._submit, []
+
+        async def with_a_notice(record, command, part):
+            settled = await submit(record, command, part)
+            if part.endswith("/failed") and not disturbed:
+                disturbed.append(await payments.due_now("acme", payment))
+            return settled
+
+        payments.refunds._submit = with_a_notice
         assert (await give_back(house, link)).status_code == 200
         await gone_back(provider, payment, 1250)
+        await refund_is(house, event, f"{payment}-1", "on_its_way", "done")
         problem = await failed(house, provider, event, payment)
         path = f"/v1/events/{event}/online-payment-problems"
 

@@ -104,6 +104,15 @@ class Refunds:
             due_ms = self._clock.now_ms() + _SOON_MS  # they do not know yet where the money is
             return await self._records.change(record, value, due_ms=due_ms) or record
         unsure = any(refund.state is RefundState.REQUESTED for refund in value.refunds)
+        for refund in value.refunds:  # first, because the money of a failed one would seem to be left over
+            if refund.state in _MAY_FAIL:
+                provider = self._accounts.providers[value.provider]
+                await self._turn(record.document.organizer)
+                found = await provider.look_at_refund(account.opened, refund.provider_id, value.reference)
+                await self._learned(record, value, refund, holders[refund.registration], found)
+                if refund.state is not found.state:  # not decided yet
+                    due_ms = self._clock.now_ms() + _SOON_MS
+                    return await self._records.change(record, value, due_ms=due_ms) or record
         if self._add_surplus(record.id, value, holders, late):
             kept = await self._records.change(record, value, due_ms=self._clock.now_ms())
             if kept is None:  # somebody else works on it
@@ -112,11 +121,6 @@ class Refunds:
         for refund in value.refunds:
             if refund.state is RefundState.REQUESTED:
                 await self._order(record, value, refund, holders[refund.registration], account)
-            elif refund.state in _MAY_FAIL:
-                provider = self._accounts.providers[value.provider]
-                await self._turn(record.document.organizer)
-                found = await provider.look_at_refund(account.opened, refund.provider_id, value.reference)
-                await self._learned(record, value, refund, holders[refund.registration], found)
         # What is given back while a refund is requested may look like that one, so there is another look.
         due_ms = self._clock.now_ms() + _SOON_MS if unsure else self._next_ms(record.id, value)
         return await self._records.change(record, value, due_ms=due_ms) or record
@@ -207,7 +211,7 @@ class Refunds:
             value.decided(settled)
         before, refund.state, refund.detail = refund.state, found.state, found.detail
         refund.provider_id = found.id or refund.provider_id
-        if (before in _MAY_FAIL) != (found.state in _MAY_FAIL):
+        if found.state is RefundState.FAILED or (found.state in _MAY_FAIL and before not in _MAY_FAIL):
             await self.tell_payer(record, refund, registration)
 
     async def tell_payer(
