@@ -66,12 +66,13 @@ async def test_several_http_processes_are_one_platform(platform: Platform) -> No
 
     assert await _metric(platform, REGISTERED) == PEOPLE
     assert await _metric(platform, PLANNED) == PEOPLE
+    [mail] = platform.mails("person1@")
     async with platform.organizer(key) as http:  # it looks for everything in the log that names the person
         erased = await http.post(
             f"/v1/events/{event}/erasures", json={"email": person(1)["contact"]["email"]}
         )
     assert erased.status_code == 200, erased.text
-    await until(lambda: not platform.mails("person1@"), "the erasure of the mail")
+    await until(lambda: not mail.exists(), "the erasure of the mail")
     first, second = platform.children("http")
     first.kill()
     await until(

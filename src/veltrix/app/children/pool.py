@@ -65,7 +65,7 @@ class Pool:
         self._count = count
         self._started = 0
         self._tasks: list[asyncio.Task[None]] = []
-        self._stopping = False
+        self._stopping = asyncio.Event()
         self._launched = asyncio.Event()
         self._ready = asyncio.Event()
 
@@ -87,7 +87,7 @@ class Pool:
 
     async def stop(self) -> None:
         """Let them finish their work, and end them. Safe to call twice."""
-        self._stopping = True
+        self._stopping.set()
         children = list(self.children.values())
         for child in children:
             if child.serving:
@@ -115,12 +115,12 @@ class Pool:
     async def _keep_running(self) -> None:
         """Run a process, and another one whenever it ends."""
         failures = 0
-        while not self._stopping:
+        while not self._stopping.is_set():
             child = await self._launch()
             code = await child.process.wait()
             child.link.close()
             del self.children[child.address]
-            self._kind.ended(child.address, "" if self._stopping else f"exit code {code}")
+            self._kind.ended(child.address, "" if self._stopping.is_set() else f"exit code {code}")
             failures = 0 if child.serving else failures + 1
             if failures >= limits.PROCESS_STARTS_MAX and not self._ready.is_set():
                 return
