@@ -6,7 +6,7 @@ import os
 import sqlite3
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Final
+from typing import Final, Self
 
 from veltrix.adapters.sqlite import commit as batches
 from veltrix.adapters.sqlite.clock import WallClock
@@ -142,7 +142,7 @@ class SqliteLedger(SqliteQueries):
         clock: Clock | None = None,
         synchronous: Synchronous = "FULL",
         read_only: bool = False,
-    ) -> SqliteLedger:
+    ) -> Self:
         """Open the ledger, creating it when it is missing. `read_only` is for an audit of a ledger in use.
 
         Raises `Mismatch` for a file that is not a ledger or is newer, `Unavailable` when it cannot be opened.
@@ -248,8 +248,13 @@ class SqliteLedger(SqliteQueries):
 
     async def earlier(self, registrations: Sequence[Registration]) -> dict[str, str]:
         """Earlier active registrations of the same contacts, which few have."""
-        asked = [each for each in registrations if self._known.holds_several(each.person)]
+        several = await self.may_hold_several([each.person for each in registrations])
+        asked = [each for each in registrations if each.person in several]
         return await super().earlier(asked) if asked else {}
+
+    async def may_hold_several(self, people: Sequence[str]) -> set[str]:
+        """Those who may have been given more than one registration: all, unless this process commits."""
+        return {person for person in people if self._known.holds_several(person)}
 
     async def now_ms(self) -> int:
         """The time of its clock, that of this machine."""

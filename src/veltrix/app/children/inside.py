@@ -19,6 +19,17 @@ from veltrix.observability.metrics import Metrics
 from veltrix.ports.system import Clock
 
 
+class SharedLedger(SqliteLedger):
+    """Reads the file. The deciding process knows whom nobody needs to look for among millions."""
+
+    far: Far
+
+    async def may_hold_several(self, people: Sequence[str]) -> set[str]:
+        """Those who may have been given more than one registration."""
+        found: set[str] = await self.far.may_hold_several(people)
+        return found
+
+
 class SharedVault(SqliteVault):
     """Reads keys from the file. The deciding process makes and destroys them: its file has one writer."""
 
@@ -59,10 +70,11 @@ async def connected(
 
 async def ledger_and_vault(
     directory: Path, link: Link, clock: Clock, stack: AsyncExitStack
-) -> tuple[SqliteLedger, SharedVault]:
+) -> tuple[SharedLedger, SharedVault]:
     """The files that the deciding process writes and this one reads; `stack` closes them."""
-    ledger = await SqliteLedger.open(directory / "ledger.db", clock=clock, read_only=True)
+    ledger = await SharedLedger.open(directory / "ledger.db", clock=clock, read_only=True)
     stack.push_async_callback(ledger.close)
+    ledger.far = Far(link, "queries")
     vault = await SharedVault.open(directory / "vault.db")
     stack.push_async_callback(vault.close)
     vault.far = Far(link, "vault")
