@@ -20,7 +20,12 @@ from tests.registration.test_online_payment import (
 )
 from tests.registration.test_payments import TERMS
 from tests.registration.test_refund_files import Office
+from veltrix.registration.organizer.bulk_actions import BulkActions
 
+PRICED = {
+    "categories": [{"key": "std", "pools": ["main"], "price": {"amount_minor": 1000, "currency": "EUR"}}],
+    "payment": {"at_door": True},
+}
 STEPS = {"refund_steps": [{"hours": 24, "percent": 50}]}
 
 
@@ -167,6 +172,38 @@ async def test_when_the_event_is_moved_everything_comes_back():
         assert (await give_back(house, late)).status_code == 403
         assert (await give_back(house, link)).status_code == 200
         await gone_back(provider, payment, 2500)
+
+
+@pytest.mark.parametrize(("at_once", "result"), [(True, "done"), (False, "changed")])
+async def test_without_a_preview_money_goes_back_to_those_who_change_meanwhile(monkeypatch, at_once, result):
+    """Cancelling an event corrects invoices just while the job runs, and that must cost nobody their refund.
+    After a preview, only what it showed is done."""
+    async with a_house() as house:
+        await house.adopted()
+        event = await house.open_event(**PRICED)
+        made = (await house.register(event, person())).json()["registration"]["id"]
+        ada = f"/v1/registrations/{made}"
+        await house.organizer.post(f"{ada}/payments", json={"amount_minor": 500})
+        await house.organizer.post(f"/v1/events/{event}/cancel")
+        plan = BulkActions._plan
+
+        async def changed_before(self, running):
+            assert (await house.organizer.post(f"{ada}/payments", json={"amount_minor": 100})).is_success
+            return await plan(self, running)
+
+        monkeypatch.setattr(BulkActions, "_plan", changed_before)
+        order = {"action": "return_money", "at_once": at_once}
+        job = (await house.organizer.post(f"/v1/events/{event}/actions", json=order)).json()["id"]
+        if not at_once:
+            await house.organizer.post(f"/v1/jobs/{job}/begin", json={})
+
+        async def counts():
+            found = (await house.organizer.get(f"/v1/jobs/{job}")).json()
+            return found["status"] == "done" and found["counts"]
+
+        assert await eventually(counts) == {result: 1}
+        payment = (await house.organizer.get(ada)).json()["registration"]["payment"]
+        assert (payment["total_minor"] == 0) is at_once
 
 
 async def test_a_cancelled_event_gives_all_its_money_back():

@@ -1,7 +1,8 @@
 """Bulk actions: one change for everybody in a group, with a preview.
 
 The preview stores who is meant and in which version. Each person is then changed by an ordinary request that
-names this version, so somebody who changed since is left alone and reported.
+names this version, so somebody who changed since is left alone and reported. Only money that is returned
+without a preview goes back in any version.
 """
 
 from __future__ import annotations
@@ -260,7 +261,7 @@ class BulkActions:
 
     async def _choose(self, running: Running) -> int:
         """Store who is meant, and in which version."""
-        entry = await self._core.event_cache.find(running.event)
+        entry = await self._core.event_cache.latest(running.event)  # it may just have been cancelled
         body = msgspec.convert(running.job.order, ActionBody)
         ids = await selected(self._people, self._core.signer, entry.event, body.people)
         found: list[tuple[bool, str, int]] = []
@@ -310,7 +311,8 @@ class BulkActions:
             if len(found) % _PAGE == _PAGE - 1:
                 await running.give_way()
             now = await self._core.ports.queries.registration(registration)
-            found.append((registration, version, now if now is not None and now.version == version else None))
+            meant = now is not None and (now.version == version or _in_any_version(running.job.order))
+            found.append((registration, version, now if meant else None))
         return found
 
     async def _plan(self, running: Running) -> list[_Planned]:
@@ -362,7 +364,7 @@ class BulkActions:
                 else:
                     first = not number  # which then changes the version
                     key = planned.registration if first else f"{planned.registration}-{number}"
-                    version = planned.version if first else None
+                    version = planned.version if first and not _in_any_version(running.job.order) else None
                     await self._requests.ask(running, "POST", path, body, key=key, version=version)
         except Problem as problem:
             if problem.status >= 500 or problem.status == 429:
@@ -371,6 +373,12 @@ class BulkActions:
             if result.result == REFUSED:
                 result.explanation = explained(problem, running.job.language)
         return result
+
+
+def _in_any_version(order: Mapping[str, Any]) -> bool:
+    """Whether it is also for those who change meanwhile. Money is returned at once when an event is
+    cancelled, which is just when invoices are corrected and reservations end."""
+    return order["action"] == Action.RETURN_MONEY and bool(order.get("at_once"))
 
 
 def _due_minor(found: Registration) -> int:
