@@ -234,7 +234,7 @@ async def test_a_payment_confirms_what_it_pays_for(desk):
     assert whole.message["subject"].startswith("You are registered")
     assert "Paid: €59.00\r\nYou get back: €10.00" in whole.text
     assert "Please transfer" not in whole.text
-    assert "Please enter your account" in " ".join(whole.text.split())
+    assert "If there is none yet, please enter it there" in " ".join(whole.text.split())
     await desk.ask(Cancel(made.id))
     cancelled = (await desk.mails())["Ada"]
     assert "Paid: €59.00\r\nNot decided yet: €59.00" in cancelled.text
@@ -367,7 +367,25 @@ async def test_a_mail_says_what_is_kept_and_asks_for_the_account():
         mail = (await desk.mails())["Ada"]
         assert lines in mail.text
         for part in shown(mail):
-            assert "You get it by bank transfer. Please enter your account on the page" in part
+            assert "You get it by bank transfer, to the account on the page" in part
+
+
+@pytest.mark.parametrize("called_off", [True, False])
+async def test_mails_about_money_offer_no_tickets_that_are_gone(called_off):
+    """Neither of a cancelled event, whose registrations stay confirmed, nor of a cancelled registration."""
+    stage = await Stage().begin()
+    await stage.ask(AdoptRules(VERSION_8))
+    desk = Desk(stage, await stage.event(SPEC))
+    made = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
+    await desk.mails()
+    ending = CancelEvent() if called_off else Cancel(made.id)
+    for command in (RecordPayment(made.id, person_of("Ada"), 4900), ending, ReturnMoney(made.id)):
+        await desk.ask(command)
+        mail = (await desk.mails())["Ada"]
+    for part in shown(mail):
+        assert "The organizer gives back money" in part
+        assert "Your former tickets" in part and "View your registration" in part
+        assert "change or cancel" not in part
 
 
 async def test_dates_that_another_mail_lists_have_none(desk):

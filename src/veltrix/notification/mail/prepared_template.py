@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from typing import Final, NamedTuple
 
 from veltrix.addresses import mailable_email
-from veltrix.domain.event import Event
+from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.languages import best_tag
 from veltrix.domain.notices import NoticeKind, category_of, choice_in
 from veltrix.domain.registration import ACTIVE, RegistrationStatus
@@ -83,6 +83,19 @@ LAYOUTS: Final[Mapping[NoticeKind, Layout]] = {
     NoticeKind.TICKETS: Layout("news", deadline=True, method=REQUEST),
     NoticeKind.MESSAGE: Layout("news", deadline=True),
 }
+# Notices that also come when the tickets are gone.
+_AFTERWARDS: Final = frozenset(
+    {
+        NoticeKind.PAYMENT_RECORDED,
+        NoticeKind.PAYMENT_TAKEN_BACK,
+        NoticeKind.REFUND_OWED,
+        NoticeKind.REFUNDED,
+        NoticeKind.REFUND_FAILED,
+        NoticeKind.MONEY_KEPT,
+        NoticeKind.INVOICE,
+        NoticeKind.MESSAGE,
+    }
+)
 # Registrations that may be in the recipient's calendar, so that a CANCEL makes sense.
 _IN_CALENDAR: Final = frozenset({_CONFIRMED, RegistrationStatus.CANCELLED})
 
@@ -224,7 +237,7 @@ class PreparedTemplate:
         details = variant.details or _NO_DETAILS
         self.has_link = layout.link and (details.linked or not variant.single)
         values = self._values(variant, details) | branding_values(branding, sender.base_url)
-        ticketed = variant.status is _CONFIRMED and layout.tone != "ended"
+        ticketed = variant.status is _CONFIRMED and not values["gone"]
         values["has_wallet"] = sender.wallet and self.has_link and ticketed
         self._text = custom.rendered(values) if custom else texts.mail(variant.kind, self.language, values)
         self._before = f"From: {mime.mailbox(sender.name, sender.address)}\r\n"
@@ -250,6 +263,7 @@ class PreparedTemplate:
             "end_time": ends[11:16],
             "single": variant.single,
             "tone": self.layout.tone,
+            "gone": self._is_gone(variant),
             "status": str(variant.status),
             "ticketed": variant.status is _CONFIRMED,
             "may_confirm": held and spec.payment is None and (holds is None or holds.registrant_may_confirm),
@@ -276,6 +290,12 @@ class PreparedTemplate:
             "by_card": variant.by_card,
             "may_take_other": spec.series is not None and not variant.single and variant.status in ACTIVE,
         }
+
+    def _is_gone(self, variant: Variant) -> bool:
+        """Whether the tickets in the mail are gone. Those of a cancelled event keep their status."""
+        if variant.kind not in _AFTERWARDS:
+            return self.layout.tone == "ended"
+        return variant.status not in ACTIVE or self._event.status is EventStatus.CANCELLED
 
     def _series_date(self, variant: Variant) -> str:
         """The date of a series that the event is, as people know it; empty for other events."""
