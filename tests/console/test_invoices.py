@@ -23,6 +23,10 @@ async def test_an_organizer_sets_up_invoices_and_writes_one():
         text = await owner.send({"name": "Harbour Society", "city": "Hamburg", "action": "save"})
         assert "give the VAT ID, or the tax number" in text
         assert 'value="Hamburg"' in text, "what was typed stays"
+        text = await owner.send(SELLER | {"postal_code": "", "action": "save"})
+        assert re.findall(r'id="(\w+)"[^>]*aria-invalid="true"', text) == ["postal_code"]
+        await owner.send(SELLER | {"postal_code": "", "country": "AE", "tax_number": "1", "action": "save"})
+        assert owner.page.url.query == b"done=saved", "the country has no postcodes"
         text = await owner.send(SELLER | {"action": "save"})
         assert "Quay Street 1" in text
 

@@ -10,10 +10,11 @@ from veltrix.console.common.events import best, event_of, names_of
 from veltrix.console.common.forms import new_key
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.domain import limits
+from veltrix.domain.countries import WITHOUT_POSTCODES
 from veltrix.formats import calendar_day
 from veltrix.ports.access import Scope
 from veltrix.registration.bodies.countries import country_names
-from veltrix.registration.http.problems import Problem, invalid_body
+from veltrix.registration.http.problems import FaultAt, Problem, invalid_body
 from veltrix.registration.http.requests import Answer, Sendable
 
 _DETAILS: Final = "/v1/invoice-details"
@@ -55,6 +56,8 @@ class InvoicePages:
             if not body["exempt"] and "receipts" not in fields and (ticket := await _untaxed(visitor)):
                 reason = visitor.text["invoices"]["exempt_needed"].format(ticket=ticket)
                 return await self._page(visitor, fields, invalid_body(), {"exempt": reason})
+            if "receipts" not in fields and _lacks_postcode(body):
+                raise invalid_body(FaultAt("/postal_code", "missing"))
             await visitor.api.ask("PUT", _DETAILS, body | {name: name in fields for name in _SWITCHES})
         except Problem as problem:
             of_books = "month" in fields
@@ -194,6 +197,13 @@ class InvoicePages:
             more_unpaid=len(unpaid) == limits.OPEN_INVOICES_LISTED,
             may_save=may_save,
         )
+
+
+def _lacks_postcode(seller: Fields) -> bool:
+    """Whether the address needs a postcode and has none. The API takes it so, as released versions did."""
+    return (
+        bool(seller["country"]) and seller["country"] not in WITHOUT_POSTCODES and not seller["postal_code"]
+    )
 
 
 async def _untaxed(visitor: Visitor) -> str:
