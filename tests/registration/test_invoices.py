@@ -11,7 +11,7 @@ import pypdfium2
 from python_calamine import CalamineWorkbook
 
 from tests.registration.house import a_house, person, strong_key
-from tests.registration.test_online_payment import begun, eventually
+from tests.registration.test_online_payment import a_shop, begun, eventually
 from veltrix.adapters.system import SystemClock
 from veltrix.domain.identifiers import received_id
 from veltrix.formats import calendar_day
@@ -470,6 +470,15 @@ async def test_an_address_for_an_invoice_that_was_never_written_is_erased():
             return await read_wish(house.service.core.ports.vault, registration) is None
 
         await eventually(is_gone)
+
+
+async def test_the_form_has_the_company_of_the_order():
+    """Whoever wants the invoice before they pay online would else get one in their own name."""
+    async with a_shop() as (house, _, event):
+        await house.organizer.put("/v1/invoice-details", json=SELLER)
+        link = (await house.register(event, person("Ada") | {"invoice": COMPANY})).json()["link"]
+        page = (await house.public.get(f"/r/{link}")).text
+        assert f'value="{COMPANY["name"]}"' in page
 
 
 async def test_practice_makes_no_invoice_and_no_money_for_the_books():

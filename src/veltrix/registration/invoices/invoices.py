@@ -162,6 +162,11 @@ class Invoices:
         (said,) = await read_texts(self._core.ports.vault, [registration])
         return list(zip(registration.invoices or (), said, strict=True))
 
+    async def wished_for(self, registration: Registration) -> Party | None:
+        """Whom the invoice will name that its holder asked for with their order, until it is written."""
+        wished = await read_wish(self._core.ports.vault, registration) if registration.holder == 1 else None
+        return None if wished is None else wished.buyer
+
     async def buyer(self, registration: Registration) -> Buyer | None:
         """Whom the last invoice names, also if it is for several dates, or cancelled with its event."""
         registration = await self.together.first_of(registration)

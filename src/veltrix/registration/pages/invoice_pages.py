@@ -81,7 +81,7 @@ class InvoicePages:
             for invoice, said in await self._invoices.read(found)
             if said is not None and invoice.holder == found.holder
         ]
-        known = written[-1][1].buyer if written else Party("", country=details.country)
+        known = written[-1][1].buyer if written else await self._invoices.wished_for(found)
         return {
             "t": texts(language, "invoices")["page"],
             "receipt": details.receipts,
@@ -99,7 +99,7 @@ class InvoicePages:
                 for name in BUYER_FIELDS
                 if name != "country" and not (details.receipts and name in ("vat_id", "order"))
             ],
-            "known": known,
+            "known": known or Party("", country=details.country),
             "countries": partial(country_options, language),
             "needed": ADDRESS_FIELDS if await self._invoices.needs_address(subject) else (),
         }
