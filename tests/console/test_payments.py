@@ -504,6 +504,11 @@ async def test_nobody_owes_anything_for_a_cancelled_event():
         await house.organizer.post(f"/v1/events/{event}/cancel")
         found, row = await said()
         assert (found, row["Status"], row["Still owed"]) == ([False] * 5, "Confirmed", 0)
+        await house.organizer.post(
+            f"/v1/registrations/{ada['registration']['id']}/payments", json={"amount_minor": 1000}
+        )
+        text = await owner.open(f"{here}/payments")
+        assert "€10.00" in text and "€15.00 missing" not in text
 
 
 async def test_the_end_of_practice_names_the_sales_that_it_stops():
