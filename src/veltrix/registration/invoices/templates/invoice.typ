@@ -13,7 +13,6 @@
   footer: context {
     set text(size: 8pt, fill: grey)
     line(length: 100%, stroke: 0.5pt + luma(200))
-    v(-2mm)
     grid(
       columns: (1fr, auto), column-gutter: 6mm,
       data.footer.map(name).join(" · "),
