@@ -21,7 +21,7 @@ from veltrix.notification.shared_clock import SharedClock
 from veltrix.observability.logging import captured
 from veltrix.ports.channel import Attempt, Mail, Sent
 from veltrix.ports.errors import Unavailable
-from veltrix.ports.notices import NoticeStatus, Planned
+from veltrix.ports.notices import BOOKED_TOGETHER, NoticeStatus, Planned
 
 
 class Meters:
@@ -198,6 +198,17 @@ async def test_who_is_forgotten_is_not_written_to(stage):
     await parts.dispatch()
     assert (await stage.only(ada))[1] is NoticeStatus.SUPPRESSED
     assert stage.mails() == []
+
+
+async def test_a_later_date_of_a_booking_is_known_to_be_in_the_mail_about_all(stage):
+    """It has no mails of its own, like those whom the organizer registers without one, for another reason."""
+    ada = await stage.register(await stage.event(), quiet=True, listed=True)
+    await stage.publish()
+    parts = stage.parts()
+    await parts.plan()
+    await parts.dispatch()
+    _, status, _, detail = await stage.only(ada)
+    assert (status, detail, stage.mails()) == (NoticeStatus.SUPPRESSED, BOOKED_TOGETHER, [])
 
 
 async def test_one_bad_box_does_not_stop_the_others(stage):

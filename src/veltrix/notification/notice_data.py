@@ -350,10 +350,10 @@ def _decrypted(notice: Notice, data: _Encrypted, keys: dict[str, bytes]) -> Noti
         return NoMessage(NoticeStatus.SUPPRESSED, "the person was erased")
     numbered = data.numbered
     first = numbered.fact.registration
-    if person.quiet and first is not None and _is_quiet(notice.kind, first):
-        return NoMessage(NoticeStatus.SUPPRESSED, "the organizer registered them without a mail")
     if person.listed and notice.kind == NoticeKind.CONFIRMED:
         return NoMessage(NoticeStatus.SUPPRESSED, BOOKED_TOGETHER)
+    if person.quiet and first is not None and _is_quiet(notice.kind, first):
+        return NoMessage(NoticeStatus.SUPPRESSED, "the organizer registered them without a mail")
     made = NoticeData(
         notice, numbered.seq, numbered.fact, data.registration, data.payload, data.event, person
     )
