@@ -319,6 +319,13 @@ async def test_the_people_of_all_dates_are_in_one_workbook():
             (18, "Ada", ""),
             (25, "Bo", "XL"),
         ]
+        assert (await house.organizer.post(f"/v1/events/{found[0]}/cancel")).is_success
+        answer = await house.organizer.get(f"/v1/series/{series}/export")
+        rows = CalamineWorkbook.from_filelike(io.BytesIO(answer.content)).get_sheet_by_index(0).to_python()
+        assert [row[heading.index("Status")] for row in rows[1:]] == [
+            "Cancelled by the organizer",
+            "Confirmed",
+        ]
         assert (await house.organizer.get(f"/v1/series/{series}/export?by=x")).status_code == 400
 
 

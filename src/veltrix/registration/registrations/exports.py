@@ -176,16 +176,19 @@ class Exports:
         self, entry: CachedEvent, pages: Pages, readable: ReadableRows
     ) -> AsyncIterator[list[list[Any]]]:
         """Pages of rows for people."""
+        called_off = entry.event.status is EventStatus.CANCELLED
         async for page in pages:
             rows = await self.rows.of(entry, page)
             for registration, (row, _) in zip(page, rows, strict=True):
                 add_money(row, registration)
-                if row.payment and entry.event.status is EventStatus.CANCELLED:  # nobody owes anything for it
+                if row.payment and called_off:  # nobody owes anything for it
                     row.payment.due_minor = min(row.payment.due_minor, 0)
             yield [
                 cells
                 for registration, (row, opened) in zip(page, rows, strict=True)
-                for cells in readable.rows(row, self.rows.seat_rows(registration, row, opened))
+                for cells in readable.rows(
+                    row, self.rows.seat_rows(registration, row, opened), called_off=called_off
+                )
             ]
 
     async def pages(self, wanted: Filter) -> AsyncIterator[list[Registration]]:

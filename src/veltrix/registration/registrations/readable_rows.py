@@ -29,6 +29,7 @@ class _Row(NamedTuple):
 
     of: RegistrationOut
     seats: Sequence[SeatRow]
+    called_off: bool
 
     @property
     def ticket(self) -> SeatRow:
@@ -65,18 +66,19 @@ class ReadableRows:
             [column for column, _ in cells], spec.time_zone, currency=spec.categories[0].currency
         )
 
-    def rows(self, of: RegistrationOut, seats: Sequence[SeatRow]) -> Iterator[list[Any]]:
-        """The rows of a registration. Tickets that were cancelled alone have none."""
+    def rows(self, of: RegistrationOut, seats: Sequence[SeatRow], *, called_off: bool) -> Iterator[list[Any]]:
+        """The rows of a registration. Tickets that were cancelled alone have none. `called_off`: its event is
+        cancelled."""
         active = [each for each in seats if each.status == "active"] or (
             list(seats) if of.status in _ENDED else []
         )
         if not self._by_ticket:
-            yield [cell(_Row(of, active)) for cell in self._cells]
+            yield [cell(_Row(of, active, called_off)) for cell in self._cells]
             return
         for ticket in active:
             if ticket.addon_to is None:
                 addons = [each for each in active if each.addon_to == ticket.number]
-                yield [cell(_Row(of, (ticket, *addons))) for cell in self._cells]
+                yield [cell(_Row(of, (ticket, *addons), called_off)) for cell in self._cells]
 
     def _questions(self) -> list[Question]:
         questions = self._spec.form.questions
@@ -110,6 +112,8 @@ class ReadableRows:
 
     def _status(self, row: _Row) -> str:
         """The status, and whether something is still to be paid."""
+        if row.called_off and row.of.status not in _ENDED:
+            return str(self._words["export"]["called_off"])
         status = str(self._words["person_status"][row.of.status])
         owes = row.of.payment and row.of.payment.due_minor > 0 and row.of.status == "confirmed"
         return f"{status}, {self._words['export']['not_paid']}" if owes else status
