@@ -68,7 +68,8 @@ async def test_the_mail_about_later_dates_offers_the_full_price_back():
             before = len(letters(house))
             assert (await house.organizer.post(f"/v1/series/{series}/changes", json=body)).is_success
             await settled(house, series)
-            ((_, _, text),) = letters(house)[before:]
+            ((_, subject, text),) = letters(house)[before:]
+            assert subject.startswith("New time or place")
             assert text.count("you get the full price back") == offered, venue
 
 
