@@ -7,7 +7,8 @@ from html import unescape
 from tests.console.browsing import a_console, mails
 from tests.console.test_opening import PAID, SELLER
 from tests.registration.house import person
-from tests.registration.test_series import dates, settled
+from tests.registration.test_series import a_series, dates, settled
+from tests.registration.test_series_changes import moved_later
 from veltrix.ports.members import Role
 
 DAY = {"starts_at": "2031-03-18T19:00", "ends_at": "2031-03-18T21:00"}
@@ -181,6 +182,39 @@ async def test_dates_change_on_the_same_form():
         await ada.open(f"/console/series/{series}")
         assert "dissolved" in await ada.send({"action": "dissolve"})
         assert (await house.organizer.get(f"/v1/events/{event}")).status_code == 200
+
+
+async def test_dates_are_shown_and_added_as_they_begin_after_later_ones_moved():
+    """In the headings and on the form. A date that is added begins when the organizer said."""
+    async with a_console() as (house, _, browser):
+        ada = await browser()
+        series = await a_series(house, event=await a_course(house), rule="FREQ=WEEKLY;COUNT=3")
+        await moved_later(house, series, 1, starts_at="2031-03-26T18:00", ends_at="2031-03-26T20:00")
+        assert "Every Wednesday, 18:00" in await ada.open(f"/console/series/{series}")
+        assert "Every Wednesday" in (await house.public.get(f"/e/acme/{series}")).text
+        await ada.open(f"/console/series/{series}/calendar")
+        page = await ada.send(chosen(ada) | {"count": "4", "add": "2031-04-12T11:00"})
+        begins = ["18 March 2031, 19:00", "26 March 2031, 18:00", "2 April 2031, 18:00"]
+        begins += ["9 April 2031, 18:00", "12 April 2031, 11:00"]
+        assert re.findall(r"day, (\d+ \w+ 2031, [\d:]+)", page.replace("\xa0", " ")) == begins
+        await ada.send(chosen(ada) | {"step": "save"})
+        await settled(house, series)
+        added = await dates(house, series, **{"from": "2031-04-09"})
+        assert [each["starts_at"] for each in added] == ["2031-04-09T18:00", "2031-04-12T11:00"]
+
+
+async def test_the_organizer_reads_that_people_of_a_course_do_not_get_new_dates():
+    """Before they save them, and only if somebody has booked."""
+    async with a_console() as (house, _, browser):
+        ada, event = await browser(), await a_course(house)
+        series = await a_series(house, event=event, rule="FREQ=WEEKLY;COUNT=2", only_together=True)
+        warning = "do not get the new dates"
+        await ada.open(f"/console/series/{series}/calendar")
+        assert warning not in await ada.send(chosen(ada) | {"count": "3"})
+        booked = await house.organizer.post(f"/v1/events/{event}/registrations", json=person("Bo"))
+        assert booked.status_code == 201, booked.text
+        assert warning not in await ada.open(f"/console/series/{series}/calendar")
+        assert warning in await ada.send(chosen(ada) | {"count": "3"})
 
 
 async def test_later_dates_change_after_a_preview():

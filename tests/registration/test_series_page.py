@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import re
+from datetime import datetime
 
 import icalendar
 import pytest
 
 from tests.registration.house import a_house, person
+from tests.registration.test_all_dates import TIMES
 from tests.registration.test_series import a_series, dates
 from veltrix.domain import limits
 from veltrix.registration.pages import series_page
@@ -65,6 +67,21 @@ async def test_the_page_says_when_and_where_the_next_dates_are():
         head, following = await said()
         assert head == "Every Tuesday, 18:30 · The old mill"
         assert "mill" not in following
+
+
+async def test_a_postponed_date_is_offered_until_it_begins():
+    """Also when its time in the calendar is over, and in the order in which the dates take place."""
+    async with a_house() as house:
+        series = await a_series(house, event=await house.open_event(**TIMES), rule="FREQ=WEEKLY;COUNT=3")
+        found = [each["event"] for each in await dates(house, series)]
+        times = {"starts_at": "2031-04-03T19:00", "ends_at": "2031-04-03T21:00"}
+        assert (await house.organizer.patch(f"/v1/events/{found[1]}", json=times)).is_success
+        now_ms = house.clock.now_ms
+        ahead_ms = round(datetime.fromisoformat("2031-03-27T12:00+01:00").timestamp() * 1000) - now_ms()
+        house.clock.now_ms = lambda: now_ms() + ahead_ms
+        page = (await house.public.get(f"/e/acme/{series}")).text.split('id="month"')[0]
+        assert re.findall(r"/e/(evt_\w+)", page) == [found[2], found[1]]
+        assert (await house.organizer.get(f"/v1/series/{series}")).json()["coming"] == 2
 
 
 async def test_the_next_event_is_first_in_the_list():

@@ -20,8 +20,8 @@ from veltrix.registration.http.problems import Problem
 from veltrix.registration.http.requests import Answer, Sendable
 from veltrix.registration.http.url_repair import parameters
 from veltrix.registration.pages.series_page import month_of, weeks_of
-from veltrix.registration.series.rules import Calendar
-from veltrix.registration.series.words import calendar_text
+from veltrix.registration.series.rules import Calendar, later
+from veltrix.registration.series.words import as_moved, calendar_text
 
 _ROWS: Final = 50
 
@@ -51,7 +51,7 @@ class SeriesPages:
         """Show the dates, and then make the series."""
         fields, event = await visitor.form(), await event_of(visitor)
         calendar = Calendar(event["starts_at"][:16])
-        plan = self._planned(visitor, fields, calendar, event["time_zone"])
+        plan = self._planned(visitor, fields, calendar, event)
         if plan.faults or not _is_sure(fields, plan):
             return await self._form(visitor, event, calendar, fields, plan)
         codes = {each["id"]: fields.get(f"code.{each['id']}", "") for each in event["access_codes"]}
@@ -69,7 +69,7 @@ class SeriesPages:
         series = await _series_of(visitor)
         calendar = _calendar_of(series)
         fields = fields_of(calendar, series["time_zone"]) | _settings_shown(series)
-        plan = self._planned(visitor, fields, calendar, series["time_zone"])
+        plan = self._planned(visitor, fields, calendar, series)
         return await self._form(visitor, series, calendar, fields, plan)
 
     @console_page("POST", "/series/{series}/calendar", "changeSeriesCalendar", Scope.WRITE)
@@ -78,7 +78,7 @@ class SeriesPages:
         """Show the dates again, or save them."""
         fields, series = await visitor.form(), await _series_of(visitor)
         calendar = _calendar_of(series)
-        plan = self._planned(visitor, fields, calendar, series["time_zone"])
+        plan = self._planned(visitor, fields, calendar, series)
         if plan.faults or not _is_sure(fields, plan):
             return await self._form(visitor, series, calendar, fields, plan)
         try:
@@ -96,8 +96,7 @@ class SeriesPages:
     async def _overview(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> Answer:
         """The page, with the form to sell a card."""
         series, given = await _series_of(visitor), parameters(visitor.call.scope)
-        zone, now_ms = ZoneInfo(series["time_zone"]), self.console.core.ports.clock.now_ms()
-        today = f"{datetime.fromtimestamp(now_ms / 1000, zone):%Y-%m-%d}"
+        today = f"{self._now(series):%Y-%m-%d}"
         month = month_of(given.get("month", ""), (series["next_at"] or today)[:7])
         first = datetime.strptime(month, "%Y-%m").replace(tzinfo=UTC).date()
         after = (first + timedelta(days=31)).replace(day=1)
@@ -114,6 +113,9 @@ class SeriesPages:
         event = await visitor.api.get(f"/v1/events/{dated}") if dated else {"categories": []}
         drafts = [each for each in rows["items"] if each["status"] == "draft"]
         draft = min(drafts, key=lambda each: bool(each["by_hand"]), default=None)
+        usual = as_moved(
+            _calendar_of(series), ((each["planned_at"], each["starts_at"]) for each in rows["items"])
+        )
         return visitor.page(
             "series.html",
             problem,
@@ -124,7 +126,8 @@ class SeriesPages:
             series=series,
             practising=dated is not None and await practises(visitor, event),
             draft=draft and draft["event"],
-            rule=calendar_text(_calendar_of(series), visitor.language),
+            rule=calendar_text(usual, visitor.language),
+            time=usual.starts[11:],
             month=month_name(first, visitor.language),
             weeks=weeks_of(first),
             by_day=by_day,
@@ -166,9 +169,14 @@ class SeriesPages:
             return await self._overview(visitor, fields, problem)
         return visitor.go(f"/console/series/{series}", "card_offered")
 
-    def _planned(self, visitor: Visitor, fields: Fields, calendar: Calendar, zone: str) -> Planned:
-        now = datetime.fromtimestamp(self.console.core.ports.clock.now_ms() / 1000, ZoneInfo(zone))
-        return planned(fields, calendar, zone, now.replace(tzinfo=None), visitor.text["series"])
+    def _planned(self, visitor: Visitor, fields: Fields, calendar: Calendar, what: dict[str, Any]) -> Planned:
+        words = visitor.text["series"]
+        return planned(fields, calendar, what["time_zone"], self._now(what), words, _moved_by(what))
+
+    def _now(self, what: dict[str, Any]) -> datetime:
+        """The local time where an event or a series takes place."""
+        now_s = self.console.core.ports.clock.now_ms() / 1000
+        return datetime.fromtimestamp(now_s, ZoneInfo(what["time_zone"])).replace(tzinfo=None)
 
     async def _form(
         self,
@@ -182,8 +190,11 @@ class SeriesPages:
         """The form about an event or a series, with its dates once they are planned."""
         new = what["id"].startswith("evt_")
         starts = datetime.fromisoformat(calendar.starts)
-        gone = set() if new else await _cancelled_of(visitor, what)
-        count = 0 if plan is None or plan.faults else sum(on for at, on in plan.dates if at not in gone)
+        known = {} if new else await _dates_from(visitor, what, self._now(what))
+        gone = {at for at, each in known.items() if each["status"] == "cancelled"}
+        listed = [] if plan is None or plan.faults else plan.dates
+        wanted = [at for at, on in listed if on and at not in gone]
+        booked = any(each["taken"] for at, each in known.items() if at not in gone)
         dated = what if new else await _next_of(visitor, what)
         return visitor.page(
             "repeat.html",
@@ -193,7 +204,12 @@ class SeriesPages:
             fields=fields,
             faults={} if plan is None or not plan.faults else {"rule": plan.faults[0]},
             plan=plan,
-            course=prices_for(visitor, [dated] * count) if dated and count > 1 else [],
+            begins={
+                at: known[at]["starts_at"] if at in known else later(at, _moved_by(what)) for at, _ in listed
+            },
+            gone=gone,
+            not_in_course=booked and what["only_together"] and any(at not in known for at in wanted),
+            course=prices_for(visitor, [dated] * len(wanted)) if dated and len(wanted) > 1 else [],
             starts=starts,
             choices={
                 name: calendar_text(Calendar(calendar.starts, rule), visitor.language)
@@ -227,10 +243,16 @@ async def _next_of(visitor: Visitor, series: dict[str, Any]) -> dict[str, Any] |
     return next(iter(found["items"]), None)
 
 
-async def _cancelled_of(visitor: Visitor, series: dict[str, Any]) -> set[str]:
-    """Which times of the calendar were cancelled."""
-    found = await visitor.api.get(f"/v1/series/{series['id']}/dates", limit=limits.PAGE_MAX_ROWS)
-    return {each["planned_at"] for each in found["items"] if each["status"] == "cancelled"}
+async def _dates_from(visitor: Visitor, series: dict[str, Any], now: datetime) -> dict[str, dict[str, Any]]:
+    """The dates from today on, by their time in the calendar."""
+    path = f"/v1/series/{series['id']}/dates"
+    found = await visitor.api.get(path, **{"from": now.date()}, limit=limits.PAGE_MAX_ROWS)
+    return {each["planned_at"]: each for each in found["items"]}
+
+
+def _moved_by(what: dict[str, Any]) -> timedelta:
+    """How much later than planned the new dates of a series begin; not at all for an event."""
+    return timedelta(minutes=what.get("moved_minutes", 0))
 
 
 def _calendar_of(series: dict[str, Any]) -> Calendar:

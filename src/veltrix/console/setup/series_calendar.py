@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from datetime import datetime
+from contextlib import suppress
+from datetime import datetime, timedelta
 from typing import Any, Final, NamedTuple
 
 from veltrix.console.common.pages import Fields
@@ -93,9 +94,10 @@ def _ending(rule: str, fields: Fields) -> str:
 
 
 def planned(
-    fields: Fields, calendar: Calendar, zone: str, now: datetime, words: Mapping[str, str]
+    fields: Fields, calendar: Calendar, zone: str, now: datetime, words: Mapping[str, str], moved: timedelta
 ) -> Planned:
-    """What a form says about a series that takes place as `calendar` says now. `now` is local."""
+    """What a form says about a series that takes place as `calendar` says now. `now` is local. New dates
+    begin later than it says by `moved`, so one that is added is planned that much earlier."""
     starts = datetime.fromisoformat(calendar.starts)
     rule, before = rule_of(fields, starts), fields.get("for", calendar.rule)
     boxes = {name.removeprefix(_BOX): on for name, on in fields.items() if name.startswith(_BOX)}
@@ -105,7 +107,8 @@ def planned(
     earlier = set(_times(calendar.starts, before, zone, now) or ())
     further = [each for each in (*calendar.further, *boxes) if each not in earlier and boxes.get(each, "1")]
     if added := local(fields.get("add", "")):
-        further.append(f"{added:{LOCAL}}")
+        with suppress(OverflowError):  # such as in the year 1, which was mistyped
+            further.append(f"{added - moved:{LOCAL}}")
     further = [each for each in dict.fromkeys(further) if each not in by_rule]
     off = {each for each, on in boxes.items() if not on} if boxes else set(calendar.without)
     without = [each for each in by_rule if each in off or each[:10] in off]

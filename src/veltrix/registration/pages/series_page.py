@@ -26,7 +26,7 @@ from veltrix.registration.pages.pages import Pages
 from veltrix.registration.series.maker import coming
 from veltrix.registration.series.places import places_of
 from veltrix.registration.series.records import Series, SeriesDate, SeriesStore
-from veltrix.registration.series.words import calendar_text
+from veltrix.registration.series.words import as_moved, calendar_text
 from veltrix.texts import texts
 
 _PUBLIC: Final = frozenset({EventStatus.OPEN, EventStatus.CLOSED})
@@ -92,7 +92,9 @@ class SeriesPages:
             call,
             "series.html",
             event=event_view(event, language, now_ms),
-            rule=calendar_text(series.calendar, language),
+            rule=calendar_text(
+                as_moved(series.calendar, ((each.at, each.starts) for each in left)), language
+            ),
             time=shared([each.time for each in following]),
             venue=shared([each.venue for each in following]),
             next=following if next_free else [],

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from datetime import timedelta
 from typing import Annotated, Any, Final
 
 import msgspec
@@ -70,6 +71,7 @@ class SeriesOut(msgspec.Struct):
     yet.
 
     `next_at` is when the next one begins. `url` is its page, and `calendar_url` a feed for calendar programs.
+    Since all later dates were moved, new ones begin `moved_minutes` later than `rule` and `dates` say.
     """
 
     id: str
@@ -79,6 +81,7 @@ class SeriesOut(msgspec.Struct):
     rule: str
     dates: list[str]
     without: list[str]
+    moved_minutes: int
     open: bool
     changeable_until: int | None
     warn: Warn | None
@@ -139,6 +142,7 @@ def series_out(record: Record[Series], base_url: str, now_ms: int) -> SeriesOut:
         rule=series.calendar.rule,
         dates=list(series.calendar.further),
         without=list(series.calendar.without),
+        moved_minutes=series.moved_by // timedelta(minutes=1),
         open=series.open,
         changeable_until=series.changeable_until,
         warn=series.warn,

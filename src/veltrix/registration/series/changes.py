@@ -282,12 +282,11 @@ class SeriesChanges:
         return True
 
     async def _mark(self, organizer: str, series_id: str, date: SeriesDate, view: EventView) -> None:
-        starts = view.event.spec.starts_local[: len(date.at)]
-        moved = "" if starts == date.at else starts
+        spec = view.event.spec
 
         def change(now: Series) -> Series:
             dates = [
-                msgspec.structs.replace(each, made=mark_of(view.event.spec), moved=moved)
+                msgspec.structs.replace(each.beginning(spec.starts_local), made=mark_of(spec))
                 if each.number == date.number
                 else each
                 for each in now.dates

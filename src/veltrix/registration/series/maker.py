@@ -31,7 +31,7 @@ from veltrix.registration.records.brandings import StoredBranding
 from veltrix.registration.records.records import Record
 from veltrix.registration.series.places import too_few
 from veltrix.registration.series.records import KIND, Series, SeriesDate, SeriesStore, mark_of
-from veltrix.registration.series.rules import LOCAL, dates_of, ends
+from veltrix.registration.series.rules import LOCAL, dates_of, ends, later
 
 _log = get_logger("registration")
 _READ: Final = 20
@@ -56,7 +56,10 @@ def planned(series: Series, now_ms: int) -> Series:
     new = [at for each in wanted[: limits.SERIES_DATES_MAX] if (at := f"{each:{LOCAL}}") not in known]
     if not new:
         return series
-    added = [SeriesDate(number, at) for number, at in enumerate(new, series.next_number)]
+    added = [
+        SeriesDate(number, at).beginning(later(at, series.moved_by))
+        for number, at in enumerate(new, series.next_number)
+    ]
     # Those that are long over are forgotten here, and their events stay.
     dates = sorted([*series.dates, *added], key=lambda each: each.at)[-2 * limits.SERIES_DATES_MAX :]
     return msgspec.structs.replace(series, dates=dates, next_number=series.next_number + len(new))
@@ -142,11 +145,7 @@ class SeriesMaker:
             return
 
         def change(now: Series) -> Series:
-            moved = "" if starts == date.at else starts
-            dates = [
-                msgspec.structs.replace(each, moved=moved) if each.number == date.number else each
-                for each in now.dates
-            ]
+            dates = [each.beginning(starts) if each.number == date.number else each for each in now.dates]
             return msgspec.structs.replace(now, dates=dates)
 
         await self._store.change(event.organizer, series.id, change)
@@ -224,12 +223,14 @@ class SeriesMaker:
             if date.event:
                 await self._join(running, series_id, date)
             view = await self._core.ports.queries.event(event)
-            mark = "" if view is None else mark_of(view.event.spec)
-            return SeriesDate(date.number, date.at, event, mark or "-")
+            if view is None:
+                return SeriesDate(date.number, date.at, event, "-", moved=date.moved)
+            spec = view.event.spec
+            return SeriesDate(date.number, date.at, event, mark_of(spec)).beginning(spec.starts_local)
         except Problem as problem:
             if problem.status >= 500 or problem.status == 429:
                 raise  # the step is repeated
-            return SeriesDate(date.number, date.at, date.event, date.made, problem.code)
+            return msgspec.structs.replace(date, problem=problem.code)
 
     async def _join(self, running: Running, series_id: str, date: SeriesDate) -> None:
         """Let an event that was there before belong to the series."""
@@ -284,7 +285,7 @@ class SeriesMaker:
 
     def _next_ms(self, series: Series, now_ms: int) -> int:
         """When to look at the series next: some times a day, until its last date is over."""
-        last = max((each.at for each in series.dates), default="")
+        last = max((each.starts for each in series.dates), default="")
         over = ends(series.calendar, series.zone) and last < f"{now_there(series, now_ms) - _DAY:{LOCAL}}"
         return 0 if over else now_ms + limits.SERIES_TEND_MS
 
@@ -304,7 +305,8 @@ def extra(series: Series, now_ms: int) -> list[SeriesDate]:
     wanted = {
         f"{at:{LOCAL}}" for at in dates_of(series.calendar, series.zone, there, limits.SERIES_AHEAD_DAYS)
     }
-    return [each for each in coming(series, now_ms) if each.at not in wanted]
+    now = f"{now_there(series, now_ms):{LOCAL}}"
+    return [each for each in coming(series, now_ms) if each.at not in wanted and each.at >= now]
 
 
 def title_of(template: Mapping[str, Any]) -> Any:
@@ -314,6 +316,6 @@ def title_of(template: Mapping[str, Any]) -> Any:
 
 
 def coming(series: Series, now_ms: int) -> list[SeriesDate]:
-    """The dates that are not over yet by the calendar."""
+    """The dates that have not begun yet, the earliest first. One that was moved counts where it is now."""
     now = f"{now_there(series, now_ms):{LOCAL}}"
-    return [each for each in series.dates if each.at >= now]
+    return sorted((each for each in series.dates if each.starts >= now), key=lambda each: each.starts)

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
+from datetime import datetime, timedelta
 from hashlib import blake2b
 from typing import Annotated, Any, Final
 
@@ -46,6 +47,11 @@ class SeriesDate(msgspec.Struct, array_like=True):
         """The local time when it begins."""
         return self.moved or self.at
 
+    def beginning(self, starts_local: str) -> SeriesDate:
+        """The same date, with the local time when its event begins."""
+        starts = starts_local[: len(self.at)]
+        return msgspec.structs.replace(self, moved="" if starts == self.at else starts)
+
 
 class Warn(msgspec.Struct, forbid_unknown_fields=True):
     """Warns you `days` before a date if fewer than `people` have a place."""
@@ -80,6 +86,11 @@ class Series(msgspec.Struct):
     def zone(self) -> str:
         """The time zone of its calendar."""
         return str(self.template["time_zone"])
+
+    @property
+    def moved_by(self) -> timedelta:
+        """How much later than the calendar says new dates begin, since all later ones were moved."""
+        return datetime.fromisoformat(self.template["starts_at"]) - datetime.fromisoformat(self.model)
 
     def ticket_name(self, key: str) -> Text | None:
         """The name of a kind of ticket; None if there is only one, so that nobody needs it."""

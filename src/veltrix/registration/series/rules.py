@@ -167,3 +167,8 @@ def _day(text: str) -> date | None:
         return date.fromisoformat(text)
     except ValueError:
         return None
+
+
+def later(at: str, by: timedelta) -> str:
+    """A local time so much later on the clock."""
+    return f"{datetime.fromisoformat(at) + by:{LOCAL}}"

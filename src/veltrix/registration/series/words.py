@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from datetime import datetime
+import re
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from datetime import datetime, timedelta
 from typing import Final
 
-from veltrix.registration.series.rules import Calendar
+from veltrix.registration.series.rules import Calendar, later
 from veltrix.texts import texts
 
 DAYS: Final = ("MO", "TU", "WE", "TH", "FR", "SA", "SU")
@@ -37,6 +39,20 @@ def calendar_text(calendar: Calendar, language: str) -> str:
     elif not days and "," not in day:
         name, values["day"] = "last_day" if day == "-1" else "month_day", day or starts.day
     return str(words[name][count > 1].format(count=count, **values))
+
+
+def as_moved(calendar: Calendar, dates: Iterable[tuple[str, str]]) -> Calendar:
+    """The calendar to describe these dates by, each given as planned and as it begins: moved like most of
+    them. It has no rule if no words for one would be true."""
+    moves = Counter(datetime.fromisoformat(starts) - datetime.fromisoformat(at) for at, starts in dates)
+    starts = later(calendar.starts, max(moves, key=moves.__getitem__, default=timedelta()))
+    days = (datetime.fromisoformat(starts).date() - datetime.fromisoformat(calendar.starts).date()).days
+    if days and "MONTHLY" in calendar.rule:
+        return Calendar(starts)
+    weekday = rf"\b(?:{'|'.join(DAYS)})\b"
+    return Calendar(
+        starts, re.sub(weekday, lambda day: DAYS[(DAYS.index(day[0]) + days) % len(DAYS)], calendar.rule)
+    )
 
 
 def _listed(days: Sequence[str], language: str) -> str:
