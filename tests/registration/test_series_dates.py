@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -200,6 +201,32 @@ async def test_who_has_their_money_back_pays_for_another_date():
         moved = await take(house, made["link"], events[1])
         new = await registration(house, moved.headers["location"].split("/r/")[1].partition("?")[0])
         assert (new["status"], new["payment"]["due_minor"]) == ("held", 2500)
+
+
+@pytest.mark.parametrize(("days", "kept_minor"), [(3, 1750), (10, 0)])
+async def test_later_dates_do_not_bring_a_refund_back_that_is_over(days, kept_minor):
+    """Also not in two steps. The page says so before."""
+    async with a_house() as house:
+        soon = datetime.now(UTC) + timedelta(days=days)
+        event = await house.open_event(
+            starts_at=f"{soon:%Y-%m-%dT19:00}",
+            ends_at=f"{soon:%Y-%m-%dT21:00}",
+            categories=[{"key": "std", "title": "One evening", "price": {"amount_minor": 3500}}],
+            refund_steps=[{"hours": 168, "percent": 100}, {"hours": 24, "percent": 50}],
+            **TERMS,
+        )
+        series = await a_series(house, event=event, rule="FREQ=WEEKLY;COUNT=3", changeable_until=24)
+        made = (await house.register(event, person("Ada", payment="transfer"))).json()
+        path, link = f"/v1/registrations/{made['registration']['id']}", made["link"]
+        await house.organizer.post(f"{path}/payments", json={"amount_minor": 3500})
+        for each in (await dates(house, series))[1:]:
+            page = (await house.public.get(f"/r/{link}")).text
+            assert ("does not extend the times for refunds" in page) == bool(kept_minor)
+            link = (
+                (await take(house, link, each["event"])).headers["location"].split("/r/")[1].partition("?")[0]
+            )
+        assert (await house.public.post(f"/v1/registrations/{link}/cancel")).is_success
+        assert (await registration(house, link))["payment"]["total_minor"] == kept_minor
 
 
 @pytest.mark.parametrize("hours", [100_000, None])

@@ -149,7 +149,7 @@ class Payment:
     `returned` is what was given back since rules version 7, the oldest first. `promised` says what comes back
     for tickets that are given back, the earliest time first. `practice`: no money moved, and the tickets open
     no door. `bought_ms` is when the ticket was bought, in log time, if it was passed on since. `lead_ms`:
-    it is a date of a course that begins so much earlier, and all times for refunds count from then.
+    all times for refunds count from so much earlier: from the start of its course, or of a date given up.
     """
 
     method: PaymentMethod

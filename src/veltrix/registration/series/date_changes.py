@@ -20,7 +20,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Cancel, Command, ConfirmHold, RecordPayment, Register
 from veltrix.domain.event import Event, EventSpec, EventStatus
 from veltrix.domain.outcomes import Outcome
-from veltrix.domain.refunds import may_return_moved
+from veltrix.domain.refunds import may_return_moved, percent_back
 from veltrix.domain.registration import (
     ACTIVE,
     Money,
@@ -31,6 +31,7 @@ from veltrix.domain.registration import (
     Source,
 )
 from veltrix.domain.rules.bookings import BOOKINGS, is_incomplete
+from veltrix.domain.rules.version_8 import VERSION_8
 from veltrix.ports.queries import EventView, Filter
 from veltrix.registration.bodies.personal_data import RegistrationData, decrypt_registrations
 from veltrix.registration.bodies.registrations import Buyer, RegisterBody
@@ -60,6 +61,7 @@ _LOOKED_AT: Final = 60
 _OFFERED: Final = 20
 _TRIED: Final = 20
 """How often somebody can choose the same date."""
+_ALL: Final = 100
 _ROUTE: Final = "another date"
 
 FindBuyer = Callable[[Registration], Awaitable[Buyer | None]]
@@ -197,7 +199,8 @@ class DateChanges:
         if opened.person is None:
             raise Problem("person_erased")
         entry = await cache.find(running.job.order["to"])
-        body = body_of(found, opened, opened.person, (await cache.latest(running.event)).event.spec)
+        before = (await cache.latest(running.event)).event
+        body = body_of(found, opened, opened.person, before.spec)
         if (buyer := await self._buyer(found)) is not None:
             body["invoice"] = msgspec.to_builtins(buyer)
         request = Request(
@@ -209,6 +212,13 @@ class DateChanges:
         )  # fmt: skip
         assert isinstance(envelope.body, Register)
         await core.rules.require(entry.partition, BOOKINGS)
+        from_ms, starts_ms = (
+            refunds_from_ms(found, before, core.ports.clock.now_ms()),
+            entry.event.spec.starts_ms(),
+        )
+        if from_ms is not None and from_ms < starts_ms:
+            await core.rules.require(entry.partition, VERSION_8)
+            envelope.body.lead_ms = starts_ms - from_ms
         if running.job.state["confirmed"]:
             envelope.body.booking = booking_of(running.id)
         outcome = await core.gateway.append_and_wait(envelope, entry.partition, limits.WAIT_DEFAULT_S, "")
@@ -271,6 +281,16 @@ def due_again_minor(found: Registration) -> int:
     if found.payment is UNSET or not found.payment.returned:
         return 0
     return max(0, sum(each.price_minor for each in found.active_seats()) - found.payment.paid_minor)
+
+
+def refunds_from_ms(found: Registration, event: Event, now_ms: int) -> int | None:
+    """From when the times for refunds go on counting if somebody takes a later date, so that it does not
+    bring back what they could not have any more. None if they have lost nothing yet."""
+    if found.payment is UNSET or not found.payment.paid_minor or event.status is EventStatus.CANCELLED:
+        return None
+    if percent_back(event.spec, found, now_ms) in (None, _ALL):
+        return None
+    return event.spec.starts_ms() - (found.payment.lead_ms or 0)
 
 
 def money_of(found: Registration) -> Iterator[Money]:
