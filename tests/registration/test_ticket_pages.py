@@ -308,7 +308,8 @@ async def test_saving_the_same_answers_changes_nothing():
 
 
 async def test_friends_enter_their_own_names_by_a_link():
-    """Who registers them gets the link. The friend then has the ticket, and gets it by mail."""
+    """Who registers them gets the link. The friend then has the ticket, and gets it by mail. Another one who
+    had opened the same link changes nothing."""
     question = {"key": "diet", "label": "Diet?", "scope": "seat", "required": True}
     async with a_house() as house:
         event = await house.open_event(
@@ -338,6 +339,14 @@ async def test_friends_enter_their_own_names_by_a_link():
         assert row["seats"][1]["attendee"] == given
         assert row["seats"][1]["answers"] == {"diet": "vegan"}
         assert own not in (await house.public.get(f"/r/{made['link']}")).text
+        late = {"key": strong_key(), "name": "Eve", "email": "eve@example.org", "s0.q.diet": "all"}
+        for more in ({}, {"redraw": "de"}):
+            second = await house.public.post(f"{own}/change?lang=en", data=late | more)
+            assert (second.status_code, "Somebody else has taken this ticket" in second.text) == (409, True)
+            assert "Byron" not in second.text and 'name="name"' not in second.text
+        assert (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"] == [row]
+        twice = await house.public.post(f"{own}/change", data=late | given | {"s0.q.diet": "vegan"})
+        assert twice.status_code == 303, "who sends their own form again has the ticket"
         again = await house.public.patch(
             f"/v1{own.replace('/r/', '/registrations/')}", json={"contact": {"email": "eve@example.org"}}
         )

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from dataclasses import replace
+from http import HTTPStatus
 from typing import Any, NamedTuple
 
 import msgspec
 
+from veltrix.addresses import same_email
 from veltrix.domain.event import Event, Question, QuestionScope
 from veltrix.merging import SEEN, marks_of, merged, with_unticked
 from veltrix.registration.bodies.personal_data import decrypt_registrations
@@ -58,6 +60,10 @@ class EditPage:
         """Save the fields that this person changed. What others changed since the page was opened stays."""
         pages = self._pages
         values, subject = await pages.submitted(call)
+        if "email" in values and await self._is_taken(subject, values["email"]):
+            answer = pages.page(call, "taken.html")
+            answer.status = HTTPStatus.CONFLICT
+            return answer
         before = await self._fields(subject)
         made = merged(with_unticked(values), before).fields if SEEN in values else values
         made = made | {SEEN: marks_of(before)}
@@ -87,6 +93,14 @@ class EditPage:
         request = self._pages.request(subject, "permissions", values)
         command = await self._corrections.command(body, subject, request)
         return await self._pages.decide(call, subject, request, command, canonical(values).decode())
+
+    async def _is_taken(self, subject: Subject, email: str) -> bool:
+        """Whether the ticket that somebody claims with this address has another attendee by now."""
+        if subject.seat is None:
+            return False
+        (opened,) = await decrypt_registrations(self._core.ports.vault, [subject.registration])
+        attendee = opened.seats.get(subject.seat)
+        return attendee is not None and not same_email(email, attendee.email)
 
     async def _fields(self, subject: Subject) -> dict[str, str]:
         """The present values of the form's fields. Raises `Problem` person_erased."""
