@@ -12,6 +12,7 @@ from tests.registration.house import a_house, person, quick, strong_key, until
 from tests.registration.test_browser import served
 from veltrix.domain import limits
 from veltrix.registration.commands.intake import Demand, Intake, Standing
+from veltrix.registration.pages.rush import RushPages
 
 SOON = quick(line_shown_after_s=0.01, stream_coalesce_s=0.01)
 
@@ -93,6 +94,47 @@ async def test_whoever_waits_longest_is_decided_too():
         await asyncio.sleep(0.2)
         turn.set()
         assert events_in((await sent).text)[-1][1]["registration"]["status"] == "confirmed"
+
+
+async def test_a_page_that_promised_a_seat_does_not_lead_to_the_waitlist():
+    """It has missed that too few are left, and is told. A form that was decided before keeps its decision."""
+    async with a_house() as house:
+        event = await house.open_event(pools=[{"key": "main", "capacity": 3}])
+
+        async def send(name, gets, key):
+            body = person(name) | {"seats": [{"category": "std"}] * 2}
+            return await house.public.post(
+                f"/line/{event}?gets={gets}", json=body, headers={"idempotency-key": key}
+            )
+
+        ada, bob = strong_key(), strong_key()
+        for _ in range(2):
+            assert (await send("Ada", "seat", ada)).json()["registration"]["status"] == "confirmed"
+        told = await send("Bob", "seat", bob)
+        assert (told.status_code, told.json()["pools"][0]["free"], told.json()["waiting"]) == (200, 1, 0)
+        assert (await send("Bob", "waitlist", bob)).json()["registration"]["status"] == "waitlisted"
+
+
+async def test_nobody_is_overtaken_while_their_seats_are_looked_up(monkeypatch):
+    """However long that takes."""
+    async with a_house() as house:
+        event = await house.open_event(pools=[{"key": "main", "capacity": 1}])
+        looks, answered = asyncio.Event(), asyncio.Event()
+
+        async def slowly(*_):
+            looks.set()
+            await answered.wait()
+
+        def send(name):
+            key = {"idempotency-key": strong_key()}
+            return house.public.post(f"/line/{event}?gets=seat", json=person(name), headers=key)
+
+        monkeypatch.setattr(RushPages, "_too_few", slowly)
+        ada = asyncio.create_task(send("Ada"))
+        await looks.wait()
+        assert (await send("Bob")).json()["registration"]["status"] == "waitlisted"
+        answered.set()
+        assert (await ada).json()["registration"]["status"] == "confirmed"
 
 
 LINE = "document.getElementById('line').innerText"

@@ -7,22 +7,31 @@ becomes a stream, so that nobody asks again while thousands register.
 from __future__ import annotations
 
 import asyncio
+from collections import Counter
+from collections.abc import Callable
+from functools import cache, partial
 
 import msgspec
 from msgspec import UNSET, UnsetType
 
+from veltrix.domain.event import EventStatus
 from veltrix.domain.identifiers import EVENT, is_id, partition_of
 from veltrix.ports.errors import PortError
+from veltrix.ports.queries import EventView
+from veltrix.registration.bodies.events import Seats, seats_of
+from veltrix.registration.bodies.registrations import RegisterBody
 from veltrix.registration.commands.core import Core
+from veltrix.registration.commands.event_cache import REGISTER
 from veltrix.registration.commands.intake import Standing
 from veltrix.registration.http.event_streams import Client, Hub, Stream, event_of
 from veltrix.registration.http.operations import Operation
 from veltrix.registration.http.problem_answers import problem_answer
 from veltrix.registration.http.problems import Problem
-from veltrix.registration.http.requests import Answer, Call
+from veltrix.registration.http.requests import Answer, Call, json_answer
 from veltrix.registration.http.who import Who
 from veltrix.registration.live.place_in_line import Line, PlaceStreams
 from veltrix.registration.organizer.mail_trouble import MailReach
+from veltrix.registration.pages.ticket_types import is_strict
 from veltrix.registration.registrations.register import RegisterHandler
 
 _encoder = msgspec.json.Encoder()
@@ -119,6 +128,17 @@ class _Watched:
         return event_of("undecided" if answer.status == 202 else "decision", answer.body), "", True
 
 
+def _waits(view: EventView, body: RegisterBody) -> bool:
+    """Whether these tickets would be waited for, as `offer` in the page's script reckons it."""
+    spec = view.event.spec
+    if view.event.status is not EventStatus.OPEN or not spec.waitlist or view.waiting >= spec.waitlist.size:
+        return False
+    categories = filter(None, (spec.category(seat.category) for seat in body.seats))
+    taken = Counter(pool for category in categories for pool in category.pools)
+    is_short = any(pool.free < taken[pool.key] for pool in view.pools)
+    return is_short or (is_strict(spec) and view.waiting > 0)
+
+
 class RushPages:
     """The handler of forms that wait for their decision."""
 
@@ -129,26 +149,61 @@ class RushPages:
         self._hub = hub
         self._reach = MailReach(core)
         self._tasks: set[asyncio.Task[Answer]] = set()
+        self._held: Callable[[], object] | None = None  # begins the registration whose seats are looked up
 
     @Operation(
         "POST", "/line/{event}", "registerInLine", "Register from the event's page", documented=False,
         open_to=Who.EVERYBODY, keyed=True, waits=True, if_match=True,
     )  # fmt: skip
     async def register(self, call: Call) -> Answer | Stream:
-        """Register. Closing the page ends nothing but the stream."""
+        """Register. Closing the page ends nothing but the stream.
+
+        `gets=seat`: the button promised a seat. If it would be the waitlist, the answer is the free seats.
+        Nobody is asked while there is a line: it would cost them their place, and the line tells them.
+        """
         if not is_id(EVENT, call.params["event"]):
             raise Problem("unknown_event")
         body, standing = await self._register.read(call), Standing()  # a stream drops what is not read yet
-        deciding = self._register.decided(call, body, standing)
-        task = asyncio.create_task(deciding, name="registration/from a page")
-        self._tasks.add(task)
-        task.add_done_callback(self._forget)
+        begin = cache(partial(self._begin, call, body, standing))
+        if self._held is not None:  # whoever came before is not overtaken, and no longer asked
+            self._held()
+            self._held = None
+        elif call.query("gets").get("gets") == "seat" and not self._has_line(call.params["event"]):
+            self._held = begin
+            try:
+                seats = await self._too_few(call, body)
+                if seats is not None and self._held is begin:
+                    return json_answer(seats)
+            finally:
+                if self._held is begin:
+                    self._held = None
+        task = begin()
         await asyncio.wait({task}, timeout=self._core.settings.line_shown_after_s)
         if task.done():
             return task.result()
         line = self._places.line(partition_of(call.params["event"]))
         watched = _Watched(self._core, line, self._reach, call, standing, task)
         return self._hub.admit(watched, "")
+
+    def _begin(self, call: Call, body: RegisterBody, standing: Standing) -> asyncio.Task[Answer]:
+        deciding = self._register.decided(call, body, standing)
+        task = asyncio.create_task(deciding, name="registration/from a page")
+        self._tasks.add(task)
+        task.add_done_callback(self._forget)
+        return task
+
+    def _has_line(self, event: str) -> bool:
+        gateway = self._core.gateway
+        return gateway.intake.waiting or gateway.progress[partition_of(event)].undecided > 0
+
+    async def _too_few(self, call: Call, body: RegisterBody) -> Seats | None:
+        """The free seats, if this registration is new and would join the waitlist."""
+        core, event = self._core, call.params["event"]
+        view = await core.ports.queries.event(event)
+        if view is None or not _waits(view, body):
+            return None
+        command = core.command_id(core.request(call, REGISTER), await core.event_cache.find(event))
+        return seats_of(view) if await core.ports.queries.decision(command) is None else None
 
     def _forget(self, task: asyncio.Task[Answer]) -> None:
         self._tasks.discard(task)

@@ -10,35 +10,38 @@ function watchSeats() {
   if (!list || !("EventSource" in window)) return;
   const source = listen(list.dataset.stream);
   onRefusal(source, () => setTimeout(watchSeats, pause(10, 0)));
-  source.addEventListener("seats", (event) => {
-    seats = JSON.parse(event.data);
-    const freeOf = Object.fromEntries(seats.pools.map((pool) => [pool.key, pool.free]));
-    const queues = "strict" in list.dataset && seats.waiting > 0;
-    const room = Number(list.dataset.room);
-    const none = seats.waiting < room ? list.dataset.waitlist : list.dataset.none;
-    let any = false;
-    let next = false;
-    for (const item of list.querySelectorAll("[data-pools]")) {
-      const free = queues ? 0 : Math.min(...item.dataset.pools.split(" ").map((pool) => freeOf[pool] ?? 0));
-      const isAddon = "addon" in item.dataset; // each has a waitlist of its own
-      const gone = isAddon && room ? list.dataset.waitlist : none;
-      const left = item.querySelector(".left"); // cards have none
-      if (left) left.textContent = free > 0 ? fill(list.dataset.left, { free: written(free) }) : gone;
-      any = any || (free > 0 && !isAddon);
-      next = next || (free <= 0 && "leads" in item.dataset);
-    }
-    const gone = document.getElementById("gone");
-    const again = document.getElementById("again");
-    const follows = document.getElementById("next");
-    if (follows) follows.hidden = !next;
-    if (gone) gone.hidden = next || "waits" in form.dataset || offer() !== "waitlist";
-    if (again) again.hidden = !any && none === list.dataset.none;
-    document.getElementById("waiting").textContent = seats.waiting ? fill(list.dataset.waiting, { count: written(seats.waiting) }) : "";
-    if (!form) return;
-    nameButton();
-    if (lastPlace) panel.dispatchEvent(new CustomEvent("seats", { detail: outlook(lastPlace.wanted) }));
-    offerAgain();
-  });
+  source.addEventListener("seats", (event) => showSeats(JSON.parse(event.data)));
+}
+
+function showSeats(latest) {
+  const list = document.getElementById("left");
+  seats = latest;
+  const freeOf = Object.fromEntries(seats.pools.map((pool) => [pool.key, pool.free]));
+  const queues = "strict" in list.dataset && seats.waiting > 0;
+  const room = Number(list.dataset.room);
+  const none = seats.waiting < room ? list.dataset.waitlist : list.dataset.none;
+  let any = false;
+  let next = false;
+  for (const item of list.querySelectorAll("[data-pools]")) {
+    const free = queues ? 0 : Math.min(...item.dataset.pools.split(" ").map((pool) => freeOf[pool] ?? 0));
+    const isAddon = "addon" in item.dataset; // each has a waitlist of its own
+    const gone = isAddon && room ? list.dataset.waitlist : none;
+    const left = item.querySelector(".left"); // cards have none
+    if (left) left.textContent = free > 0 ? fill(list.dataset.left, { free: written(free) }) : gone;
+    any = any || (free > 0 && !isAddon);
+    next = next || (free <= 0 && "leads" in item.dataset);
+  }
+  const gone = document.getElementById("gone");
+  const again = document.getElementById("again");
+  const follows = document.getElementById("next");
+  if (follows) follows.hidden = !next;
+  if (gone) gone.hidden = next || "waits" in form.dataset || offer() !== "waitlist";
+  if (again) again.hidden = !any && none === list.dataset.none;
+  document.getElementById("waiting").textContent = seats.waiting ? fill(list.dataset.waiting, { count: written(seats.waiting) }) : "";
+  if (!form) return;
+  nameButton();
+  if (lastPlace) panel.dispatchEvent(new CustomEvent("seats", { detail: outlook(lastPlace.wanted) }));
+  offerAgain();
 }
 
 // Who got nothing is told as soon as there is something again.

@@ -2,6 +2,7 @@
 const panel = document.getElementById("line");
 const RETRIES = 8;
 let retries = 0;
+let promised = ""; // by the button that was pressed: "seat" or "waitlist"
 let lastPlace = null; // in line, while the form waits
 
 // The key after a refusal, as the server makes it: always the same, so that who goes back still registers once.
@@ -149,10 +150,20 @@ function again(seconds) {
   setTimeout(send, pause(seconds, retries));
 }
 
+// The page had missed that the seats are gone. Nothing is booked, and the button says now what it does.
+function askToWait(latest) {
+  busy(false);
+  showSeats(latest);
+  form.elements.namedItem("gets").value = "waitlist";
+  said.className = "notice hidden";
+  const notice = document.getElementById(document.getElementById("next").hidden ? "gone" : "next");
+  Object.assign(notice, { hidden: false, tabIndex: -1 }).focus();
+}
+
 async function send() {
   let answer;
   try {
-    answer = await fetch(form.dataset.api, {
+    answer = await fetch(`${form.dataset.api}?gets=${promised}`, {
       method: "POST",
       headers: {
         "Content-Type": "application/json",
@@ -169,6 +180,7 @@ async function send() {
     }
     const body = await answer.json();
     if (answer.status === 201) arrived(body);
+    else if (answer.status === 200) askToWait(body);
     else if (answer.status === 202) standInLine(body);
     else if (answer.status === 429 || answer.status >= 500) again(Number(answer.headers.get("Retry-After")));
     else refused(body);

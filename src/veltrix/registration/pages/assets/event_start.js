@@ -49,6 +49,7 @@ if (form) {
     busy(true);
     turnedAway = 0;
     retries = 0;
+    promised = form.elements.namedItem("gets").value;
     say("", form.dataset.sending);
     send();
   });
