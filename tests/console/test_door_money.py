@@ -432,13 +432,15 @@ async def test_the_longest_names_stay_on_the_screen(tab):
 
 @needs_browser
 async def test_practice_uses_up_no_ticket(tab):
-    """Everything answers as it would in earnest, and nothing is sent."""
+    """Everything answers as it would in earnest, and nothing is sent, also after the page is loaded again."""
     async with a_console() as (house, _, _b), served(house) as url:
         late = [{"key": "day", "opens_at": "2031-05-01T08:00:00Z"}]
         event = await house.open_event(payment={"at_door": True}, check_in_lists=late, **MANY)
         (ada,) = await registered(house, event, "Ada")
         await opened(tab, house, url, event)
         await tab.click("Practise first")
+        await tab.leave("location.reload()")
+        await seen(tab, "document.querySelector('[data-door]').dataset.ready")
         _, said = await scan(tab, ada)
         assert ("Practice" in said, "Come in, and pay" in said) == (True, True)
         await tab.click("Paid in cash: €25.00")

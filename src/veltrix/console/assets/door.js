@@ -44,6 +44,8 @@ let last = null; // what "Undo" does
 let hide = 0;
 let asking = 0;
 
+const PRACTICE = `door-practice-${door.event}`;
+const copied = () => new TicketList(structuredClone(stock.stored()));
 const practising = () => list !== stock;
 const amount = (minor, currency) => money(minor, currency, door.decimals?.[currency] ?? 2, door.locale ?? door.language);
 const clock = (time) =>
@@ -476,6 +478,7 @@ async function follow() {
   }
   const version = page.version;
   stock.put(page);
+  if (practising() && !list.complete) list = copied();
   if (version !== door.version) {
     door = { ...door, ...(await ask("settings", null, LIST_MS)) };
     chooseList();
@@ -539,7 +542,9 @@ function choose(key) {
 
 // Try everything out: this page decides alone, with a copy of the list, and tells nobody.
 function practise(begins) {
-  list = begins ? new TicketList(structuredClone(stock.stored())) : stock;
+  list = begins ? copied() : stock;
+  if (begins) sessionStorage.setItem(PRACTICE, "yes"); // a page that is loaded again must not begin in earnest
+  else sessionStorage.removeItem(PRACTICE);
   choose(chosen?.key);
   part("practice").hidden = !begins;
   for (const name of ["practise", "sell"]) part(name).hidden = begins;
@@ -584,6 +589,7 @@ async function start() {
   }
   waiting = (await store?.queued())?.length ?? 0;
   chooseList();
+  if (sessionStorage.getItem(PRACTICE)) practise(true);
   draw();
   part("insecure").hidden = globalThis.isSecureContext;
   part("camera").hidden = !globalThis.isSecureContext;
