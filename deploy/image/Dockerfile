@@ -28,7 +28,7 @@ LABEL org.opencontainers.image.title="Veltrix" \
       org.opencontainers.image.revision="${REVISION}"
 # With these, names in every script can be read on tickets and invoices.
 RUN apt-get update -qq \
-    && apt-get install --yes -qq --no-install-recommends fonts-noto-core fonts-droid-fallback >/dev/null \
+    && apt-get install --yes -qq --no-install-recommends fonts-noto-core fonts-wqy-microhei >/dev/null \
     && rm -rf /var/lib/apt/lists/*
 COPY --from=build /opt/veltrix /opt/veltrix
 RUN mkdir -m 700 /var/lib/veltrix && chown 10001:10001 /var/lib/veltrix

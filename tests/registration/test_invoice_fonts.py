@@ -1,5 +1,6 @@
 """Names in all scripts can be read on an invoice, and no character stops one."""
 
+import re
 from random import Random
 
 import pypdfium2
@@ -39,8 +40,9 @@ def drawn(buyer, *, fonts=True):
 @pytest.mark.parametrize("script", NAMES)
 def test_a_name_in_any_script_can_be_read(script):
     """With the fonts that docs/server.md and the image install."""
-    if not any("Noto Sans Thai" in each for each in typst.Fonts().families()):
-        unavailable("the fonts of Noto")
+    families = " ".join(typst.Fonts().families())
+    if "Noto Sans Thai" not in families or not re.search("Noto Sans CJK|WenQuanYi Micro Hei", families):
+        unavailable("the fonts in docs/operations.md#fonts")
     assert NAMES[script] in words(drawn(NAMES[script]))
 
 
