@@ -12,6 +12,7 @@ from tests.wire.examples import BOX
 from veltrix.domain import commands as ask
 from veltrix.domain.commands import Actor
 from veltrix.domain.event import FullRefund
+from veltrix.domain.identifiers import received_id
 from veltrix.domain.rules.version_7 import VERSION_7
 from veltrix.domain.rules.version_8 import VERSION_8
 
@@ -62,3 +63,23 @@ def test_whose_money_comes_after_a_registration_was_passed_on(version, of_giver)
     given = of_decision(partition.ask(ask.Transfer(held.id, "bo", BOX), event))
     paid = recorded(partition, given, 30_000, question=PAY)
     assert [each.of_giver for each in paid.payment.money] == [of_giver]
+
+
+@pytest.mark.parametrize(
+    ("version", "opened_first", "friends_minor"),
+    [(VERSION_7, False, 30_000), (VERSION_8, False, 0), (VERSION_8, True, 30_000)],
+)
+def test_a_card_pays_only_for_tickets_that_it_was_asked_for(version, opened_first, friends_minor):
+    """Somebody passes an unpaid ticket on, and gives another one back while the provider's page is open. What
+    they pay too much is theirs, unless the friend's ticket was on that page."""
+    partition = under_rules(version)
+    event = paid_conference(partition)
+    held = of_decision(partition.register(event, "std", "std", "std"))
+    _, returned, given = (seat.number for seat in held.seats)
+    steps = [ask.Transfer(held.id, "bo", BOX, given), ask.OpenPayment(held.id, PAY)]
+    for body in (*(reversed(steps) if opened_first else steps), ask.Cancel(held.id, returned)):
+        assert partition.ask(body, event).decision.refusal is None
+    registrations = partition.of(event).registrations
+    recorded(partition, held, registrations[held.id].payment.opened.amount_minor, question=PAY)
+    assert registrations[held.id].payment.paid_minor == 60_000 - (version == VERSION_7) * 30_000
+    assert registrations[received_id(held.id, given)].payment.paid_minor == friends_minor

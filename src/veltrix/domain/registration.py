@@ -131,12 +131,14 @@ class PromisedRefund:
 class OpenedPayment:
     """An online payment that somebody may still complete, and its amount. With `closing_until_ms`, the hold's
     time is over: its places stay held only until the provider has closed it, and at most until then.
-    `of_giver`: somebody else has the places now."""
+    `of_giver`: somebody else has the places now. `not_for` are the seats that had been passed on when it
+    began."""
 
     id: str
     amount_minor: int
     closing_until_ms: int | UnsetType = UNSET
     of_giver: bool | UnsetType = UNSET
+    not_for: tuple[int, ...] | UnsetType = UNSET
 
 
 @dataclass(frozen=True, slots=True)

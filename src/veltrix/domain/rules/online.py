@@ -86,9 +86,10 @@ def open_payment(context: Context, body: OpenPayment) -> Decided:
         return refused(Refusal.PAYMENT_REFUSED, "nothing is owed")
     if found.hold_deadline_ms is not None and found.hold_deadline_ms <= context.now_ms:
         return refused(Refusal.NOT_HELD, "the time to pay is over")
-    after = after_change(
-        context, found, payment=replace(payment, opened=OpenedPayment(body.payment, due_minor))
-    )
+    opened = OpenedPayment(body.payment, due_minor)
+    if context.state.rules_version >= settling.ONLY_AS_ASKED:
+        opened = replace(opened, not_for=settling.passed_on_seats(found) or UNSET)
+    after = after_change(context, found, payment=replace(payment, opened=opened))
     fact = context.fact(FactKind.REGISTRATION_CHANGED, after)
     fact.reason = PAYMENT_OPENED
     return accepted(fact)

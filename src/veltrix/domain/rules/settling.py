@@ -6,7 +6,7 @@ payment for it waits for the organizer's decision, nor when almost everything is
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from dataclasses import replace
 from functools import partial
 from typing import Final
@@ -41,6 +41,9 @@ from veltrix.domain.state import EventState
 SENT_BACK: Final = 8
 """The rules version from which on a refund by transfer is known as that, however the money had come."""
 
+ONLY_AS_ASKED: Final = 8
+"""The rules version from which on an online payment pays only for tickets that its amount was made for."""
+
 
 def record_payment(context: Context, body: RecordPayment) -> Decided:
     """Record money, with its source. It confirms what it pays for, as before.
@@ -59,7 +62,8 @@ def record_payment(context: Context, body: RecordPayment) -> Decided:
         return refused(Refusal.PAYMENT_REFUSED, f"{payment.paid_minor} is paid; {body.amount_minor} is not")
     if len(payment.money or ()) >= limits.MONEY_SOURCES_MAX and body.amount_minor > 0:
         return refused(Refusal.PAYMENT_REFUSED, f"{limits.MONEY_SOURCES_MAX} payments are recorded already")
-    others_minor = _for_passed_on(context, found, body.amount_minor)
+    not_for = _not_for(context, found, body)
+    others_minor = _for_passed_on(context, found, body.amount_minor, not_for)
     own_minor = body.amount_minor - others_minor
     if own_minor < 0:
         payment, taken = without_money(payment, -own_minor, body.reference)
@@ -88,7 +92,7 @@ def record_payment(context: Context, body: RecordPayment) -> Decided:
     _reconsider_hold(context, after)
     decided = accepted(fact)
     if others_minor:
-        decided.then = partial(_pay_for_passed_on, context, body, others_minor)
+        decided.then = partial(_pay_for_passed_on, context, body, others_minor, not_for)
     return decided
 
 
@@ -147,17 +151,33 @@ def _let_off(found: Registration) -> tuple[Seat, ...]:
 
 
 def passed_on_from(
-    event: EventState, giver: Registration, depth: int = 0
+    event: EventState, giver: Registration, depth: int = 0, not_for: Container[int] = ()
 ) -> Iterator[tuple[str, Registration | None]]:
     """The registrations that tickets of this one became when they were passed on, and what those became. None
-    for one that is not loaded."""
+    for one that is not loaded. Seats with a number in `not_for` are left out."""
     for seat in giver.seats if depth < limits.PASSED_ON_FOLLOWED else ():
-        if seat.passed_on is True and not seat.active and seat.addon is UNSET:
+        if seat.passed_on is True and not seat.active and seat.addon is UNSET and seat.number not in not_for:
             identity = received_id(giver.id, seat.number)
             taker = event.registrations.get(identity)
             yield identity, taker
             if taker is not None:
                 yield from passed_on_from(event, taker, depth + 1)
+
+
+def passed_on_seats(giver: Registration) -> tuple[int, ...]:
+    """The numbers of the seats that others have now."""
+    return tuple(seat.number for seat in giver.seats if seat.passed_on is True)
+
+
+def _not_for(context: Context, giver: Registration, body: RecordPayment) -> tuple[int, ...]:
+    """The seats that were passed on, and that this money does not pay for. What a transfer is for is not
+    known. A provider's money is for what was on its page, and the rest of it goes back."""
+    if body.source is not MoneySource.PROVIDER or context.state.rules_version < ONLY_AS_ASKED:
+        return ()
+    opened = payment_of(giver).opened
+    if opened is UNSET or opened.id != body.question:
+        return passed_on_seats(giver)
+    return opened.not_for or ()
 
 
 def _owes(context: Context, found: Registration) -> int:
@@ -175,20 +195,23 @@ def _owes(context: Context, found: Registration) -> int:
     return max(0, price_minor - paid_minor)
 
 
-def _for_passed_on(context: Context, giver: Registration, amount_minor: int) -> int:
+def _for_passed_on(context: Context, giver: Registration, amount_minor: int, not_for: Container[int]) -> int:
     """How much of what arrived is for tickets that were passed on."""
     if amount_minor <= 0:
         return 0
-    missing_minor = sum(_owes(context, taker) for _, taker in passed_on_from(context.event, giver) if taker)
+    takers = passed_on_from(context.event, giver, not_for=not_for)
+    missing_minor = sum(_owes(context, taker) for _, taker in takers if taker)
     return max(0, min(amount_minor - _owes(context, giver), missing_minor)) if missing_minor else 0
 
 
-def _pay_for_passed_on(context: Context, body: RecordPayment, left_minor: int) -> Decided:
+def _pay_for_passed_on(
+    context: Context, body: RecordPayment, left_minor: int, not_for: Container[int]
+) -> Decided:
     """Use money for the first ticket that was passed on and is not paid. One decision does this until all of
     it is used. What nobody can use any more stays with its sender."""
     giver = context.event.registrations[body.registration]
     assert giver is not None, "its payment was just recorded"
-    for _, taker in passed_on_from(context.event, giver):
+    for _, taker in passed_on_from(context.event, giver, not_for=not_for):
         if taker is None:
             continue
         amount_minor = min(left_minor, _owes(context, taker))
@@ -197,7 +220,7 @@ def _pay_for_passed_on(context: Context, body: RecordPayment, left_minor: int) -
             after = after_change(context, taker, payment=payment)
             decided = accepted(after_payment(context, after, amount_minor, taker.person))
             if left_minor > amount_minor:
-                decided.then = partial(_pay_for_passed_on, context, body, left_minor - amount_minor)
+                decided.then = partial(_pay_for_passed_on, context, body, left_minor - amount_minor, not_for)
             return decided
     after = after_change(context, giver, payment=_with_amount(context, payment_of(giver), body, left_minor))
     return accepted(context.fact(FactKind.REGISTRATION_PAYMENT_RECORDED, after))
