@@ -15,7 +15,7 @@ from tests.console.browsing import a_console
 from tests.registration import test_refunds
 from tests.registration.house import POLL_S, person, strong_key
 from tests.registration.test_invoices import BANK, books
-from tests.registration.test_online_payment import begun, bought, eventually
+from tests.registration.test_online_payment import begun, bought, eventually, noticed
 from tests.registration.test_payer import BO
 from tests.registration.test_payment_questions import Desk
 from tests.registration.test_payments import TERMS, paid_by_transfer
@@ -215,6 +215,44 @@ async def test_a_dispute_and_a_failed_refund_wait_on_the_overview(monkeypatch):
         assert "wants the money back from their bank" in text and "could not be given back" in text
         await owner.send({"action": "dealt_with", "payment": payment}, money)
         assert "with a problem" not in await owner.open(overview)
+
+
+async def test_what_a_bank_took_back_does_not_go_back_again(monkeypatch):
+    """Neither by itself nor by the organizer, until they have won the dispute."""
+    monkeypatch.setattr(payments, "_JUST_PAID_MS", 0)
+    provider = SimulatedProvider()
+    async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
+        await house.adopted()
+        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
+        event = await house.open_event(payment={"online": {}}, **test_refunds.STEPS)
+        registration, link, payment = await test_refunds.paid(house, provider, event)
+        page, path = provider.page_of(payment), f"/v1/registrations/{registration}"
+
+        async def bank_has(minor):
+            page.disputed, page.withdrawn_minor = True, minor
+            await noticed(house, payment)
+
+            async def known():
+                books = (await house.organizer.get(f"/v1/events/{event}/payment-books")).json()
+                return books["items"][0]["withdrawn_minor"] == minor
+
+            await eventually(known)
+
+        async def refunds():
+            return (await house.organizer.get(f"{path}/online-payments")).json()["items"][0]["refunds"]
+
+        await bank_has(2500)
+        body = {"payment": payment, "amount_minor": 1250}
+        assert (await house.organizer.post(f"{path}/refunds", json=body)).is_client_error
+        await test_refunds.give_back(house, link)
+        assert [each["state"] for each in await eventually(refunds)] == ["failed"]
+        assert page.refunded_minor == 0
+        assert "does not go back a second time" in (await house.public.get(f"/r/{link}")).text
+        text = await (await browser()).open(f"/console/events/{event}/people/{registration}")
+        assert "Send nothing" in text and "Send the money yourself" not in text
+        await bank_has(0)
+        assert (await house.organizer.post(f"{path}/refunds", json=body)).is_success
+        await gone_back(provider, payment, 1250)
 
 
 @pytest.mark.parametrize("action", ["returned", "dealt_with"])

@@ -11,8 +11,8 @@ MUTANTS = (
         (
             Patch(
                 "veltrix.registration.online_payment.refunds",
-                "        if amount_minor > 0:\n",
-                "        if False:\n",
+                "        if amount_minor <= 0:\n",
+                "        if True:\n",
             ),
         ),
         seeds=60,

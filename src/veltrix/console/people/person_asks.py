@@ -84,7 +84,8 @@ def _money(
         given = Way(words["given_back"], "paid", fields=back)
         for giver in [each["owed_to"] for each in _failed(it, online) if each["owed_to"]][:1]:
             said += f" {owed_to_giver(visitor, giver)}"
-        yield Ask(title, words["give_back_text"] + said, (given, *keep))
+        disputed = _failed(it, [each for each in online if each["disputed"]])
+        yield Ask(title, words["disputed_text" if disputed else "give_back_text"] + said, (given, *keep))
     elif (
         due_minor > 0
         and event["status"] != "cancelled"

@@ -33,6 +33,7 @@ class Page:
     state: ProviderPaymentState = ProviderPaymentState.OPEN
     fee_minor: int | None = None
     disputed: bool = False
+    withdrawn_minor: int = 0
     refunds: dict[str, ProviderRefund] = field(default_factory=dict)
     orders: dict[str, RefundOrder] = field(default_factory=dict)
 
@@ -200,7 +201,9 @@ class SimulatedProvider:
         paid = page.state is ProviderPaymentState.PAID
         url = f"https://pay.example/{payment}" if page.state is ProviderPaymentState.OPEN else ""
         paid_minor = page.opening.amount_minor if paid else 0
-        return ProviderPayment(payment, page.state, url, payment, paid_minor, page.fee_minor, page.disputed)
+        return ProviderPayment(
+            payment, page.state, url, payment, paid_minor, page.fee_minor, page.disputed, page.withdrawn_minor
+        )
 
     def _before(self) -> None:
         if self.busy or buggify("provider.busy"):

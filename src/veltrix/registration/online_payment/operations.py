@@ -237,9 +237,7 @@ class OnlinePaymentOperations:
         key = call.idempotency_key() or ""
         if key and any(each.key == key for each in record.value.refunds):
             return record
-        left_minor = min(
-            left_of(registration, record.id), record.value.amount_minor - record.value.refunded_minor
-        )
+        left_minor = min(left_of(registration, record.id), record.value.returnable_minor)
         amount_minor = left_minor if body.amount_minor is None else body.amount_minor
         if not 0 < amount_minor <= left_minor:
             most = Sum(left_minor, record.value.currency)

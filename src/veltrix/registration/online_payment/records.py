@@ -146,6 +146,11 @@ class PaymentRecord(msgspec.Struct):
         """What goes back or went back."""
         return sum(each.amount_minor for each in self.refunds if each.state is not RefundState.FAILED)
 
+    @property
+    def returnable_minor(self) -> int:
+        """What can still go back: not what a bank has taken after a dispute."""
+        return max(0, self.amount_minor - self.refunded_minor - self.withdrawn_minor)
+
 
 Submit = Callable[[Record[PaymentRecord], Command, str], Awaitable[Settled | None]]
 """Sends a command that follows from a payment, with its part of the id; None if it is not decided yet."""

@@ -78,14 +78,18 @@ class Refunds:
         registration: Registration,
     ) -> None:
         """Ask for what is to go back to a registration, less what was asked for before and is not settled:
-        the organizer may have been faster."""
+        the organizer may have been faster. It fails at once if a bank has taken the money back."""
         amount_minor -= sum(
             each.amount_minor
             for each in value.refunds
             if each.registration == registration.id and not each.seen and each.state in _UNSETTLED
         )
-        if amount_minor > 0:
-            self.add(value, payment, amount_minor, reason, registration)
+        if amount_minor <= 0:
+            return
+        is_taken = value.withdrawn_minor > 0 and amount_minor > value.returnable_minor
+        refund = self.add(value, payment, amount_minor, reason, registration)
+        if is_taken:
+            refund.state, refund.detail = RefundState.FAILED, "the bank has taken the money back"
 
     async def advance(
         self,

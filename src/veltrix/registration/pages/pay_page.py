@@ -39,18 +39,18 @@ class PayPages:
         own_page.add_part("refund_failed", self.refund_failed)
         own_page.visited = payments.look_soon
 
-    async def refund_failed(self, _: Call, subject: Subject) -> bool:
-        """Whether money is owed to somebody because the provider could not return it."""
+    async def refund_failed(self, _: Call, subject: Subject) -> str:
+        """The name of the text that says why the provider has not returned money; empty if it has."""
         found = subject.registration
         if found.payment is UNSET or found.payment_state() is not PaymentState.REFUND_OWED:
-            return False
+            return ""
         records = self._payments.records
         for each in found.payment.money or ():
             if each.source is MoneySource.PROVIDER:
                 record = await records.get(subject.entry.event.organizer, each.reference)
                 if record is not None and record.value.has_failed(found.id):
-                    return True
-        return False
+                    return "owed_disputed" if record.value.disputed else "owed_otherwise"
+        return ""
 
     @html_page("POST", "/r/{link}/pay", "payForm", Who.CONTACT)
     async def pay(self, call: Call) -> Answer:
