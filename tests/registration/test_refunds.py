@@ -312,7 +312,7 @@ async def failed(house, provider, event, payment):
     return problem
 
 
-@pytest.mark.parametrize(("recorded", "returned"), [(False, True), (True, True), (True, False)])
+@pytest.mark.parametrize(("recorded", "returned"), [(False, True), (True, True), (True, False), (True, None)])
 async def test_money_that_went_back_otherwise_counts_once(recorded, returned):
     """Wherever the organizer says so. What is promised for another ticket still goes back in full."""
     async with a_shop(**STEPS) as (house, provider, event):
@@ -324,9 +324,12 @@ async def test_money_that_went_back_otherwise_counts_once(recorded, returned):
         await failed(house, provider, event, payment)
         if recorded:
             assert (await house.organizer.post(f"{path}/payments", json={"amount_minor": -1250})).is_success
-        dismiss = f"/v1/events/{event}/online-payment-problems/{payment}/dismiss"
-        answer = await house.organizer.post(dismiss, json={"returned": returned})
-        assert not answer.json()["refunds"][0]["owed"]
+        problems = f"/v1/events/{event}/online-payment-problems"
+        if returned is not None:
+            await house.organizer.post(f"{problems}/{payment}/dismiss", json={"returned": returned})
+        assert (await house.organizer.get(problems)).json()["items"] == []
+        (shown,) = (await house.organizer.get(f"{path}/online-payments")).json()["items"]
+        assert not shown["refunds"][0]["owed"]
         assert (await house.organizer.get(path)).json()["registration"]["payment"]["paid_minor"] == 3750
         await give_back(house, link)
         await gone_back(provider, payment, 1250)

@@ -296,7 +296,7 @@ class OnlinePaymentOperations:
 
     async def _out(self, record: Record[PaymentRecord]) -> PaymentShown:
         """A payment as its organizer sees it: with whom to send what the provider could not return."""
-        shown = payment_out(record)
+        shown = payment_out(await self._payments.problems.with_recorded(record))
         for refund in shown.refunds:
             holder = await self._core.ports.queries.registration(refund.registration) if refund.owed else None
             money = holder.payment.money or () if holder and holder.payment else ()

@@ -183,7 +183,7 @@ class OnlinePayments:
             if record.value.stage is Stage.OPEN:
                 return await self._look(record, bought, account)
             if record.value.stage is Stage.PAID:
-                record = await self._look_again(record, account)
+                record = await self.problems.with_recorded(await self._look_again(record, account))
                 holders = await self._holders(record.value, bought)
                 late = [each.id for each in holders.values() if await self._came_late(each, record.id)]
                 return await self.problems.update(await self.refunds.advance(record, holders, account, late))

@@ -11,6 +11,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import RecordPayment
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import MoneySource, Registration
+from veltrix.ports.payment_provider import RefundState
 from veltrix.registration.commands.core import Core
 from veltrix.registration.online_payment.records import PaymentRecord, Refund, Submit
 from veltrix.registration.online_payment.refunds import Refunds, left_of
@@ -37,7 +38,25 @@ class PaymentProblems:
         """The payments of an event that need somebody, the newest first."""
         listed = await self._listed.page(organizer, limits.PAGE_MAX_ROWS, event=event)
         found = [await self._payments.get(organizer, each.id) for each in listed]
-        return [each for each in found if each is not None and each.value.problems]
+        present = [await self.with_recorded(each) for each in found if each is not None]
+        return [each for each in present if each.value.problems]
+
+    async def with_recorded(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
+        """The payment without owing failed refunds that the organizer has sent and recorded for their
+        registration. Nothing is stored."""
+        owed = dict.fromkeys(each.registration for each in record.value.refunds if each.is_owed)
+        if not owed:
+            return record
+        value = deepcopy(record.value)
+        failed = [each for each in value.refunds if each.state is RefundState.FAILED]
+        for identity in owed:
+            found = await self._queries.registration(identity)
+            own = [each for each in failed if each.registration == identity]
+            if found and _recorded_minor(found, record.id, own[0]) >= sum(each.amount_minor for each in own):
+                value.saw(found.id, found.version)
+                for refund in own:
+                    refund.seen = True
+        return Record(value, record.document)
 
     async def update(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
         """List a payment, or take it off the list."""
