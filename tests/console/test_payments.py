@@ -272,7 +272,9 @@ async def test_a_failed_refund_is_owed_to_who_paid(action):
         await failed(house, provider, event, payment)
         owner, money = await browser(), f"/console/events/{event}/payments"
         page, whose = f"/console/events/{event}/people/{registration}", "belongs to Ada (ada@example.org)"
-        assert whose in await owner.open(page)
+        text = await owner.open(page)
+        assert whose in text
+        assert "Refund: -€25.00" in text and "Refund failed: €25.00" in text
         assert whose in await owner.open(money)
         await owner.send({"action": action, "payment": payment}, money)
         if action == "dealt_with":
@@ -421,6 +423,17 @@ async def test_the_sums_and_the_list_of_payments_agree():
         )
         text = await owner.open(f"/console/events/{desk.event}/people/{ada['id']}")
         assert re.findall(r'<span class="number">([^<]+)<', text)[-3:] == ["€25.00", "€51.00", "-€25.50"]
+
+
+async def test_what_is_to_go_back_stands_at_one_payment():
+    """At each of somebody's payments, it would seem to be owed several times."""
+    async with a_console() as (house, _, browser):
+        event = await house.open_event(**TERMS)
+        ada = await paid_by_transfer(house, event, "Ada")
+        for _ in range(2):
+            await house.organizer.post(f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": 2500})
+        text = await (await browser()).open(f"/console/events/{event}/payments")
+        assert text.count("€25.00 to give back") == 1
 
 
 async def test_an_organizer_gives_money_back_online_with_one_button():

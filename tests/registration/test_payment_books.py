@@ -88,6 +88,17 @@ async def test_the_books_add_up(currency):
         assert round(sum(amounts) * 10**digits) == 4009
 
 
+async def test_a_payout_counts_a_failed_refund_once():
+    """Its money left and came back, which the provider lists as two movements."""
+    async with a_shop() as shop:
+        await shop.refund(*await shop.sell("Ada"), 500)
+        moved = shop.provider._moved
+        shop.provider._moved = lambda name: [*moved(name), replace([*moved(name)][-1], amount_minor=500)]
+        (payout,) = (await shop.get("/v1/payouts")).json()["items"]
+        refunds = (await shop.get(f"/v1/payouts/{payout['id']}")).json()["parts"][-1]
+        assert (refunds["kind"], refunds["count"], refunds["amount_minor"]) == ("refund", 1, 0)
+
+
 async def test_every_difference_is_named():
     """Nothing differs at first. Then the provider forgets one, and knows one that we do not."""
     async with a_shop() as shop:

@@ -29,6 +29,8 @@ from veltrix.registration.records.records import Record
 
 T = TypeVar("T")
 _NO_EVENT: Final = ""
+_REVERSIBLE: Final = frozenset({MovementKind.REFUND, MovementKind.DISPUTE})
+"""Their money comes back if a refund fails or a dispute is won. That is not one more of them."""
 
 
 class BookSum(msgspec.Struct):
@@ -166,7 +168,7 @@ class Books:
                 if part is None:
                     title = await self.title_of(event)
                     part = parts[key] = PayoutPart(event or None, title, each.kind, 0, 0, 0)
-                part.count += 1
+                part.count += not (each.kind in _REVERSIBLE and each.amount_minor > 0)
                 part.amount_minor += each.amount_minor
                 part.fee_minor += each.fee_minor
                 rest_minor -= each.amount_minor - each.fee_minor

@@ -20,6 +20,8 @@ from veltrix.domain.facts import (
     CLOCK,
     ERASURE,
     PAYMENT_QUESTION,
+    REFUND,
+    REFUND_FAILED,
     TICKET_ADDED,
     FactKind,
     NumberedFact,
@@ -68,7 +70,8 @@ class HistoryEntry(msgspec.Struct, kw_only=True):
 
     `by` is `registrant`, `organizer` or `system`, or null if that is not known; `name` is the organizer's key
     or member. `notice` is the kind of a mail, and `status` how far its delivery is: that of the notice, or
-    `together` if one mail was sent about all dates that were booked together.
+    `together` if one mail was sent about all dates that were booked together. Of a recorded payment,
+    `reason` says that it is a `refund`, or money that is back because a `refund_failed`.
     """
 
     time: str
@@ -79,6 +82,7 @@ class HistoryEntry(msgspec.Struct, kw_only=True):
     category: str | UnsetType = UNSET
     amount_minor: int | UnsetType = UNSET
     currency: str | UnsetType = UNSET
+    reason: str | UnsetType = UNSET
     operation: str | UnsetType = UNSET
     note: str | UnsetType = UNSET
     tags: list[str] | UnsetType = UNSET
@@ -164,6 +168,8 @@ class HistoryOperations:
                 continue
             kind = str(fact.reason) if fact.reason in _NAMED_BY_REASON else fact.kind.value
             entry = HistoryEntry(time=time_of(numbered.log_time_ms), kind=kind, by=by, name=name)
+            if fact.reason in (REFUND, REFUND_FAILED):
+                entry.reason = str(fact.reason)
             if fact.seat is not None:
                 entry.seat = fact.seat
                 seats = {seat.number: seat for seat in registration.seats}
