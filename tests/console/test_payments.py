@@ -554,7 +554,7 @@ async def test_nobody_owes_anything_for_a_cancelled_event():
         assert (found, row["Status"], row["Still owed"]) == ([True] * 5, "Confirmed, not paid", 25)
         await house.organizer.post(f"/v1/events/{event}/cancel")
         found, row = await said()
-        assert (found, row["Status"], row["Still owed"]) == ([False] * 5, "Confirmed", 0)
+        assert (found, row["Status"], row["Still owed"]) == ([False] * 5, "Cancelled by the organizer", 0)
         await house.organizer.post(
             f"/v1/registrations/{ada['registration']['id']}/payments", json={"amount_minor": 1000}
         )
