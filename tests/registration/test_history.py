@@ -1,5 +1,7 @@
 """The history of a registration."""
 
+import pytest
+
 from tests.registration.house import a_house, person
 from veltrix.domain.notices import addressees
 from veltrix.ports.notice_partitions import follow_up_partition
@@ -85,8 +87,9 @@ async def test_a_history_goes_on_when_a_registration_changes_hands():
         assert (await house.public.get(f"/v1/registrations/{made['link']}/history")).status_code == 401
 
 
-async def test_a_reminder_to_pay_is_only_shown_while_something_is_due():
-    """It is planned with the reservation. Who has paid gets none."""
+@pytest.mark.parametrize("paid", [True, False])
+async def test_a_reminder_to_pay_is_only_shown_while_something_is_due(paid):
+    """It is planned with the reservation. Who has paid gets none, and nobody for a cancelled event."""
     transfer = {"account_holder": "Acme", "iban": "DE89370400440532013000", "days": 14}
     async with a_house() as house:
         event = await house.open_event(payment={"transfer": transfer})
@@ -96,5 +99,8 @@ async def test_a_reminder_to_pay_is_only_shown_while_something_is_due():
                          "smtp", "", house.clock.now_ms() + 86_400_000)  # fmt: skip
         await house.notices.record(0, 0, 1, Planned([planned]))
         assert [each.get("notice") for each in await history(house, made)] == [None, "payment_due"]
-        await house.organizer.post(f"/v1/registrations/{made}/payments", json={"amount_minor": 2500})
+        if paid:
+            await house.organizer.post(f"/v1/registrations/{made}/payments", json={"amount_minor": 2500})
+        else:
+            await house.organizer.post(f"/v1/events/{event}/cancel")
         assert "payment_due" not in [each.get("notice") for each in await history(house, made)]

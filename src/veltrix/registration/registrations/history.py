@@ -15,6 +15,7 @@ from msgspec import UNSET, UnsetType
 
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor
+from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.facts import (
     ADDRESS_CORRECTED,
     CLOCK,
@@ -119,7 +120,8 @@ class HistoryOperations:
         """The history of one registration."""
         call.query()
         subject = await self._registrations.subject(call)
-        registration, organizer = subject.registration, subject.entry.event.organizer
+        registration, event = subject.registration, subject.entry.event
+        organizer = event.organizer
         await self._core.audit_log.store()  # what this process did a moment ago
         deliveries = await self._mails(registration)
         facts = await self._facts(registration, deliveries)
@@ -131,7 +133,7 @@ class HistoryOperations:
             *await self._of_facts(facts, {each.value.decision: each.value for each in changes}),
             *_of_changes(changes, facts),
             *_check_ins(registration, changes),
-            *(_of_mail(each) for each in deliveries if not _is_needless(each, registration)),
+            *(_of_mail(each) for each in deliveries if not _is_needless(each, registration, event)),
             *(_of_note(each) for each in notes if not each.erased),
         ]
         found.sort(key=lambda each: each[0], reverse=True)
@@ -236,12 +238,13 @@ def _check_ins(
             )
 
 
-def _is_needless(delivery: Delivery, registration: Registration) -> bool:
+def _is_needless(delivery: Delivery, registration: Registration, event: Event) -> bool:
     """Whether nobody will get this mail: it goes to an endpoint, or reminds of a payment that is not due any
     more."""
     notice = delivery.notice
     planned = delivery.status is NoticeStatus.PENDING and notice.kind == NoticeKind.PAYMENT_DUE
-    return notice.to_endpoint or (planned and not awaits_transfer(registration))
+    is_due = awaits_transfer(registration) and event.status is not EventStatus.CANCELLED
+    return notice.to_endpoint or (planned and not is_due)
 
 
 def _of_mail(delivery: Delivery) -> tuple[int, HistoryEntry]:
