@@ -135,7 +135,7 @@ async def test_a_guest_pays_by_phone_at_the_door():
         (opened,) = provider.pages.values()
         assert opened.opening.email == ""
         back = opened.opening.success_url.removeprefix("http://house")
-        assert back == f"{path}/paid"
+        assert back == f"{path}/paid?lang=en"
         provider.pay(opened.opening.id)
         answer = await guest.get(back, follow_redirects=True)
         assert "Show this at the entrance" in answer.text

@@ -92,6 +92,19 @@ async def test_whoever_pays_has_the_ticket():
         assert [each["state"] for each in listed] == ["paid", "paid"]
 
 
+async def test_people_come_back_in_the_language_that_they_chose():
+    """Not in their browser's. Of a payment that a program began, nobody knows it."""
+    async with a_shop() as (house, provider, event):
+        _, link = await bought(house, event)
+        await house.public.post(f"/r/{link}/pay?lang=fr", data={"key": strong_key()})
+        opening = provider.page_of((await begun(house, link))["id"]).opening
+        for url in (opening.success_url, opening.cancel_url):
+            back = await house.public.get(url, headers={"accept-language": "de"})
+            assert "lang=fr" in back.headers["location"]
+        _, link = await bought(house, event, "Bo")
+        assert provider.page_of((await begun(house, link))["id"]).opening.success_url.endswith("/paid")
+
+
 async def test_a_lost_answer_of_the_provider_costs_nothing():
     """The payment is opened again, and a person pays once."""
     async with a_shop() as (house, provider, event):

@@ -117,9 +117,10 @@ class OnlinePayments:
         submit: Submit,
         *,
         at_door: bool = False,
+        on_page: bool = False,
     ) -> Record[PaymentRecord]:
         """The payment of what a registration owes: the open one, or a new one. `at_door`: whoever pays it may
-        not see the registration. Raises `Problem`."""
+        not see the registration. `on_page`: they come back to a page in this language. Raises `Problem`."""
         together = await self.purchases.owed_with(organizer, registration)
         registration = together[0]
         opened = opened_of(registration)
@@ -134,7 +135,7 @@ class OnlinePayments:
             raise Problem("no_payment_account")
         closes_ms = self.core.ports.clock.now_ms() + limits.PROVIDER_PAGE_MINUTES * 60_000
         value = PaymentRecord(registration.id, account.provider, language, closes_ms, at_door=at_door)
-        value.payer, value.person = registration.box, registration.person
+        value.payer, value.person, value.on_page = registration.box, registration.person, on_page
         if is_incomplete(registration):
             value.dates = {each.id: 0 for each in together}
         record = await self._new(organizer, registration, value)
@@ -380,6 +381,7 @@ class OnlinePayments:
         back = core.links.page(core.signer.link(registration.id, registration.holder))
         if value.at_door:
             back = core.links.payer_page(registration)
+        back += f"/paid?lang={value.language}" if value.on_page else "/paid"
         notices = f"{core.settings.base_url}/payment-notices/{value.provider}/{document.organizer}"
         return Opening(
             record.id,
@@ -389,8 +391,8 @@ class OnlinePayments:
             entry.event.spec.title.best(value.language)[: limits.PROVIDER_TITLE_MAX_CHARS],
             "" if data.person is None or value.at_door else data.person.email,
             value.language,
-            f"{back}/paid",
-            f"{back}/paid",
+            back,
+            back,
             notices,
             value.closes_ms,
         )

@@ -79,7 +79,8 @@ class PaymentRecord(msgspec.Struct):
     are others. `at_door`: the provider's page leads back to that of the QR code at the door. If it pays for
     `dates` that were booked together, these are their registrations, by id, with the part of each. `payer` is
     the personal data of whoever began it, and `person` the hash of their address. `told` are registrations
-    that were given back with other dates: one mail tells of all their refunds.
+    that were given back with other dates: one mail tells of all their refunds. `on_page`: it was begun on one
+    of our pages, so its `language` is the one that somebody read there.
     """
 
     registration: str
@@ -108,6 +109,7 @@ class PaymentRecord(msgspec.Struct):
     payer: EncryptedPayload | None = None
     person: str = ""
     told: list[str] = []
+    on_page: bool = False
 
     @property
     def practice(self) -> bool | UnsetType:

@@ -74,7 +74,9 @@ class PayPages:
             return await self._pages.decide(call, subject, request, command, command.payment)
 
         organizer, language = subject.entry.event.organizer, self._pages.language(call)
-        return await self._payments.begin(organizer, subject.registration, language, submit, at_door=at_door)
+        return await self._payments.begin(
+            organizer, subject.registration, language, submit, at_door=at_door, on_page=True
+        )
 
     @html_page("GET", "/r/{link}/pay", "payPage", Who.CONTACT)
     async def wait(self, call: Call) -> Answer:
