@@ -523,6 +523,8 @@ class RegistrationViewer:
         payment = registration.payment
         total_minor = registration.total_minor()
         paid_minor = 0 if payment is UNSET else payment.paid_minor
+        if self._event.status is EventStatus.CANCELLED:  # nobody owes anything for it
+            total_minor = min(total_minor, paid_minor)
         returned = () if payment is UNSET else payment.returned or ()
         returned_minor = sum(each.amount_minor for each in returned)
         if not total_minor and not paid_minor and not returned_minor:
@@ -533,8 +535,6 @@ class RegistrationViewer:
             return amount(minor, currency, language) if minor > 0 else ""
 
         due_minor = 0 if payment is UNSET else total_minor - paid_minor
-        if self._event.status is EventStatus.CANCELLED:  # nobody owes anything for it
-            due_minor = min(due_minor, 0)
         terms = spec.payment.transfer if spec.payment else None
         at_door = payment is not UNSET and payment.method is PaymentMethod.AT_DOOR
         owes = due_minor > 0 and registration.status in SEATED
