@@ -531,6 +531,22 @@ async def test_a_cancelled_event_says_what_becomes_of_the_money():
         assert undecided not in (await house.public.get(f"/r/{link}")).text
 
 
+async def test_a_cancelled_event_asks_before_a_part_goes_back():
+    """Because the rest is kept then. Of an order that was paid in part, nobody reads that more is to come."""
+    async with a_console() as (house, _, browser):
+        event = await house.open_event(**TERMS)
+        ada = (await house.register(event, person("Ada") | {"payment": "transfer"})).json()
+        registration, owner = ada["registration"]["id"], await browser()
+        hers = f"/console/events/{event}/people/{registration}"
+        await house.organizer.post(f"/v1/registrations/{registration}/payments", json={"amount_minor": 1000})
+        await house.organizer.post(f"/v1/events/{event}/cancel")
+        assert "<dt>Total</dt><dd>€10.00</dd>" in (await house.public.get(f"/r/{ada['link']}")).text
+        for typed, keeps in (("4", True), ("6", False)):
+            await owner.open(hers)
+            await owner.send({"action": "paid", "amount": typed, "refund": "1"}, hers)
+            assert owner.asked.startswith("Record a refund") and ("you keep the rest" in owner.asked) is keeps
+
+
 async def test_nobody_owes_anything_for_a_cancelled_event():
     """Neither on the page of the registration, nor for the organizer, in pages and in the workbook."""
     async with a_console() as (house, _, browser):

@@ -299,6 +299,18 @@ def test_a_part_for_a_cancelled_event_is_not_all_that_was_promised(version, days
     assert after.payment.paid_minor - after.total_minor() == owed_minor
 
 
+@pytest.mark.parametrize(("version", "price_minor"), [(VERSION_7, 0), (VERSION_8, 30_000)])
+def test_a_part_for_a_cancelled_event_leaves_the_price(version, price_minor):
+    """What is kept says already that less is paid. The ticket did not become free."""
+    partition = under_rules(version)
+    event = paid_conference(partition)
+    found = bought(partition, event)
+    days_before(partition, event, 2)
+    partition.ask(ask.CancelEvent(), event)
+    after = recorded(partition, found, -10_000, accept_less=True)
+    assert (after.seats[0].price_minor, after.total_minor()) == (price_minor, 20_000)
+
+
 def test_a_payment_that_was_recorded_wrongly_leaves_what_is_kept():
     """It is taken back and recorded again. The same comes back as before."""
     partition = under_rules(VERSION_8)

@@ -54,6 +54,17 @@ def _choice(visitor: Visitor, view: dict[str, Any], fields: Fields) -> str:
     return "cost_less" if isinstance(minor, int) and abs(minor) > -payment["due_minor"] else ""
 
 
+def _leaves_a_rest(visitor: Visitor, view: dict[str, Any], fields: Fields) -> bool:
+    """Whether a refund is more than what is to go back, and less than what was paid for tickets that somebody
+    has. If their event is cancelled, that decides what is kept."""
+    registration = view["registration"]
+    payment = registration.get("payment") or {}
+    if not payment or registration["status"] not in _ACTIVE:
+        return False
+    minor = read_amount(fields.get("amount", ""), payment["currency"], visitor.language)
+    return isinstance(minor, int) and -payment["due_minor"] < abs(minor) < payment["paid_minor"]
+
+
 def _typed_money(visitor: Visitor, view: dict[str, Any], fields: Fields) -> str:
     """The amount that was typed, as people read it; as typed if it is none. Before a cancellation, what was
     paid."""
@@ -104,6 +115,9 @@ class PersonPages:
                     fields["action"], told_of(view, fields.get("seat", ""))
                 )
                 money, choice = _typed_money(visitor, view, fields), _choice(visitor, view, fields)
+                if event["status"] == "cancelled" and question in ("refund", "give_back"):
+                    choice = ""  # no ticket stays
+                    question += "_part" if _leaves_a_rest(visitor, view, fields) else ""
                 if fields["action"] == "erase" and (
                     owed := await owed_to(visitor, event, view["contact"]["email"])
                 ):

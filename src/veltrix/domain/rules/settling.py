@@ -80,9 +80,13 @@ def record_payment(context: Context, body: RecordPayment) -> Decided:
     after = after_change(context, found, payment=_answered(payment, body.question or ""))
     after.external_ref = body.reference or found.external_ref
     went_back = not body.mistaken or context.state.rules_version < PROMISES_KEPT
+    lets_off = bool(body.accept_less)
     if own_minor < 0 and went_back and context.state.rules_version >= DATED_MONEY:
-        after.seats = _less_kept(after, _undone(context, found))
-    if body.accept_less:
+        promised = _undone(context, found)
+        after.seats = _less_kept(after, promised)
+        if promised is not None and context.state.rules_version >= PROMISES_KEPT:
+            lets_off = False  # less is kept of the price already
+    if lets_off:
         after.set_seats(_let_off(after))
     if own_minor or not others_minor:
         fact = after_payment(context, after, own_minor, body.person)
