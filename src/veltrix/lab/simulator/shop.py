@@ -90,12 +90,13 @@ class Shop:
 
     async def is_settled(self, now_ms: int, registrations: Collection[Registration]) -> bool:
         """Whether nothing is to be done for any payment, booking or card soon. An open payment is looked at
-        again and again while somebody may still make it."""
+        again and again while somebody may still make it; once it is made, the next look must come."""
         until_ms = now_ms + SETTLED_MS
         if any([await self._stored.due(kind, until_ms, 1) for kind in ("booking", "card_visit")]):
             return False
         due = await self._stored.due("online_payment", until_ms, _DUE)
-        open_ = _open_beyond(until_ms, registrations) if due else set()
+        made = {each.payment for each in self.payments()}
+        open_ = _open_beyond(until_ms, registrations) - made if due else set()
         return len(due) < _DUE and open_.issuperset(each.id for each in due)
 
     def payments(self) -> list[AtProvider]:
