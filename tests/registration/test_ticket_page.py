@@ -184,9 +184,10 @@ async def test_a_ticket_has_its_own_day():
 
 @needs_browser
 async def test_today_is_the_day_of_the_reader_too(tmp_path):
-    """Where it is another day than at the event, the ticket has its date."""
+    """Where it is another day than at the event, the ticket has its date. The longest title leaves the code
+    on the smallest screen, which is 568 px high."""
     async with a_house() as house, served(house) as url:
-        event = await house.open_event(**today())
+        event = await house.open_event(**today(), title="Conference " * 18)
         link = (await house.register(event)).json()["link"]
         far = "Pacific/Kiritimati" if datetime.now(UTC).hour >= 10 else "Pacific/Pago_Pago"
         with browser(tmp_path) as tab:
@@ -196,4 +197,7 @@ async def test_today_is_the_day_of_the_reader_too(tmp_path):
                 await tab.open(f"{url}/r/{link}/tickets")
                 said = await tab.run("document.querySelector('time').textContent")
                 assert said.startswith("today") is is_today, said
+                assert (
+                    await tab.run("document.querySelector('.pass svg').getBoundingClientRect().bottom") < 568
+                )
                 assert await tab.off_screen() == []
