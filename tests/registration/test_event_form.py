@@ -411,19 +411,23 @@ async def test_everybody_gets_a_page_of_their_own():
         assert "\0" not in "".join(pages + texts)
 
 
-async def test_nobody_joins_the_waitlist_by_surprise():
-    """If the last seat was taken while the form was open, it asks first; sent once more, it joins."""
+@pytest.mark.parametrize("wanted", [1, 2])
+async def test_nobody_joins_the_waitlist_by_surprise(wanted):
+    """If a seat that it needs was taken while the form was open, it asks first; sent once more, it joins.
+    Nobody reads that all tickets are taken while one is left."""
     async with a_house() as house:
-        event = await house.open_event(pools=[{"key": "main", "capacity": 1}])
-        sent = await filled_in(house, event)
+        event = await house.open_event(pools=[{"key": "main", "capacity": wanted}])
+        sent = await filled_in(house, event) | {"n.std": str(wanted)}
         assert (await house.register(event, person("Eve"))).status_code == 201
         page = await house.public.post(f"/e/{event}", data=sent)
         assert page.status_code == 409
-        assert "All tickets were taken in the meantime." in page.text
+        assert "There are not enough tickets left for your choice." in page.text
+        assert ">Join the waitlist</button>" in page.text
         assert await registered(house, event) == 1
         again = await house.public.post(f"/e/{event}", data=sent | Outline(page.text).hidden)
         assert again.status_code == 303
-        assert "On the waitlist" in (await house.public.get(again.headers["location"])).text
+        theirs = (await house.public.get(again.headers["location"])).text
+        assert "On the waitlist" in theirs and "All tickets are taken" not in theirs
 
 
 async def test_who_joins_the_waitlist_is_not_told_to_pay_now():

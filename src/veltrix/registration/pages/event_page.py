@@ -60,7 +60,14 @@ from veltrix.registration.pages.forms import (
 from veltrix.registration.pages.page_cache import PageCache, content_of, mark
 from veltrix.registration.pages.pages import FORM, REDRAW, Pages, is_framed, is_light
 from veltrix.registration.pages.recent_registrations import RecentRegistrations
-from veltrix.registration.pages.ticket_types import AppliedCode, CategoryView, Offer, least, total_minor
+from veltrix.registration.pages.ticket_types import (
+    AppliedCode,
+    CategoryView,
+    Offer,
+    least,
+    total_minor,
+    would_wait,
+)
 from veltrix.registration.registrations.register import RegisterHandler
 from veltrix.texts import texts
 
@@ -168,7 +175,8 @@ class EventPages:
         seats = range(seats_asked(values, limits.SEATS_PER_REGISTRATION_MAX))
         if any(lacks_fields(values, seat, view.event.spec) for seat in seats):
             return self._page(call, view, values, notice="fields_added", code=code)
-        waits = values.get("gets") == "seat" and self._waits(call, view, code)
+        tickets = [values.get(f"s{seat}.category", "") for seat in seats]
+        waits = values.get("gets") == "seat" and self._waits(call, view, code, tickets)
         try:
             path = await self._ask(call, values, view, waits=waits)
         except Problem as problem:
@@ -236,10 +244,12 @@ class EventPages:
             return CodeState(fault=Refusal.ACCESS_CODE_USED_UP.value)
         return CodeState(AppliedCode(code, left))
 
-    def _waits(self, call: Call, view: EventView, code: CodeState) -> bool:
-        """Whether whoever registers now joins the waitlist."""
+    def _waits(self, call: Call, view: EventView, code: CodeState, tickets: Sequence[str]) -> bool:
+        """Whether whoever asks for tickets of these categories now joins the waitlist."""
         language, now_ms = self._pages.language(call), self._core.ports.clock.now_ms()
-        return event_view(view.event, language, now_ms, view.pools, view.waiting, code.applied).waits
+        shown = event_view(view.event, language, now_ms, view.pools, view.waiting, code.applied)
+        offered = {each.key for each in shown.on_sale if each.offer is not Offer.FULL}
+        return shown.waits or (offered.issuperset(tickets) and would_wait(view, tickets))
 
     async def _ask(
         self, call: Call, values: dict[str, str], view: EventView, *, waits: bool = False

@@ -7,17 +7,14 @@ becomes a stream, so that nobody asks again while thousands register.
 from __future__ import annotations
 
 import asyncio
-from collections import Counter
 from collections.abc import Callable
 from functools import cache, partial
 
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from veltrix.domain.event import EventStatus
 from veltrix.domain.identifiers import EVENT, is_id, partition_of
 from veltrix.ports.errors import PortError
-from veltrix.ports.queries import EventView
 from veltrix.registration.bodies.events import Seats, seats_of
 from veltrix.registration.bodies.registrations import RegisterBody
 from veltrix.registration.commands.core import Core
@@ -31,7 +28,7 @@ from veltrix.registration.http.requests import Answer, Call, json_answer
 from veltrix.registration.http.who import Who
 from veltrix.registration.live.place_in_line import Line, PlaceStreams
 from veltrix.registration.organizer.mail_trouble import MailReach
-from veltrix.registration.pages.ticket_types import is_strict
+from veltrix.registration.pages.ticket_types import would_wait
 from veltrix.registration.registrations.register import RegisterHandler
 
 _encoder = msgspec.json.Encoder()
@@ -128,17 +125,6 @@ class _Watched:
         return event_of("undecided" if answer.status == 202 else "decision", answer.body), "", True
 
 
-def _waits(view: EventView, body: RegisterBody) -> bool:
-    """Whether these tickets would be waited for, as `offer` in the page's script reckons it."""
-    spec = view.event.spec
-    if view.event.status is not EventStatus.OPEN or not spec.waitlist or view.waiting >= spec.waitlist.size:
-        return False
-    categories = filter(None, (spec.category(seat.category) for seat in body.seats))
-    taken = Counter(pool for category in categories for pool in category.pools)
-    is_short = any(pool.free < taken[pool.key] for pool in view.pools)
-    return is_short or (is_strict(spec) and view.waiting > 0)
-
-
 class RushPages:
     """The handler of forms that wait for their decision."""
 
@@ -200,7 +186,7 @@ class RushPages:
         """The free seats, if this registration is new and would join the waitlist."""
         core, event = self._core, call.params["event"]
         view = await core.ports.queries.event(event)
-        if view is None or not _waits(view, body):
+        if view is None or not would_wait(view, [seat.category for seat in body.seats]):
             return None
         command = core.command_id(core.request(call, REGISTER), await core.event_cache.find(event))
         return seats_of(view) if await core.ports.queries.decision(command) is None else None

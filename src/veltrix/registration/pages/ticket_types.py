@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from decimal import Decimal
 from enum import StrEnum
@@ -10,9 +11,9 @@ from typing import Final, NamedTuple
 
 from veltrix.domain.codes import locked_categories, price_with
 from veltrix.domain.currencies import MINOR_DIGITS
-from veltrix.domain.event import AccessCode, Category, Discount, EventSpec, WaitlistMode, Window
+from veltrix.domain.event import AccessCode, Category, Discount, EventSpec, EventStatus, WaitlistMode, Window
 from veltrix.formats import amount, day_near, money, percents, whole
-from veltrix.ports.queries import PoolView
+from veltrix.ports.queries import EventView, PoolView
 from veltrix.registration.pages.event_facts import is_elsewhere
 from veltrix.texts import texts
 
@@ -266,6 +267,17 @@ def is_strict(spec: EventSpec) -> bool:
     """Whether new registrations join the waitlist as soon as anybody waits. With several pools, that depends
     on the pools they wait for."""
     return spec.waitlist is not None and spec.waitlist.mode is WaitlistMode.STRICT and len(spec.pools) == 1
+
+
+def would_wait(view: EventView, tickets: Sequence[str]) -> bool:
+    """Whether tickets of these categories would be waited for, as `offer` in the page's script reckons it."""
+    spec = view.event.spec
+    if view.event.status is not EventStatus.OPEN or not spec.waitlist or view.waiting >= spec.waitlist.size:
+        return False
+    categories = filter(None, map(spec.category, tickets))
+    taken = Counter(pool for category in categories for pool in category.pools)
+    is_short = any(pool.free < taken[pool.key] for pool in view.pools)
+    return is_short or (is_strict(spec) and view.waiting > 0)
 
 
 def least(room: Mapping[str, int], pools: Collection[str]) -> int:

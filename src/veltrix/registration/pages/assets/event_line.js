@@ -155,6 +155,10 @@ function askToWait(latest) {
   busy(false);
   showSeats(latest);
   form.elements.namedItem("gets").value = "waitlist";
+  showWhyWaiting();
+}
+
+function showWhyWaiting() {
   said.className = "notice hidden";
   const notice = document.getElementById(document.getElementById("next").hidden ? "gone" : "next");
   Object.assign(notice, { hidden: false, tabIndex: -1 }).focus();

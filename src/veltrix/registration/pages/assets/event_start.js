@@ -43,7 +43,7 @@ if (form) {
     }
     // They may have meant the button that was there a moment ago.
     if (performance.now() - waitsSince < 1_500) {
-      say("", document.getElementById("gone").textContent);
+      showWhyWaiting();
       return;
     }
     busy(true);
