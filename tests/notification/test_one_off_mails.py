@@ -24,7 +24,7 @@ async def test_an_order_of_release_0_1_reaches_the_right_domain():
         AdminAction(AdminActionKind.TEST_MAIL, "acme", 1, payload=payload),
     )
     notice = notice_for_test_mail(
-        replace(action, seq=await notification_settings.add_action(action)), "ntc_1", "email"
+        replace(action, seq=await notification_settings.add_action(action)), "email"
     )
     mail = await open_test_mail(notification_settings, KEY, notice, "acme@example.org")
     assert mail is not None
@@ -35,6 +35,6 @@ async def test_a_mail_to_sign_in_expires_with_its_link():
     """It is no test mail in lists, and is not sent when its link is over. Invitations last longer."""
     action = AdminAction(AdminActionKind.TEST_MAIL, "acme", 1_000, seq=1)
     for kind, expires_ms in ((SIGN_IN, 901_000), (INVITATION, None), ("", None)):
-        notice = notice_for_test_mail(replace(action, target=kind), "ntc_1", "email")
+        notice = notice_for_test_mail(replace(action, target=kind), "email")
         assert (notice.kind, notice.expires_ms) == (kind or "test", expires_ms)
         assert is_test_mail(notice)

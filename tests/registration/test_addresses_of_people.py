@@ -12,6 +12,9 @@ from tests.console.browsing import mails
 from tests.registration.house import House, a_house, person, quick, strong_key
 from veltrix.domain import limits
 from veltrix.domain.notices import addressees
+from veltrix.notification.mail.one_off_mails import notice_for_test_mail
+from veltrix.ports.admin_actions import Progress
+from veltrix.ports.notices import EMAIL, FAILED, NoticeStatus, Result
 from veltrix.ports.notification_settings import EVERY_CATEGORY, Reason, Suppression
 from veltrix.registration.bodies.mail_domains import meant
 from veltrix.registration.organizer.suppressions import hashes_of
@@ -107,6 +110,41 @@ async def test_a_new_address_counts_once_it_is_confirmed():
         assert (await house.public.post(proof, data={"key": "again"})).headers["location"].partition("?")[
             0
         ] == done.headers["location"].partition("?")[0]
+
+
+@pytest.mark.parametrize(
+    ("status", "said"),
+    [
+        (NoticeStatus.PENDING, "A link is on its way to:"),
+        (NoticeStatus.ACCEPTED, "We have sent a link to:"),
+        (NoticeStatus.REFUSED, "Our e-mail did not reach you. It went to:"),
+        (NoticeStatus.DEAD, "Our e-mail did not reach you. It went to:"),
+    ],
+)
+async def test_the_page_says_what_became_of_the_mail_to_a_new_address(status, said):
+    """It names the address, and keeps it in the form to be corrected. Other people's pages say nothing about
+    that mail, and what is in the page's URL confirms nothing."""
+    async with a_house() as house:
+        event = await house.open_event()
+        link, other = [await registered(house, event, f"{name}@example.org") for name in ("ada", "eve")]
+        typed = {"key": strong_key(), "email": "ada@example.com"}
+        path = (await house.public.post(f"/r/{link}/address", data=typed)).headers["location"]
+        assert "A link is on its way" in (await house.public.get(path)).text
+        (action,) = await house.notification_settings.actions(0, 9)
+        now_ms = house.clock.now_ms()
+        await house.notices.carry_out(action, Progress(), now_ms, [notice_for_test_mail(action, EMAIL)])
+        (claimed,) = await house.notices.claim(now_ms, 1, 60_000)
+        again_ms = now_ms + 5_000 if status is NoticeStatus.PENDING else None
+        await house.notices.finish([Result(claimed.notice.id, claimed.fence, status, "", now_ms, again_ms)])
+        page = (await house.public.get(path)).text
+        assert f'{said} <strong class="long">ada@example.com<' in page
+        assert 'value="ada@example.com"' in page
+        assert ("Open it there" in page) is (status not in FAILED)
+        assert ("data-under-way" in page) is (status is NoticeStatus.PENDING)
+        for wrong in (path.replace(link, other), path[:-9], f"{path}é"):
+            page = await house.public.get(wrong)
+            assert (page.status_code, "ada@example.com" in page.text) == (200, False)
+        assert (await house.public.get(f"/a/{path.partition('sent=')[2]}")).status_code == 410
 
 
 async def test_a_friend_s_link_outlives_a_new_address():
@@ -248,7 +286,7 @@ async def test_a_friend_s_ticket_that_came_back_is_sent_to_another_address():
         typed |= {"key": strong_key(), "email": "bob@gmail.com"}
         for _ in range(2):
             done = await house.public.post(f"{path}/friend", data=typed, follow_redirects=True)
-            assert "on its way to the new address" in done.text and "did not arrive" not in done.text
+            assert "The new address is saved." in done.text and "did not arrive" not in done.text
         other = {"key": strong_key(), "seat": str(numbers[2]), "email": "mallory@example.org"}
         assert (await house.public.post(f"{path}/friend", data=other)).status_code != 303
         (row,) = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]

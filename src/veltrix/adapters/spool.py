@@ -23,6 +23,7 @@ from typing import Final
 
 from veltrix.ports.channel import Attempt, Mail, Sent
 from veltrix.ports.errors import Unavailable
+from veltrix.ports.notices import EMAIL
 
 SUFFIX: Final = ".eml"
 _PARTIAL: Final = ".partial"
@@ -47,7 +48,7 @@ class Spool:
 
     @property
     def name(self) -> str:
-        return "email"
+        return EMAIL
 
     def path(self, notice: str) -> Path:
         """The path of a notice's file, whether it exists or not."""

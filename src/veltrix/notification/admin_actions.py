@@ -11,7 +11,7 @@ from veltrix.domain import limits
 from veltrix.domain.identifiers import notice_id
 from veltrix.domain.notices import Addressee, NoticeKind, everyone
 from veltrix.domain.registration import ACTIVE
-from veltrix.notification.mail.one_off_mails import TEST_MAIL, notice_for_test_mail
+from veltrix.notification.mail.one_off_mails import notice_for_test_mail
 from veltrix.notification.shared_clock import SharedClock
 from veltrix.notification.wait import wait_for_wakeup
 from veltrix.observability.logging import get_logger
@@ -157,12 +157,7 @@ class AdminActionRunner:
         if action.kind is AdminActionKind.MESSAGE:
             return list(self._messages(action))
         if action.kind is AdminActionKind.TEST_MAIL:
-            return [
-                notice_for_test_mail(
-                    action, notice_id(ACTION_PARTITION, action.seq, TEST_MAIL, channel), channel
-                )
-                for channel in self.mail_channels
-            ]
+            return [notice_for_test_mail(action, channel) for channel in self.mail_channels]
         if action.kind is not AdminActionKind.PING:
             return ()
         return [

@@ -16,11 +16,18 @@ REPLAYED: Final = frozenset(
     {NoticeStatus.ACCEPTED, NoticeStatus.REFUSED, NoticeStatus.DEAD, NoticeStatus.UNKNOWN}
 )
 """What a replay opens again if its action names no statuses."""
+TEST_MAIL: Final = "test"
+"""The kind of notice of a test mail. No fact leads to it."""
 
 
 def ping_id(seq: int, endpoint: str) -> str:
     """The id of the notice that the ping action `seq` sends to an endpoint."""
     return notice_id(ACTION_PARTITION, seq, endpoint, WEBHOOK)
+
+
+def one_off_mail_id(seq: int, channel: str) -> str:
+    """The id of the notice that sends the mail of the `test_mail` action `seq`."""
+    return notice_id(ACTION_PARTITION, seq, TEST_MAIL, channel)
 
 
 class AdminActionKind(StrEnum):

@@ -25,6 +25,8 @@ BOOKED_TOGETHER: Final = "another mail lists all dates that were booked together
 """Detail of a notice about a single one of these dates, which is not sent."""
 WEBHOOK: Final = "webhook"
 """The channel to organizers' endpoints. Ask `Notice.to_endpoint` instead of comparing with it."""
+EMAIL: Final = "email"
+"""The channel of mail."""
 
 
 SIGN_IN: Final = "sign_in"

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import deque
 
 from veltrix.ports.channel import Attempt, Mail, Sent
+from veltrix.ports.notices import EMAIL
 
 
 class MemoryMailbox:
@@ -21,7 +22,7 @@ class MemoryMailbox:
 
     @property
     def name(self) -> str:
-        return "email"
+        return EMAIL
 
     def script(self, *outcomes: Attempt | Sent) -> None:
         """Set the outcomes of the next attempts; later ones are accepted."""

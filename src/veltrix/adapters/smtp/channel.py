@@ -23,6 +23,7 @@ from veltrix.adapters.smtp.conversation import Conversation, Late, Lost
 from veltrix.adapters.smtp.hello import Client, full_name
 from veltrix.domain import limits
 from veltrix.ports.channel import Attempt, Mail, Sent
+from veltrix.ports.notices import EMAIL
 from veltrix.ports.tls_errors import ca_remedy
 
 _MAILS_PER_CONNECTION: Final = 500
@@ -96,7 +97,7 @@ class SmtpChannel:
 
     @property
     def name(self) -> str:
-        return "email"
+        return EMAIL
 
     async def send(self, mail: Mail) -> Attempt:
         """Send the mail. The time-out includes the wait for a free connection."""

@@ -4,22 +4,17 @@ those that people ask for on a page."""
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final
 
 import msgspec
 
 from veltrix.addresses import mailable_email
 from veltrix.domain import limits
-from veltrix.domain.identifiers import notice_id
-from veltrix.ports.admin_actions import AdminAction, AdminActionKind
+from veltrix.ports.admin_actions import TEST_MAIL, AdminAction, AdminActionKind, one_off_mail_id
 from veltrix.ports.channel import Mail
 from veltrix.ports.notice_partitions import ACTION_PARTITION
 from veltrix.ports.notices import INVITATION, LETTER, SIGN_IN, Notice
 from veltrix.ports.notification_settings import NotificationSettingsStore
 from veltrix.sealing import PayloadBroken, open_secret
-
-TEST_MAIL: Final = "test"
-"""The kind of notice of a test mail. No fact leads to it."""
 
 _decoder = msgspec.msgpack.Decoder(tuple[str, bytes])
 
@@ -29,13 +24,13 @@ def is_test_mail(notice: Notice) -> bool:
     return notice.partition == ACTION_PARTITION and notice.kind in (TEST_MAIL, SIGN_IN, INVITATION, LETTER)
 
 
-def notice_for_test_mail(action: AdminAction, identity: str, channel: str) -> Notice:
+def notice_for_test_mail(action: AdminAction, channel: str) -> Notice:
     """The notice of a test mail. Its `seq` is the action's, which holds the encrypted mail.
 
     The action's target is the kind of another mail. A mail to sign in is useless when its link has expired.
     """
     return Notice(
-        id=identity,
+        id=one_off_mail_id(action.seq, channel),
         organizer=action.organizer,
         event="",
         partition=ACTION_PARTITION,
@@ -62,7 +57,7 @@ async def ids_of_erased_mails(
         for action in page:
             theirs = action.kind is AdminActionKind.TEST_MAIL and action.organizer == organizer
             if theirs and not action.payload:
-                found += [notice_id(ACTION_PARTITION, action.seq, TEST_MAIL, channel) for channel in channels]
+                found += [one_off_mail_id(action.seq, channel) for channel in channels]
     return found
 
 

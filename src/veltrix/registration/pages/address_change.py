@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import base64
 import binascii
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeVar
 
 import msgspec
 
@@ -21,6 +21,7 @@ from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import ACTIVE, Registration, Seat
 from veltrix.formats import language_of
 from veltrix.ports.access import Scope
+from veltrix.ports.notices import FAILED, OPEN
 from veltrix.registration.bodies.mail_domains import meant
 from veltrix.registration.bodies.personal_data import decrypt_registrations
 from veltrix.registration.bodies.registrations import Email, check_email
@@ -42,7 +43,9 @@ from veltrix.sealing import NONCE_BYTES, PayloadBroken, Person, open_secret, sea
 from veltrix.texts import texts
 
 _PURPOSE: Final = "new address"
+_SENT_PURPOSE: Final = "mail to a new address"
 _HOUR_MS: Final = 3_600_000
+_T = TypeVar("_T")
 
 
 class AddressBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -69,8 +72,17 @@ class _Wanted(NamedTuple):
     seat: int = 0
 
 
+class _Sent(NamedTuple):
+    """The mail with that link, by its number. The form's page has this in its URL, encrypted, so that nobody
+    learns what became of other people's mails."""
+
+    email: str
+    letter: int | None
+
+
 _decoder: Final = msgspec.json.Decoder(AddressBody)
 _wanted: Final = msgspec.msgpack.Decoder(_Wanted)
+_sent: Final = msgspec.msgpack.Decoder(_Sent)
 
 
 def _held(wanted: _Wanted, registration: Registration) -> Registration | Seat | None:
@@ -109,11 +121,14 @@ class AddressChanges:
 
     @html_page("GET", "/r/{link}/address", "addressPage", Who.HOLDER)
     async def page(self, call: Call) -> Answer:
-        """A form for the new address, or what to do after it was sent."""
+        """A form for the new address, and what became of the mail to it."""
         subject, given = await self._registrations.of_page(call), parameters(call.scope)
-        person = await self._person(subject.registration, subject.seat)
-        fields = {"email": meant(person.email) or ""}
-        return await self._page(call, subject, fields, sent=given.get("done") == "sent")
+        sent = self._opened(given.get("sent", ""), _sent, subject.registration.id, _SENT_PURPOSE)
+        if sent is None:
+            person = await self._person(subject.registration, subject.seat)
+            return await self._page(call, subject, {"email": meant(person.email) or ""})
+        fields = {"email": meant(sent.email) or sent.email}
+        return await self._page(call, subject, fields, sent=sent)
 
     @html_page("POST", "/r/{link}/address", "addressForm", Who.HOLDER)
     async def ask_from_page(self, call: Call) -> Answer:
@@ -122,10 +137,11 @@ class AddressChanges:
         if REDRAW in values:
             return await self._page(call, subject, values)
         try:
-            await self._send(call, subject, values.get("email", "")[: limits.EMAIL_MAX_CHARS + 1])
+            sent = await self._send(call, subject, values.get("email", "")[: limits.EMAIL_MAX_CHARS + 1])
         except Problem as problem:
             return await self._page(call, subject, values, problem)
-        return self._pages.redirect(call, f"/r/{subject.link}/address", "&done=sent")
+        sealed = self._sealed(sent, subject.registration.id, _SENT_PURPOSE)
+        return self._pages.redirect(call, f"/r/{subject.link}/address", f"&sent={sealed}")
 
     @Operation(
         "POST",
@@ -191,7 +207,7 @@ class AddressChanges:
         link = await self._confirm(call, *await self._found(call))
         return json_answer(AddressConfirmed(link, self._core.links.page(link)))
 
-    async def _send(self, call: Call, subject: Subject, email: str) -> None:
+    async def _send(self, call: Call, subject: Subject, email: str) -> _Sent:
         """Mail a link to the new address. Raises `Problem`."""
         core, registration, event = self._core, subject.registration, subject.entry.event
         faults = [*check_email("/email", email, core.settings.private_domains)]
@@ -204,20 +220,11 @@ class AddressChanges:
         if wait_s:
             raise Problem("too_many_requests").retry_after(wait_s)
         until_h = core.ports.clock.now_ms() // _HOUR_MS + limits.ADDRESS_LINK_H + 1
-        sealed = seal_secret(
-            msgspec.msgpack.encode(
-                _Wanted(
-                    registration.id, subject.holder or registration.holder, email, until_h, subject.seat or 0
-                )
-            ),
-            self._secret_key,
-            core.random_bytes.token(NONCE_BYTES),
-            _PURPOSE,
-            _PURPOSE,
-        )
+        holder = subject.holder or registration.holder
+        wanted = _Wanted(registration.id, holder, email, until_h, subject.seat or 0)
         language = language_of(person.locale)
         words, title = texts(language, "pages"), event.spec.title.best(person.locale)
-        url = core.links.file(f"/a/{base64.urlsafe_b64encode(sealed).decode().rstrip('=')}?lang={language}")
+        url = core.links.file(f"/a/{self._sealed(wanted, _PURPOSE, _PURPOSE)}?lang={language}")
         text = LetterText(
             language,
             words["address_mail_subject"],
@@ -225,16 +232,27 @@ class AddressChanges:
             words["address_mail_note"].format(hours=limits.ADDRESS_LINK_H),
             [LetterLink(url, words["address_use"])],
         )
-        await self._letters.send(event.organizer, email, person.name, text)
+        return _Sent(email, await self._letters.send(event.organizer, email, person.name, text))
+
+    def _sealed(self, value: _Wanted | _Sent, owner: str, purpose: str) -> str:
+        """The value, encrypted, as a part of a URL."""
+        nonce = self._core.random_bytes.token(NONCE_BYTES)
+        sealed = seal_secret(msgspec.msgpack.encode(value), self._secret_key, nonce, owner, purpose)
+        return base64.urlsafe_b64encode(sealed).decode().rstrip("=")
+
+    def _opened(self, text: str, decoder: msgspec.msgpack.Decoder[_T], owner: str, purpose: str) -> _T | None:
+        """What `_sealed` made this text of; None if it did not."""
+        try:
+            sealed = base64.urlsafe_b64decode(text + "=" * (-len(text) % 4))
+            return decoder.decode(open_secret(sealed, self._secret_key, owner, purpose))
+        except (PayloadBroken, msgspec.DecodeError, binascii.Error, ValueError):
+            return None
 
     async def _found(self, call: Call) -> tuple[_Wanted, Registration, CachedEvent]:
         """What the link in the path confirms. Raises `Problem` address_link_over."""
-        core, text = self._core, call.params["proof"]
-        try:
-            sealed = base64.urlsafe_b64decode(text + "=" * (-len(text) % 4))
-            wanted = _wanted.decode(open_secret(sealed, self._secret_key, _PURPOSE, _PURPOSE))
-        except (PayloadBroken, msgspec.DecodeError, binascii.Error, ValueError):
-            raise Problem("address_link_over") from None
+        core, wanted = self._core, self._opened(call.params["proof"], _wanted, _PURPOSE, _PURPOSE)
+        if wanted is None:
+            raise Problem("address_link_over")
         found = await core.reads.find(lambda: core.ports.queries.registration(wanted.registration))
         over = core.ports.clock.now_ms() >= wanted.until_h * _HOUR_MS
         if found is None or over:
@@ -309,11 +327,12 @@ class AddressChanges:
 
     async def _page(
         self, call: Call, subject: Subject, values: dict[str, str], problem: Problem | None = None, *,
-        sent: bool = False,
+        sent: _Sent | None = None,
     ) -> Answer:  # fmt: skip
         pages, event = self._pages, subject.entry.event
         await pages.brand(call, event.organizer, event.id)
         language, person = pages.language(call), await self._person(subject.registration, subject.seat)
+        status = None if sent is None else await self._letters.status(sent.letter)
         return pages.refilled(
             call,
             "address.html",
@@ -324,6 +343,8 @@ class AddressChanges:
             redraws=f"/r/{subject.link}/address",
             present=person.email,
             sent=sent,
+            under_way=status in OPEN,
+            failed=status in FAILED,
         )
 
     async def _confirm_page(

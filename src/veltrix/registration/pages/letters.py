@@ -8,8 +8,8 @@ from typing import NamedTuple
 import msgspec
 
 from veltrix.addresses import mailable_email
-from veltrix.ports.admin_actions import AdminAction, AdminActionKind
-from veltrix.ports.notices import LETTER
+from veltrix.ports.admin_actions import AdminAction, AdminActionKind, one_off_mail_id
+from veltrix.ports.notices import EMAIL, LETTER, NoticeStatus, Wanted
 from veltrix.ports.previews import Letter
 from veltrix.registration.commands.core import Core
 from veltrix.registration.organizer.suppressions import hashes_of
@@ -47,15 +47,18 @@ class Letters:
         self._ports = ports
         self._pages = pages
 
-    async def send(self, organizer: str, email: str, name: str, text: LetterText, once: str = "") -> None:
+    async def send(
+        self, organizer: str, email: str, name: str, text: LetterText, once: str = ""
+    ) -> int | None:
         """Have a mail sent in the name of an organizer, with their contact and imprint. Erasing the
         person also deletes it.
 
-        The address gets no second one that is sent `once` under the same name.
+        The address gets no second one that is sent `once` under the same name. Returns the mail's number
+        for `status`, or None if it cannot be sent.
         """
         recipient, previews = mailable_email(email), self._ports.previews
         if recipient is None or previews is None:
-            return
+            return None
         core, words = self._core, texts(text.language, "pages")
         hello = words["letter_hello"].format(name=name) if name else words["letter_hello_nobody"]
         branding = await core.brandings.find(organizer, "")
@@ -76,7 +79,7 @@ class Letters:
             AdminActionKind.TEST_MAIL,
         )
         addresses = tuple(hashes_of(core.signer, organizer, email)[:1])
-        await self._ports.notification_settings.add_action(
+        return await self._ports.notification_settings.add_action(
             AdminAction(
                 AdminActionKind.TEST_MAIL,
                 organizer,
@@ -87,3 +90,10 @@ class Letters:
                 request=f"{once} {organizer} {addresses[0]}" if once else "",
             )
         )
+
+    async def status(self, number: int | None) -> NoticeStatus:
+        """What became of the mail for which `send` returned this."""
+        if number is None:
+            return NoticeStatus.DEAD
+        found = await self._ports.deliveries.search(Wanted(ids=(one_off_mail_id(number, EMAIL),)), None, 1)
+        return found[0].status if found else NoticeStatus.PENDING

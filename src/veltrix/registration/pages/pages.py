@@ -49,6 +49,7 @@ _ASSETS: Final = {
     "embed.js": b"text/javascript; charset=utf-8",
     "frame.js": b"text/javascript; charset=utf-8",
     "address.js": b"text/javascript; charset=utf-8",
+    "address_mail.js": b"text/javascript; charset=utf-8",
     "docs.js": b"text/javascript; charset=utf-8",
     "registration.js": b"text/javascript; charset=utf-8",
     "tickets.js": b"text/javascript; charset=utf-8",
