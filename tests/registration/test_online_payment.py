@@ -105,6 +105,26 @@ async def test_people_come_back_in_the_language_that_they_chose():
         assert provider.page_of((await begun(house, link))["id"]).opening.success_url.endswith("/paid")
 
 
+async def test_who_comes_back_from_the_provider_is_promised_no_tickets_of_a_cancelled_event():
+    """Neither as theirs nor as reserved: the provider's page may have been open when it was cancelled."""
+    async with a_shop() as (house, provider, event):
+        (_, paid), (_, unpaid) = [await bought(house, event, name) for name in ("Ada", "Bo")]
+        provider.pay((await begun(house, paid))["id"])
+        back = (await house.public.get(f"/r/{paid}/paid")).headers["location"]
+        assert "The tickets are yours" in (await house.public.get(back)).text
+        await house.organizer.post(f"/v1/events/{event}/cancel")
+        assert "The tickets are yours" not in (await house.public.get(back)).text
+        assert "are reserved" not in (await house.public.get(f"/r/{unpaid}?done=unpaid")).text
+
+
+async def test_who_comes_back_without_a_payment_does_not_read_that_it_has_arrived():
+    """Tickets that are paid at the door are confirmed without one."""
+    async with a_shop(payment={"online": {}, "at_door": True}) as (house, _, event):
+        link = (await house.register(event, person("Ada") | {"payment": "at_door"})).json()["link"]
+        back = (await house.public.get(f"/r/{link}/paid")).headers["location"]
+        assert "Your payment has arrived" not in (await house.public.get(back)).text
+
+
 async def test_a_lost_answer_of_the_provider_costs_nothing():
     """The payment is opened again, and a person pays once."""
     async with a_shop() as (house, provider, event):

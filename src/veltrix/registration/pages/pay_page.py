@@ -38,19 +38,31 @@ class PayPages:
         self._payments = payments
         own_page.add_part("refund_failed", self.refund_failed)
         own_page.visited = payments.look_soon
+        own_page.left_by_bank = self.left_by_bank
 
     async def refund_failed(self, _: Call, subject: Subject) -> str:
         """The name of the text that says why the provider has not returned money; empty if it has."""
         found = subject.registration
-        if found.payment is UNSET or found.payment_state() is not PaymentState.REFUND_OWED:
-            return ""
-        records = self._payments.records
-        for each in found.payment.money or ():
-            if each.source is MoneySource.PROVIDER:
-                record = await records.get(subject.entry.event.organizer, each.reference)
-                if record is not None and record.value.has_failed(found.id):
-                    return "owed_disputed" if record.value.disputed else "owed_otherwise"
+        if found.payment_state() is PaymentState.REFUND_OWED:
+            for each in await self._paid_with(subject):
+                if each.has_failed(found.id):
+                    return "owed_disputed" if each.disputed else "owed_otherwise"
         return ""
+
+    async def left_by_bank(self, subject: Subject) -> int | None:
+        """How much can still go back online after a bank has taken money back; None if none has."""
+        paid = await self._paid_with(subject)
+        if not any(each.withdrawn_minor for each in paid):
+            return None
+        return sum(each.returnable_minor for each in paid)
+
+    async def _paid_with(self, subject: Subject) -> list[PaymentRecord]:
+        """The online payments of which a registration has money."""
+        payment, organizer = subject.registration.payment, subject.entry.event.organizer
+        money = () if payment is UNSET else payment.money or ()
+        ids = dict.fromkeys(each.reference for each in money if each.source is MoneySource.PROVIDER)
+        found = [await self._payments.records.get(organizer, each) for each in ids]
+        return [each.value for each in found if each is not None]
 
     @html_page("POST", "/r/{link}/pay", "payForm", Who.CONTACT)
     async def pay(self, call: Call) -> Answer:

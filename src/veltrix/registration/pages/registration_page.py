@@ -9,6 +9,7 @@ from urllib.parse import quote
 from msgspec import UNSET
 
 from veltrix.domain.commands import Cancel, ChooseAddOn, Command, ConfirmHold
+from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.registration import PaymentState, Registration, RegistrationStatus, Seat
 from veltrix.domain.transfers_back import may_owe_transfer, owed_by_transfer
 from veltrix.registration.bodies.mail_domains import meant
@@ -41,6 +42,8 @@ _DONE: Final = {
 }
 """The status that a registration has after these actions."""
 _UNPAID: Final = ("unpaid", "paying", "unopened")
+_PROMISES: Final = (*_UNPAID, "paid", "confirm", "visit", "date", "addons")
+"""What is said after these actions is untrue of a cancelled event, whose registrations keep their status."""
 
 
 Part = Callable[[Call, Subject], Awaitable[object]]
@@ -58,6 +61,8 @@ class RegistrationPages:
         self._parts: dict[str, Part] = {}
         self.visited: Callable[[str, Registration], Awaitable[None]] | None = None
         """Hears that somebody opens the page of a registration, of this organizer."""
+        self.left_by_bank: Callable[[Subject], Awaitable[int | None]] | None = None
+        """Says how much can still go back online, if a bank has taken money back."""
 
     def add_part(self, name: str, part: Part) -> None:
         """Show what this function returns as `name` in the template."""
@@ -149,19 +154,8 @@ class RegistrationPages:
         pages, core = self._pages, self._core
         await pages.brand(call, subject.entry.event.organizer, subject.entry.event.id)
         registration, event = subject.registration, pages.translated(call, subject.entry.event)
-        queries, language, now_ms = core.ports.queries, pages.language(call), core.ports.clock.now_ms()
-        (opened,) = await decrypt_registrations(core.ports.vault, [registration])
-        ahead = None
-        if registration.status is RegistrationStatus.WAITLISTED:
-            ahead = await queries.waiting_ahead(registration)
-        viewer = RegistrationViewer(
-            registration, event, opened, core.signer, core.links, language, now_ms, subject.seat, ahead
-        )
-        viewer.takes_money = await core.takes_money(event)
-        viewer.places = await core.waitlists.addons_ahead(registration, subject.entry.partition)
-        if offers_addons(event, registration) and subject.seat is None:
-            view = await queries.event(event.id)
-            viewer.pools = () if view is None else view.pools
+        language, now_ms = pages.language(call), core.ports.clock.now_ms()
+        viewer = await self._viewer(subject, event, language, now_ms)
         back, fixed = None, False
         if subject.seat is None and may_owe_transfer(registration):
             found, fixed = await RefundFiles(core).account(event, registration)
@@ -198,6 +192,25 @@ class RegistrationPages:
             answer.status = problem.status
         return answer
 
+    async def _viewer(self, subject: Subject, event: Event, language: str, now_ms: int) -> RegistrationViewer:
+        """What makes the page's content, with what it must know about lines, seats and payments."""
+        core, queries, registration = self._core, self._core.ports.queries, subject.registration
+        (opened,) = await decrypt_registrations(core.ports.vault, [registration])
+        ahead = None
+        if registration.status is RegistrationStatus.WAITLISTED:
+            ahead = await queries.waiting_ahead(registration)
+        viewer = RegistrationViewer(
+            registration, event, opened, core.signer, core.links, language, now_ms, subject.seat, ahead
+        )
+        viewer.takes_money = await core.takes_money(event)
+        if self.left_by_bank is not None:
+            viewer.left_by_bank_minor = await self.left_by_bank(subject)
+        viewer.places = await core.waitlists.addons_ahead(registration, subject.entry.partition)
+        if offers_addons(event, registration) and subject.seat is None:
+            view = await queries.event(event.id)
+            viewer.pools = () if view is None else view.pools
+        return viewer
+
     def _confirmation(self, call: Call, subject: Subject) -> str:
         """The confirmation message after a redirect, if it is still true."""
         given, text = parameters(call.scope), texts(self._pages.language(call), "pages")
@@ -208,8 +221,11 @@ class RegistrationPages:
             return self._given_back(call, subject, seat) if seat and not seat.active else ""
         if done == "addons" and (seat is None or not seat.active):
             return ""
-        if done in _UNPAID and registration.payment_state() is not PaymentState.DUE:
-            return ""  # meanwhile
+        is_due = registration.payment_state() is PaymentState.DUE
+        if (done in _UNPAID and not is_due) or (done == "paid" and is_due):
+            return ""
+        if done in _PROMISES and subject.entry.event.status is EventStatus.CANCELLED:
+            return ""
         if done == "invoice":
             return str(texts(self._pages.language(call), "invoices")["page"]["done"])
         return text.get(f"done_{done}", "") if _DONE.get(done, status) is status else ""

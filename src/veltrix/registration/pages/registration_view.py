@@ -200,6 +200,8 @@ class RegistrationViewer:
         known."""
         self.takes_money = True
         """Whether real tickets can be paid online."""
+        self.left_by_bank_minor: int | None = None
+        """How much can still go back online after a bank has taken money back; None if none has."""
         self.places: Mapping[int, int] = {}
         """How many wait before each waiting add-on, by seat number."""
 
@@ -285,6 +287,8 @@ class RegistrationViewer:
             said = text["cancel_refund"]
         elif not found[0]:
             return text["back_nothing"]
+        elif self.left_by_bank_minor is not None and found[0] > self.left_by_bank_minor:
+            return text["owed_disputed" if self._single is None else "cancel_refund"]
         else:
             shown, kept = (amount(minor, currency, self._language) for minor in found)
             way = self._way(payment)
