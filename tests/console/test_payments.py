@@ -241,7 +241,10 @@ async def test_what_a_bank_took_back_does_not_go_back_again(monkeypatch):
         async def refunds():
             return (await house.organizer.get(f"{path}/online-payments")).json()["items"][0]["refunds"]
 
+        assert "comes back by itself" in (await house.public.get(f"/r/{link}")).text
         await bank_has(2500)
+        text = (await house.public.get(f"/r/{link}")).text
+        assert "does not go back a second time" in text and "comes back by itself" not in text
         body = {"payment": payment, "amount_minor": 1250}
         assert (await house.organizer.post(f"{path}/refunds", json=body)).is_client_error
         await test_refunds.give_back(house, link)
@@ -619,5 +622,6 @@ async def test_the_console_says_what_was_promised_back():
         assert 'name="return_money" hidden>\n1</textarea>' in asks.text
         await house.organizer.post(f"/v1/events/{event}/cancel")
         text = await owner.open(f"/console/events/{event}/people/{made[1][0]}")
-        assert "Add a ticket" not in text
+        for gone in ("Add a ticket", ">Change<", "Pass on", "Cancel the registration", "Send tickets again"):
+            assert gone not in text
         assert ">Confirmed<" not in text

@@ -47,7 +47,8 @@ async def asks_of(
     email = view["contact"]["email"]
     if returned["total"]:
         blocked = f"/console/suppressions?{urlencode({'find': email})}"
-        ways = (Way(words["correct"], link="?open=edit#edit"), Way(words["works"], link=blocked))
+        correct = () if event["status"] == "cancelled" else (Way(words["correct"], link="?open=edit#edit"),)
+        ways = (*correct, Way(words["works"], link=blocked))
         asks.insert(0, Ask(words["returned"], words["returned_text"].format(email=email), ways))
     found = await visitor.api.get(path, q=email, status=",".join(_ACTIVE), limit=20)
     for each in found["items"]:
