@@ -112,6 +112,32 @@ async def test_one_button_saves_everything_on_the_page():
         assert (made["payment"]["transfer"]["days"], made["payment"]["transfer"]["iban"][:4]) == (5, "DE89")
 
 
+async def test_the_times_to_pay_are_set_on_the_page():
+    """When transfers end, and how long tickets are held for online payment. Empty inputs mean the usual."""
+    async with a_console() as (house, _, browser):
+        event = await house.open_event(**FULL)
+        ada, path = await browser(), f"/console/events/{event}/settings"
+        assert "Enter your account" not in await ada.open(path)
+
+        async def saved(**typed):
+            await ada.open(path)
+            return await ada.send(ada.hidden() | await opened_form(house, event) | typed, path)
+
+        async def times():
+            payment = (await read(house, event))["payment"]
+            return payment["transfer"]["ends_days"], *payment["online"].values()
+
+        text = await saved(online="1", ends_days="5", minutes="15", waitlist_minutes="120")
+        assert await times() == (5, 15, 120)
+        for name, value in (("ends_days", "5"), ("minutes", "15"), ("waitlist_minutes", "120")):
+            assert f'name="{name}" type="text" value="{value}"' in text
+        for name, value in (("ends_days", "91"), ("minutes", "2"), ("waitlist_minutes", "a day")):
+            text = await saved(**{name: value})
+            assert re.findall(r'<input id="([\w.]+)"[^>]*aria-invalid="true"', text) == [name]
+        await saved(ends_days="", minutes="", waitlist_minutes=" ")
+        assert await times() == (0, 30, 1440)
+
+
 async def test_questions_are_added_moved_and_removed_before_anything_is_saved():
     """The page shows them at once, with everything that was typed; a removed one can be kept after all."""
     questions = [{"key": key, "label": key.title()} for key in ("one", "two", "three")]

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from datetime import datetime
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 from zoneinfo import ZoneInfo
 
 from veltrix.console.common.forms import hours_of, refund_steps, returning_until, steps_of
@@ -16,10 +16,18 @@ from veltrix.console.common.pages import Fields
 from veltrix.console.setup import question_rows
 from veltrix.console.setup.new_event import WAYS_TO_PAY, times_of
 from veltrix.console.setup.question_rows import plain, worded
+from veltrix.domain import limits
 from veltrix.numbers import read_whole
 from veltrix.texts import LANGUAGES
 
 _EVENT = dict[str, Any]
+_HOLDS: Final = {
+    "minutes": limits.ONLINE_HOLD_MINUTES,
+    "waitlist_minutes": limits.ONLINE_WAITLIST_HOLD_MINUTES,
+}
+"""How long tickets are usually held for online payment."""
+_DAYS: Final = {"days": 14, "ends_days": 0}
+"""How long they are usually held for a transfer, and how long before the event transfers end."""
 
 
 class Patch(NamedTuple):
@@ -54,7 +62,9 @@ def fields_of(event: _EVENT) -> Fields:
         "at_door": _check(payment["at_door"]),
         "cash_at_door": _check(payment.get("cash_at_door", True)),
         "online": _check(payment["online"] is not None),
+        **{name: str((payment["online"] or _HOLDS)[name]) for name in _HOLDS},
         "transfer": _check(bool(transfer)),
+        "ends_days": str(transfer.get("ends_days") or ""),
         **{name: str(transfer.get(name, "")) for name in ("account_holder", "iban", "bic", "days")},
         **question_rows.fields_of(event["form"]["questions"]),
     }
@@ -106,13 +116,18 @@ def _payment(fields: Fields, event: _EVENT) -> Patch:
     given = {name: fields.get(name, "").strip() for name in ("account_holder", "iban", "bic")}
     transfer = None
     if fields.get("transfer"):
-        days = read_whole(fields.get("days", "") or "14")
-        transfer = (known.get("transfer") or {}) | given | {"days": days}
-    online = (known.get("online") or {}) if fields.get("online") else None
+        transfer = (known.get("transfer") or {}) | given | _wholes(fields, _DAYS)
+    online = _wholes(fields, _HOLDS) if fields.get("online") else None
     ways = {"transfer": transfer, "online": online}
     ways |= {name: bool(fields.get(name)) for name in ("at_door", "cash_at_door")}
     body = known | ways if any(map(fields.get, WAYS_TO_PAY)) else None
-    return Patch({"payment": body}, {f"/payment/transfer/{name}": name for name in (*given, "days")})
+    places = {f"/payment/transfer/{name}": name for name in (*given, *_DAYS)}
+    return Patch({"payment": body}, places | {f"/payment/online/{name}": name for name in _HOLDS})
+
+
+def _wholes(fields: Fields, usual: Mapping[str, int]) -> dict[str, Any]:
+    """The numbers in some inputs, and the usual ones for those that are empty."""
+    return {name: read_whole(fields.get(name, "").strip() or str(each)) for name, each in usual.items()}
 
 
 def _check(value: bool) -> str:
