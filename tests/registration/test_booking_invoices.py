@@ -1,5 +1,7 @@
 """One invoice for dates that were booked together, also when one of them is given up."""
 
+import pytest
+
 from tests.registration.house import strong_key
 from tests.registration.test_all_dates import PRICED
 from tests.registration.test_bookings import book, booking, open_dates, paid_dates
@@ -144,3 +146,55 @@ async def test_an_invoice_that_asks_for_money_is_paid_once_that_came_for_all_dat
         paid = await house.organizer.post(together, json={"amount_minor": 2 * CARD})
         assert paid.status_code == 200, paid.text
         assert await settled() == [True]
+
+
+async def at_the_door(house):
+    """Three dates with an invoice that asks for their price: the ids of events and registrations."""
+    await house.organizer.put("/v1/invoice-details", json=SELLER)
+    events = await open_dates(house, [3, 3, 3], **PRICED)
+    made = (await book(house, booking(events, payment="at_door", invoice=COMPANY))).json()
+    found = [await house.public.get(f"/v1/registrations/{each['link']}") for each in made["dates"]]
+    ids = [each.json()["registration"]["id"] for each in found]
+    await eventually(lambda: invoices(house, ids[0]))
+    return events, ids
+
+
+async def last_xml(house, registration):
+    """The XML of the newest document."""
+    path = f"/v1/registrations/{registration}/invoices"
+    *_, last = (await house.organizer.get(path)).json()["items"]
+    return (await house.organizer.get(f"{path}/{last['id']}/xml")).text
+
+
+@pytest.mark.parametrize("asked", [True, False])
+async def test_a_new_invoice_has_the_day_to_which_a_date_was_moved(asked):
+    """If the organizer writes it again, and if it is corrected because the first date is given back."""
+    async with a_shop() as (house, _, _event):
+        events, (first, *_) = await at_the_door(house)
+        later = {"starts_at": "2032-02-03T19:00", "ends_at": "2032-02-03T21:00"}
+        assert (await house.organizer.patch(f"/v1/events/{events[2]}", json=later)).status_code == 200
+        if asked:
+            await house.organizer.post(f"/v1/registrations/{first}/invoices", json={"buyer": COMPANY})
+        else:
+            await house.organizer.post(f"/v1/registrations/{first}/cancel", json={})
+
+        async def moved():
+            return "20320203" in await last_xml(house, first)
+
+        await eventually(moved)
+
+
+async def test_a_corrected_invoice_does_not_ask_for_what_was_paid():
+    """All dates were paid at the door after the invoice was written, and then the first one is given back."""
+    async with a_shop() as (house, _, _event):
+        _, (first, *_) = await at_the_door(house)
+        path = f"/v1/registrations/{first}"
+        await house.organizer.post(f"{path}/dates/payments", json={"amount_minor": 3 * CARD})
+        await house.organizer.post(f"{path}/cancel", json={})
+        await house.organizer.post(f"{path}/money-returns", json={})
+
+        async def paid():
+            is_corrected = (await invoices(house, first))[-1] == (False, 2 * CARD)
+            return is_corrected and "<ram:DuePayableAmount>0.00<" in await last_xml(house, first)
+
+        await eventually(paid)

@@ -10,7 +10,6 @@ import msgspec
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.cards import service_time
 from veltrix.domain.codes import ordered_minor
 from veltrix.domain.commands import IssueInvoice, Register
 from veltrix.domain.event import EventSpec
@@ -48,7 +47,7 @@ from veltrix.registration.invoices.content import (
 from veltrix.registration.invoices.details import DetailsOperations, InvoiceDetails
 from veltrix.registration.invoices.keeping import InvoiceKeys
 from veltrix.registration.invoices.series import SeriesOperations
-from veltrix.registration.invoices.together import Together
+from veltrix.registration.invoices.together import Together, has_present_days
 from veltrix.registration.organizer.personal_data_report import PersonInvoice
 from veltrix.registration.registrations.actions import Subject
 from veltrix.sealing import NONCE_BYTES, seal_content
@@ -108,9 +107,7 @@ class Invoices:
             (known,) = await read_texts(core.ports.vault, [found])
             charged = (*invoice_lines(entry.event, found, holds.language), *others.lines)
             is_theirs = known[-1] is not None and known[-1].buyer == texts.buyer
-            is_present = bool(others.lines) or (holds.starts, holds.ends) == service_time(
-                entry.event.spec, found
-            )
+            is_present = has_present_days(holds, entry.event.spec, found, others)
             is_right = subject.link is not None or _is_right(holds, known[-1], charged, texts)
             if is_theirs and is_present and is_right and says_the_same(holds.lines, charged):
                 return  # it was neither moved nor cancelled since

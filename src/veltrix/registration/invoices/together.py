@@ -11,7 +11,9 @@ from typing import Final, NamedTuple
 
 from msgspec import UNSET
 
+from veltrix.domain.cards import service_time
 from veltrix.domain.commands import IssueInvoice
+from veltrix.domain.event import EventSpec
 from veltrix.domain.invoicing import box_of, invoice_lines, is_settled, open_invoice, says_the_same
 from veltrix.domain.registration import OTHER_DATES, Invoice, InvoiceLine, PaymentState, Registration
 from veltrix.ports.access import ApiKey
@@ -42,6 +44,29 @@ def _paid_minor(dates: Dates) -> int:
     """What was paid for these dates, without what is too much."""
     paid = [(other.payment, other.total_minor()) for _, other in dates]
     return sum(min(payment.paid_minor, total_minor) for payment, total_minor in paid if payment is not UNSET)
+
+
+def has_present_days(holds: Invoice, spec: EventSpec, first: Registration, others: OtherLines) -> bool:
+    """Whether an invoice says when its dates take place now."""
+    starts, ends = service_time(spec, first)
+    if not others.lines:
+        return (holds.starts, holds.ends) == (starts, ends)
+    days = {seat: line.day for line in others.lines for seat in line.seats}
+    return all(line.day == days.get(line.seats[0], starts[:_DAY]) for line in holds.lines)
+
+
+def _repeats_the_past(spec: EventSpec, first: Registration, dates: Dates, others: OtherLines) -> bool:
+    """Whether the invoice that holds is a correction with days or payments that are not true any more. The
+    decider knows the other dates only from the invoice before, and copies what that said."""
+    holds = open_invoice(first)
+    if holds is None or holds.about is UNSET or not others.lines:
+        return False
+    if not has_present_days(holds, spec, first, others):
+        return True
+    is_newest = holds.version == first.version and all(
+        other.changed_ms <= first.changed_ms for _, other in dates
+    )
+    return is_newest and others.paid_minor != (holds.others_paid_minor or 0)
 
 
 class Together:
@@ -120,9 +145,11 @@ class Together:
         else:
             return wish is not UNSET
         entry = await self._core.event_cache.latest(first.event)
-        others = await self.lines(await self._others(booking), language)
+        dates = await self._others(booking)
+        others = await self.lines(dates, language)
         charged = (*invoice_lines(entry.event, first, language), *others.lines)
-        if says_the_same(() if holds is None else holds.lines, charged):
+        same = says_the_same(() if holds is None else holds.lines, charged)
+        if same and not _repeats_the_past(entry.event.spec, first, dates, others):
             return True
         command = IssueInvoice(
             first.id, prefix, language, box, others.lines or UNSET, others.paid_minor or UNSET
