@@ -158,8 +158,10 @@ async def test_later_changes_are_not_for_those_who_bought_before():
 async def test_when_the_event_is_moved_everything_comes_back():
     """For whoever bought before, for two weeks. A correction of the place can leave that out."""
     async with a_shop(returning=False) as (house, provider, event):
-        _, link, payment = await paid(house, provider, event)
         path = f"/v1/events/{event}"
+        made = await house.organizer.patch(path, json={"venue": "Barn"})
+        assert made.json()["full_refund_until"] is None, "there is nobody to promise it to"
+        _, link, payment = await paid(house, provider, event)
         made = await house.organizer.patch(path, json={"venue": "Old Barn", "full_refund_until": None})
         assert made.json()["full_refund_until"] is None
         assert (await give_back(house, link)).status_code == 403

@@ -29,7 +29,7 @@ from veltrix.domain.rules.version_7 import VERSION_7
 from veltrix.merging import merge_patch
 from veltrix.names import folded
 from veltrix.ports.access import ApiKey, Scope
-from veltrix.ports.queries import EventView
+from veltrix.ports.queries import EventView, Filter
 from veltrix.registration.bodies.events import (
     EventIn,
     EventOut,
@@ -331,7 +331,7 @@ class Events:
         )
         published = event.status is not EventStatus.DRAFT
         if published and not faults and "full_refund_until" not in patch:
-            spec = await self._with_full_refund(entry.partition, event.spec, spec)
+            spec = await self._with_full_refund(entry.partition, event, spec)
         faults += faults_in_body(check_change(event.spec, spec, published=published), body)
         faults = faults or check_plausible(spec, core.ports.clock.now_ms(), event.spec)
         if faults:
@@ -439,14 +439,18 @@ class Events:
             return replace(spec, codes_by_category=False)
         return spec
 
-    async def _with_full_refund(self, partition: int, before: EventSpec, spec: EventSpec) -> EventSpec:
-        """The specification. If a paid event is moved, people can have the full price back for some time."""
+    async def _with_full_refund(self, partition: int, event: Event, spec: EventSpec) -> EventSpec:
+        """The specification. If a paid event is moved after somebody has registered, people can have the full
+        price back for some time."""
+        before = event.spec
         if spec.payment is None or check_change(before, spec, published=True):
             return spec
         now_ms = self._core.ports.clock.now_ms()
         until_ms = min(now_ms + limits.FULL_REFUND_DAYS * limits.DAY_MS, spec.starts_ms())
         moved = spec.starts_ms() != before.starts_ms() or spec.venue != before.venue
         if not moved or until_ms <= now_ms or not await self._core.rules.adopted(partition, VERSION_7):
+            return spec
+        if not await self._core.ports.queries.registrations(Filter(event.id), -1, 1):
             return spec
         return replace(spec, full_refund=FullRefund(until_ms))
 
