@@ -1,9 +1,14 @@
 """The invoices of mails are made in the background, and a mail never waits for one that cannot be made."""
 
+from tests.notification.mails import notice_data, opened
+from tests.notification.stage import SENDER, SIGNER, TEXTS
+from tests.registration.test_booking_invoices import at_the_door
 from tests.registration.test_invoices import a_business, invoiced, registered, words
-from tests.registration.test_online_payment import eventually
+from tests.registration.test_online_payment import a_shop, eventually
 from veltrix.adapters.isolation import Processes
 from veltrix.domain import limits
+from veltrix.domain.notices import NoticeKind
+from veltrix.notification.mail.renderer import Renderer
 from veltrix.ports.isolation import Limit, TaskFailed
 from veltrix.registration.invoices.mailed import MailedInvoices
 
@@ -68,3 +73,19 @@ async def test_a_rush_gets_links(monkeypatch):
         [link] = files.find("ntc_2", *about)
         assert (link.title, link.content) == ("PARTY-0001", b"")
         await files.close()
+
+
+async def test_the_mail_with_an_invoice_for_several_dates_is_about_all():
+    """It has their days and the sum of the invoice, and not the tickets and the sum of the first one."""
+    async with a_shop() as (house, _, _event):
+        events, (first, *_) = await at_the_door(house)
+        registration = await house.service.core.ports.queries.registration(first)
+        event = (await house.service.core.event_cache.find(events[0])).event
+        files = await files_of(house, Broken())
+        attached = await found(files, "ntc_1", event, registration, registration.invoices)
+        await files.close()
+    data = notice_data(NoticeKind.INVOICE, about=registration, of=event)
+    mail = opened(Renderer(SENDER, SIGNER, TEXTS).mail(data, attached).content)
+    for said in (mail.text, mail.seen):
+        assert "over €75.00 is for: " in said
+        assert [each for each in ("€25.00", "When:", "Your tickets") if each in said] == []

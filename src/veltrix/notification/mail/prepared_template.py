@@ -158,7 +158,7 @@ class Variant(NamedTuple):
     """What a prepared template depends on beside the event. `single`: for an attendee, not the contact.
 
     `moved_from` is the local time when a date of a series began before it moved. `by_card`: the date was
-    booked with a card.
+    booked with a card. `for_dates`: it only brings an invoice for several dates, and shows none alone.
     """
 
     kind: NoticeKind
@@ -168,6 +168,7 @@ class Variant(NamedTuple):
     details: Details | None = None
     moved_from: str = ""
     by_card: bool = False
+    for_dates: bool = False
 
 
 @dataclass(slots=True)
@@ -288,6 +289,7 @@ class PreparedTemplate:
             "renewed": details.renewed,
             "series_date": self._series_date(variant),
             "by_card": variant.by_card,
+            "for_dates": variant.for_dates,
             "may_take_other": spec.series is not None and not variant.single and variant.status in ACTIVE,
         }
 

@@ -15,6 +15,7 @@ from veltrix.domain.codes import find_code
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventSpec, EventStatus
 from veltrix.domain.facts import LATE_PAYMENT, Fact, FactKind
+from veltrix.domain.invoicing import other_lines
 from veltrix.domain.notices import NoticeKind, choice_in, with_new_codes
 from veltrix.domain.registration import (
     SEATED,
@@ -101,10 +102,12 @@ class Renderer:
             variant = variant._replace(moved_from=_moved_from(data.fact))
         elif kind is NoticeKind.EVENT_CANCELLED:
             variant = variant._replace(by_card=bool(registration.visit))
+        elif kind is NoticeKind.INVOICE:
+            variant = variant._replace(for_dates=_is_for_dates(registration, files))
         seats = [
             (index, seat)
             for index, seat in enumerate(registration.seats)
-            if seat.addon is UNSET and _shown(seat, data, single=single)
+            if seat.addon is UNSET and not variant.for_dates and _shown(seat, data, single=single)
         ]
         template = self._template(event, variant, custom)
         deadline_ms = registration.hold_deadline_ms if template.layout.deadline else None
@@ -131,7 +134,7 @@ class Renderer:
             giver=data.names.get(data.giver, "") if data.giver else "",
             earlier=self._link(data.earlier, None) if data.earlier is not None else "",
             balance=_balance(data, kind, template.language)
-            if registration.payment is not UNSET and not single
+            if registration.payment is not UNSET and not single and not variant.for_dates
             else None,
             files=files,
             file_urls=[self._file(registration, each) for each in files],
@@ -240,6 +243,12 @@ class Renderer:
         else:
             uid, sequence = data.person.entry_of(uid, sequence)
         return Entry(uid, sequence, data.notice.created_ms, data.person.name, recipient)
+
+
+def _is_for_dates(registration: Registration, files: Sequence[Attachment]) -> bool:
+    """Whether the last of these invoices has other dates than that of the registration."""
+    last = max((each.number for each in files), default=0)
+    return any(each.number == last and other_lines(each) for each in registration.invoices or ())
 
 
 def _moved_from(fact: Fact) -> str:

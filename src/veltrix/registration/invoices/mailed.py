@@ -10,6 +10,7 @@ import asyncio
 from collections import OrderedDict
 from collections.abc import Sequence
 from dataclasses import dataclass
+from datetime import date
 from typing import Any, Final
 
 from veltrix.domain import limits
@@ -17,7 +18,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event
 from veltrix.domain.invoicing import is_settled, open_invoice
 from veltrix.domain.registration import Invoice, Registration
-from veltrix.formats import amount
+from veltrix.formats import amount, calendar_day
 from veltrix.observability.logging import get_logger
 from veltrix.ports.attachments import Attachment
 from veltrix.ports.branding import Brandings
@@ -142,13 +143,16 @@ class MailedInvoices:
 
 
 def _notes(registration: Registration, invoice: Invoice, said: InvoiceTexts | None = None) -> list[str]:
-    """What the mail says about an invoice: that it is paid, because the document still asks for money, and
-    that the buyer's address is missing."""
+    """What the mail says about an invoice: its days if it is for several dates, that it is paid, because the
+    document still asks for money, and that the buyer's address is missing."""
     if invoice != open_invoice(registration):
         return []
     words, values = texts(invoice.language, "invoices")["mail"], {"name": invoice.name}
     values["amount"] = amount(invoice.total_minor(), invoice.currency, invoice.language)
-    keys = ["settled"] if is_settled(registration) else []
+    days = sorted({date.fromisoformat(line.day) for line in invoice.lines if line.day})
+    values["days"] = " · ".join(calendar_day(each, invoice.language) for each in days)
+    keys = ["dates"] if days else []
+    keys += ["settled"] if is_settled(registration) else []
     keys += ["no_address"] if said is not None and lacks_address(invoice, said) else []
     return [words[key].format(**values) for key in keys]
 
