@@ -128,6 +128,7 @@ async def test_somebody_is_invited_by_mail_for_a_single_event():
         await grace.open(link_in(mail))
         text = await grace.send({})
         assert ("Theirs" in text, "Other" in text, "/console/team" in text) == (True, False, False)
+        assert "Only one event" in await owner.open("/console/team")
         for path, status in ((theirs, 200), (other, 404)):
             await grace.open(f"/console/events/{path}")
             assert grace.page.status_code == status
