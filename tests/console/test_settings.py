@@ -1,6 +1,7 @@
 """Changing everything about an event on its settings page."""
 
 import re
+from datetime import UTC, datetime, timedelta
 
 from tests.console.browsing import a_console
 from tests.registration.house import person
@@ -136,6 +137,19 @@ async def test_the_times_to_pay_are_set_on_the_page():
             assert re.findall(r'<input id="([\w.]+)"[^>]*aria-invalid="true"', text) == [name]
         await saved(ends_days="", minutes="", waitlist_minutes=" ")
         assert await times() == (0, 30, 1440)
+
+
+async def test_everybody_reads_that_the_only_way_to_pay_has_ended():
+    """Buyers before they fill in the form, and the organizer on the overview."""
+    async with a_console() as (house, _, browser):
+        day = datetime.fromtimestamp(house.clock.now_ms() / 1000, UTC).date() + timedelta(days=10)
+        times, ada = {"starts_at": f"{day}T10:00", "ends_at": f"{day}T18:00"}, await browser()
+        for days, at_door, ended in ((20, False, True), (5, False, False), (20, True, False)):
+            payment = {"transfer": FULL["payment"]["transfer"] | {"ends_days": days}, "at_door": at_door}
+            event = await house.open_event(payment=payment, **times)
+            text = (await house.public.get(f"/e/{event}")).text
+            assert ("too late for a bank transfer" in text, "Buy now" not in text) == (ended, ended)
+            assert ("transfers have ended" in await ada.open(f"/console/events/{event}")) == ended
 
 
 async def test_questions_are_added_moved_and_removed_before_anything_is_saved():

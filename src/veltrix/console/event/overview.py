@@ -7,6 +7,7 @@ import re
 from collections.abc import AsyncIterator, Iterator, Mapping
 from datetime import datetime
 from typing import Final, NamedTuple
+from zoneinfo import ZoneInfo
 
 from veltrix.console.common.confirmation import ask, confirmed, people_of
 from veltrix.console.common.cookies import cookies_of
@@ -221,8 +222,20 @@ def _tasks(event: Event, totals: Event, questions: list[Event], problems: int, n
     yield from (task for task in counted if task.number)
     if event["status"] == "draft":
         yield from (Task(name, "/settings") for name in _lacking(event))
+    if event["status"] == "open" and is_paid(event) and _transfers_ended(event, now_ms):
+        yield Task("transfers_ended", "/settings#payment", 1)
     if sale_of(event, now_ms).state == "planned":
         yield Task("planned", "/live")
+
+
+def _transfers_ended(event: Event, now_ms: int) -> bool:
+    """Whether the event takes only transfers, and the time for them is over."""
+    payment = event["payment"]
+    if not payment or not payment["transfer"] or payment["online"] or payment["at_door"]:
+        return False
+    starts = datetime.fromisoformat(event["starts_at"]).replace(tzinfo=ZoneInfo(event["time_zone"]))
+    days: int = payment["transfer"]["ends_days"]
+    return days > 0 and now_ms >= starts.timestamp() * 1000 - days * limits.DAY_MS
 
 
 async def _online_tasks(visitor: Visitor, event: Event) -> AsyncIterator[Task]:

@@ -441,8 +441,10 @@ def _for_reader(
     if call.caution == NOT_SET_UP:
         ways = [each for each in shown.ways_to_pay if each.value != PaymentMethod.ONLINE]
         shown = shown._replace(ways_to_pay=ways)
-        if not (ways or shown.closed or any(not each.price_minor or each.choice for each in shown.on_sale)):
-            shown = shown._replace(closed=texts(language, "pages")[NOT_SET_UP])
+    if spec.payment is not None and not (shown.ways_to_pay or shown.closed):
+        why = call.caution or ("transfers_ended" if spec.payment.transfer else "")
+        if why and not any(not each.price_minor or each.choice for each in shown.on_sale):
+            shown = shown._replace(closed=texts(language, "pages")[why])
     if any(_NAMED.fullmatch(name) and text for name, text in values.items()):
         shown = shown._replace(names=True)  # typed before the organizer stopped asking
     return shown
