@@ -51,7 +51,8 @@ async def test_a_paid_event_asks_what_buyers_must_know_before_it_opens():
 
 
 async def test_opening_keeps_the_tax_of_each_ticket():
-    """The rate that is asked for is that of the others. Who writes the invoices is not asked again."""
+    """The rate that is asked for is the highest. Tickets with another one or without keep that, and the page
+    names them. Who writes the invoices is not asked again."""
     async with a_console() as (house, _, browser):
         ada = await browser()
         await house.adopted()
@@ -61,17 +62,18 @@ async def test_opening_keeps_the_tax_of_each_ticket():
         )
         assert saved.status_code == 200, saved.text
         tickets = [
-            {"key": key, "price": {"amount_minor": 5000}, "tax_percent": tax}
-            for key, tax in (("std", 19), ("dinner", 7), ("late", 0))
+            {"key": title.lower(), "title": title, "price": {"amount_minor": price}, "tax_percent": tax}
+            for title, price, tax in (("Ball", 50, 19), ("Dinner", 50, 7), ("Course", 50, 0), ("Free", 0, 0))
         ]
         event = (await house.organizer.post("/v1/events", json=PAID | {"categories": tickets})).json()["id"]
         path = f"/console/events/{event}/opening"
         text = await ada.open(path)
         assert 'value="Acme e.V."' in text
         assert 'value="Quay Street 12, 20457 Hamburg"' in text
+        assert "keep their own rate: Dinner (7%), Course (0%)." in text
         await ada.send(SELLER | {"tax": "included", "percent": "20", "returning": "no"}, path)
         made = (await house.organizer.get(f"/v1/events/{event}")).json()
-        assert [each["tax_percent"] for each in made["categories"]] == [20, 7, 20]
+        assert [each["tax_percent"] for each in made["categories"]] == [20, 7, 0, 0]
 
 
 async def test_what_is_missing_to_be_paid_online_is_said_before_anything_is_typed():

@@ -14,6 +14,7 @@ from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_
 from veltrix.console.common.refused_prices import refused_price_of
 from veltrix.console.common.sale import sale_of
 from veltrix.console.organization.branding import branding_text
+from veltrix.formats import percent
 from veltrix.numbers import read_percent
 from veltrix.ports.access import Scope
 from veltrix.registration.events.copies import body_of
@@ -104,7 +105,9 @@ class OpeningPages:
             fields=known | fields,
             faults=faults or {},
             own_tax=", ".join(
-                titles[each["key"]] for each in event["categories"] if _has_own_tax(event, each)
+                f"{titles[each['key']]} ({percent(round(each['tax_percent'] * 100), visitor.language)})"
+                for each in event["categories"]
+                if _has_own_tax(event, each)
             ),
             asks_reason=_lacks_reason(visitor, details),
             provider=provider,
@@ -153,13 +156,13 @@ def _invoice_seller(details: dict[str, Any]) -> dict[str, str]:
 
 
 def _usual_tax(event: dict[str, Any]) -> float:
-    """The tax rate of tickets that have none of their own: the highest that was entered."""
+    """The tax rate that the page asks for: the highest that was entered."""
     return float(max(each["tax_percent"] for each in event["categories"]))
 
 
 def _has_own_tax(event: dict[str, Any], category: dict[str, Any]) -> bool:
-    """Whether a ticket has another tax rate than the usual one, such as a book or a meal."""
-    return category["tax_percent"] not in (0, _usual_tax(event))
+    """Whether a paid ticket has another tax rate than the usual one, such as a meal or an exempt course."""
+    return bool(category["price"]["amount_minor"]) and category["tax_percent"] != _usual_tax(event)
 
 
 def _missing(visitor: Visitor, fields: Fields, seller: dict[str, str]) -> dict[str, str]:
@@ -200,10 +203,10 @@ async def _save_seller(visitor: Visitor, seller: dict[str, str], fields: Fields)
 def _changes(event: dict[str, Any], fields: Fields) -> dict[str, Any]:
     """The merge patch with the tax of everything that costs money, and whether tickets can be given back."""
     hundredths = read_percent(fields.get("percent", ""), fields["lang"]) if fields["tax"] == _TAX else 0
-    percent = hundredths / 100 if isinstance(hundredths, int) else hundredths
+    rate = hundredths / 100 if isinstance(hundredths, int) else hundredths
     tickets = [
-        each | {"tax_percent": percent}
-        if each["price"]["amount_minor"] and not (percent and _has_own_tax(event, each))
+        each | {"tax_percent": rate}
+        if each["price"]["amount_minor"] and not (rate and _has_own_tax(event, each))
         else each
         for each in event["categories"]
     ]
