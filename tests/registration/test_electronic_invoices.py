@@ -99,6 +99,15 @@ def test_the_rules_find_a_wrong_sum(rules):
     assert any("BR-CO-15" in each for each in rules(wrong.encode()))
 
 
+def test_a_line_says_that_its_amount_was_kept():
+    """As in the PDF: otherwise the buyer's books have a ticket that was given back."""
+    invoice, texts = any_invoice(Random(3))
+    line = InvoiceLine("Ticket", "std", (1,), 1_000, 1_900)
+    written = electronic_of(replace(invoice, lines=(line, replace(line, kept=True)), language="en"), texts)
+    names = ElementTree.fromstring(written).iterfind(".//{*}SpecifiedTradeProduct/{*}Name")
+    assert [each.text for each in names] == ["Ticket", "Ticket (cancelled, amount kept)"]
+
+
 @pytest.mark.parametrize("currency", ["BHD", "KWD", "TND"])
 def test_three_decimals_are_fine_as_long_as_the_last_is_zero(rules, currency):
     """The standard has two. Other invoices have no electronic form."""

@@ -18,6 +18,7 @@ from veltrix.observability.logging import get_logger
 from veltrix.ports.vault import Vault
 from veltrix.registration.bodies.registrations import BUYER_FIELDS, Buyer
 from veltrix.sealing import PayloadBroken, open_content
+from veltrix.texts import texts as texts_in
 
 _log = get_logger("registration")
 ADDRESS_FIELDS: Final = ("street", "postal_code", "city")
@@ -167,7 +168,9 @@ def lacks_address(invoice: Invoice, texts: InvoiceTexts) -> bool:
 
 
 def title_of(line: InvoiceLine, language: str) -> str:
-    """What a line is about. On an invoice for several dates, its own follows."""
-    if line.day is UNSET:
-        return line.title
-    return f"{line.title}, {calendar_day(date.fromisoformat(line.day), language)}"
+    """What a line is about, and whether it is only what was kept of a cancelled ticket. On an invoice for
+    several dates, it has its own."""
+    title = line.title
+    if line.day is not UNSET:
+        title = f"{title}, {calendar_day(date.fromisoformat(line.day), language)}"
+    return str(texts_in(language, "invoices")["kept"].format(title=title)) if line.kept else title

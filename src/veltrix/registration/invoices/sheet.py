@@ -135,7 +135,6 @@ class _Sheet:
             numbers.append(percent(line.tax_bp, self._invoice.language))
         numbers.append(self._amount(line.price_minor * len(line.seats)))
         title = title_of(line, self._invoice.language)
-        title = self._words["kept"].format(title=title) if line.kept else title
         return {"title": title, "names": ", ".join(dict.fromkeys(names)), "numbers": numbers}
 
     def _sums(self) -> list[list[str]]:
