@@ -1,5 +1,6 @@
 """What `tests/processes.py` loads before it forks: the modules, and what a platform prepares at its start."""
 
+import rich.console  # noqa: F401 - that it is loaded is all
 from typer.testing import CliRunner
 
 import veltrix.app.cluster
@@ -11,7 +12,9 @@ import veltrix.console.service
 import veltrix.registration.service  # noqa: F401 - that they are loaded is all
 from veltrix.cli.app import app
 from veltrix.notification.mail.built_in_texts import built_in_texts
+from veltrix.notification.mail.qr_codes import ticket_codes
 
 built_in_texts().load()
+ticket_codes("http://127.0.0.1:40000", "evt_" + "0" * 32)
 # Typer loads what it reads options with only when it meets one. This command is refused.
 CliRunner().invoke(app, ["serve", "--port", "none"])

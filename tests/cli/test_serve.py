@@ -69,6 +69,7 @@ def serving(tmp_path):
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
+@pytest.mark.alike
 def test_with_json_logs_nothing_else_is_printed(serving, number):
     """Not on a terminal: standard output stays empty, every line of standard error is a log line; exit 0."""
     platform = serving()

@@ -22,6 +22,7 @@ def survives(pid: int, before_s: float) -> bool:
 
 
 @pytest.mark.timeout(300)  # on a busy machine brokers take their time
+@pytest.mark.slow
 def test_engines_go_up_die_come_back_and_go_down(console: Console):
     """Up, status, pause, kill, restart and down do what they say; a second up goes on with what is there."""
     up = console.ask("up", "--engines")

@@ -266,6 +266,7 @@ class Told(Metrics):
             found = set(re.findall(r"^veltrix_kafka_broker_up{.*} (.*)$", page, re.MULTILINE))
 
 
+@pytest.mark.slow
 async def test_a_dead_broker_is_told_of(own_broker: Broker, tmp_path: Path):
     """Whoever reads the log all the time notices as well that nobody answers; the metrics say that the broker
     is down, and that it is back."""

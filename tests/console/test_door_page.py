@@ -130,6 +130,7 @@ async def lock_out(tab, house, url, event, link):
 
 @needs_browser
 @pytest.mark.parametrize(("width", "dark", "language"), [(390, False, "en"), (1280, True, "de")])
+@pytest.mark.alike
 async def test_a_helper_checks_people_in_also_without_a_network(tab, width, dark, language):
     """A link, a name, and the phone is a door. What it decides alone arrives when the network is back."""
     t = texts(language, "console")

@@ -95,6 +95,7 @@ def film(path, pictures, frames):
 
 
 @needs_browser
+@pytest.mark.slow
 async def test_photos_are_read_as_well_as_by_zxing(tab):
     """Of many bad photos, our decoder reads as many as zxing-cpp, and none wrongly."""
     letters = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"

@@ -4,6 +4,8 @@ import asyncio
 import json
 from pathlib import Path
 
+import pytest
+
 from tests.e2e.courses import a_course, goes_on
 from tests.e2e.running import Platform, key_of, person, small_disk, until
 from veltrix.ops.backup import LATEST
@@ -66,6 +68,7 @@ async def test_a_backup_made_under_load_is_a_deployment(platform: Platform, tmp_
         assert await again.stop() == 0
 
 
+@pytest.mark.slow
 async def test_courses_and_cards_are_put_back(platform: Platform, tmp_path: Path):
     """Dates that were booked together still are, and a card has its visits."""
     key = await platform.key()

@@ -46,6 +46,7 @@ async def wrong(tmp_path: Path) -> AsyncIterator[WrongPlatform]:
 
 @pytest.mark.alike
 @pytest.mark.parametrize("restarted", [True, False], ids=["while it is stopped", "while it runs"])
+@pytest.mark.slow
 async def test_all_is_well_after_a_correction(wrong: WrongPlatform, restarted: bool) -> None:
     """A hold of that time ends after ten seconds and its seat goes to the waitlist, mails leave, a window
     that was over is open, the log and `doctor` say why, and the audit passes."""

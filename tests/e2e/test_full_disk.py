@@ -54,6 +54,7 @@ def fill(directory: Path, left_kib: int) -> Path:
     return ballast
 
 
+@pytest.mark.alike
 async def test_a_full_disk_is_named(small: Path) -> None:
     """After an orderly stop, with nothing left or with a few kilobytes, `serve` and `audit` end with exit
     code 3 and say that the disk is full. With room again, everything goes on."""
@@ -74,6 +75,7 @@ async def test_a_full_disk_is_named(small: Path) -> None:
     assert code == 0, said
 
 
+@pytest.mark.alike
 async def test_a_disk_without_inodes_is_full(small: Path) -> None:
     """There are bytes left, but no further file can be made: SQLite needs two for each database."""
     platform = Platform(small / "data")

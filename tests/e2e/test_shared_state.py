@@ -37,6 +37,7 @@ async def ask(platform: Platform, key: str, method: str, path: str, **sent: Any)
         return await http.request(method, path, **sent)
 
 
+@pytest.mark.slow
 async def test_a_list_that_two_import_registers_nobody_twice(two_processes: SharedPlatform) -> None:
     """Four colleagues import the same list at the same moment."""
     key = await two_processes.key()

@@ -95,6 +95,7 @@ def test_the_demo_uses_no_configuration_of_the_machine(tmp_path):
     assert load(environ=shipped_environment(tmp_path), system=system).config.notification.channel == "spool"
 
 
+@pytest.mark.slow
 def test_a_busy_platform_passes_too_and_programs_get_one_object(tmp_path, monkeypatch, capsys):
     """Whoever gets a 202 follows it to the decision. The demo runs beside what an earlier run left, and
     --json prints one document with all reports."""

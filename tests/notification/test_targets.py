@@ -442,6 +442,7 @@ async def test_a_bounced_address_gets_nothing_more():
     ],
     ids=["not there", "no login", "not this sender"],
 )
+@pytest.mark.alike
 async def test_a_relay_that_was_away_for_days_gets_every_mail_once_it_is_back(monkeypatch, away: Attempt):
     """No mail spent an attempt meanwhile, for nobody said a word about any; all go out within a minute."""
     webhooks = await WebhookStage.build(lambda post: OK)

@@ -5,6 +5,8 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
+import pytest
+
 from veltrix.observability.fields import ALWAYS, FIELDS
 from veltrix.observability.masking import is_masked_key
 from veltrix.observability.pipeline import FIRST_KEYS
@@ -15,11 +17,16 @@ CALLS = {"debug", "info", "warning", "error", "exception", "bind", "write"}
 NO_FIELDS = {"exc_info"}
 
 
-def written() -> Iterator[tuple[str, str]]:
+@pytest.fixture(scope="module")
+def written() -> list[tuple[str, str]]:
     """(key, file) of every field that a line is given by name."""
+    return list(_fields())
+
+
+def _fields() -> Iterator[tuple[str, str]]:
     for path in sorted(SOURCE.rglob("*.py")):
         for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
-            if not isinstance(node, ast.Call) or not (node.args or node.keywords):
+            if not isinstance(node, ast.Call) or not node.keywords:
                 continue
             named = ast.unparse(node.func)
             of_logger = re.fullmatch(rf"(self\.)?_log\.({'|'.join(CALLS)})", named)
@@ -29,15 +36,15 @@ def written() -> Iterator[tuple[str, str]]:
                         yield keyword.arg, path.relative_to(SOURCE).as_posix()
 
 
-def test_every_key_is_in_the_list():
+def test_every_key_is_in_the_list(written):
     """A line names what it is about as all other lines do."""
-    unknown = [f"{file}: {key}" for key, file in written() if key not in FIELDS]
+    unknown = [f"{file}: {key}" for key, file in written if key not in FIELDS]
     assert unknown == [], "use a key of observability/fields.py, or add one there with its meaning"
 
 
-def test_every_key_of_the_list_is_used():
+def test_every_key_of_the_list_is_used(written):
     """The list holds nothing that nobody writes. `exception` is made from what was raised."""
-    assert FIELDS.keys() - {key for key, _ in written()} == {"exception"}
+    assert FIELDS.keys() - {key for key, _ in written} == {"exception"}
 
 
 def test_no_key_is_one_that_is_masked():

@@ -1,4 +1,4 @@
-"""Planted bugs are found: one for every second promise, always the same ones.
+"""Planted bugs are found: one for every fourth promise, always the same ones.
 
 `pytest --full` plants all that are quickly found; `make mutants` all, and looks for them by seeds alone.
 """
@@ -15,7 +15,7 @@ SECONDS = 10.0
 PLANTED = [mutant for mutant in MUTANTS.values() if not mutant.equivalent]
 SHORT = [mutant for mutant in PLANTED if not mutant.rare]
 """Those that are rare are for `make mutants`."""
-SAMPLE = list({mutant.breaks: mutant for mutant in reversed(SHORT)}.values())[::2]
+SAMPLE = list({mutant.breaks: mutant for mutant in reversed(SHORT)}.values())[::4]
 
 
 def test_there_are_enough():
