@@ -168,6 +168,17 @@ async def test_attendees_get_their_own_ticket(desk):
     assert SIGNER.link(made.id, 1) not in guest.text
 
 
+async def test_a_guest_who_waits_is_promised_no_ticket(desk):
+    """Nothing is reserved for a party on the waitlist."""
+    await desk.register("Eve", guests=[None] * 8)
+    await desk.register("Ada", guests=["Grace"])
+    guest = (await desk.mails())["Grace"]
+    assert guest.message["subject"] == "You are on the waitlist: Autumn Conference & Fair"
+    for each in shown(guest):
+        assert "Ada has a place on the waitlist for you." in each
+        assert not re.search("ticket for you|Reserved", each)
+
+
 async def test_a_guest_reads_why_their_ticket_comes_again(desk):
     """The contact's address was corrected, and the code that went to the wrong one is over."""
     await desk.stage.ask(AdoptRules(VERSION_8))

@@ -165,6 +165,22 @@ async def test_a_friend_accepts_a_ticket():
         assert "This offer is over" in over.text
 
 
+async def test_a_place_on_the_waitlist_is_not_offered_as_a_ticket():
+    """Both read that it waits, and that it stays with the registration, whose contact pays."""
+    async with a_house() as house:
+        event = await house.open_event(**CONFERENCE, payment={"at_door": True})
+        await house.register(event, person("Eve") | {"seats": [{"category": "conf"}] * 9})
+        made = (await house.register(event, person("Ada") | {"seats": [{"category": "conf"}]})).json()
+        offered = await press(house, f"/r/{made['link']}/offer", seat=number_of(made, "conf"))
+        url = re.search(r'readonly value="http://[^/]+(/o/\w+)"', offered)
+        assert url is not None
+        offer = await read(house, url[1])
+        assert "Ada has a place on the waitlist for you" in offer
+        for text in (offered, offer):
+            assert "stays part of the registration" in text
+            assert not re.search("a ticket for you|alone|at the door", text)
+
+
 async def test_an_offer_names_who_made_it():
     """Also if that is the contact, and the ticket was for somebody else."""
     async with a_house() as house:

@@ -12,7 +12,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.event import QuestionScope
 from veltrix.domain.outcomes import Outcome
-from veltrix.domain.registration import PaymentMethod, Registration, Seat
+from veltrix.domain.registration import PaymentMethod, Registration, RegistrationStatus, Seat
 from veltrix.formats import amount
 from veltrix.registration.bodies.registrations import check_answers, check_contact
 from veltrix.registration.commands.core import Core, Request, canonical, content_of
@@ -62,8 +62,11 @@ class OfferPages:
         await self._pages.brand(call, subject.entry.event.organizer, subject.entry.event.id)
         event, language = self._pages.translated(call, subject.entry.event), self._pages.language(call)
         text, view = texts(language, "pages"), event_view(event, language, self._core.ports.clock.now_ms())
-        message = text["offer_message"].format(title=view.title, url=made.url)
-        subject_line = text["offer_subject"].format(title=view.title)
+        waits = subject.registration.status is RegistrationStatus.WAITLISTED
+        message = text["offer_message_waits" if waits else "offer_message"].format(
+            title=view.title, url=made.url
+        )
+        subject_line = text["offer_subject_waits" if waits else "offer_subject"].format(title=view.title)
         return self._pages.page(
             call,
             "offer_made.html",
@@ -76,6 +79,7 @@ class OfferPages:
             message=message,
             mail=f"mailto:?subject={quote(subject_line)}&body={quote(message)}",
             days=limits.OFFER_DAYS,
+            waits=waits,
         )
 
     @html_page("GET", "/o/{offer}", "offerPage", Who.RECEIVER, "offer_over")
@@ -176,6 +180,7 @@ class OfferPages:
             going=[each.title for each in offer.seats],
             due=amount(due_minor, seat.currency, language) if due_minor > 0 else "",
             at_door=at_door,
+            waits=registration.status is RegistrationStatus.WAITLISTED,
             practice=registration.is_practice,
             questions=[each for each in shown.seat_questions if each.key in asked],
             event_questions=shown.questions,
