@@ -157,6 +157,25 @@ async def test_a_code_that_was_just_entered_chooses_its_ticket():
         assert "It is good for one more ticket." in page
 
 
+async def test_a_code_for_fewer_tickets_is_not_used_up():
+    """Whoever chose too many reads that, and registers with fewer."""
+    async with a_house() as house:
+        codes = [{"code": "VIP", "categories": ["day"], "uses": 1}]
+        event = await house.open_event(**CONFERENCE, access_codes=codes)
+
+        async def send(page: str, count: int) -> tuple[int, str]:
+            tickets = {"seats": str(count)} | {f"s{index}.category": "day" for index in range(count)}
+            sent = ADA | {"key": Outline(page).hidden["key"], "code": "vip"} | tickets
+            answer = await house.public.post(f"/e/{event}", data=sent)
+            return answer.status_code, answer.text
+
+        status, page = await send((await house.public.get(f"/e/{event}?code=vip")).text, 2)
+        assert (status, "used up" in page) == (403, False)
+        assert "Your code is not good for so many tickets." in page
+        status, _ = await send(page, 1)
+        assert status == 303
+
+
 async def test_tickets_with_a_code_only_are_not_sold_out():
     """An event for invited people says that, and takes the code."""
     async with a_house() as house:

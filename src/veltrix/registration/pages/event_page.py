@@ -183,6 +183,9 @@ class EventPages:
             if is_decided(problem):
                 values["key"] = next_key(values["key"])
                 view = await self._view(call)  # free seats may have changed
+                code = await self._code(call, view, values)
+            if problem.code == Refusal.ACCESS_CODE_USED_UP and code.applied is not None:
+                return self._page(call, view, values, status=problem.status, notice="code_too_few", code=code)
             if problem.code == "key_reused":
                 values["again"] = "yes"  # the page asks already
                 return self._page(call, view, values, status=409, notice="sent_before", code=code)
