@@ -194,7 +194,11 @@ async def test_a_cancelled_date_is_no_part_of_the_course_any_more():
         left = (await house.public.get(f"/v1/registrations/{links[1]}/dates")).json()
         assert (len(left["dates"]), left["total_minor"], left["due_minor"]) == (5, 12500, 12500)
         path = f"/v1/registrations/{left['dates'][0]['registration']}/dates/payments"
-        paid = (await house.organizer.post(path, json={"amount_minor": 12500})).json()
+        assert (await house.organizer.post(path, json={"amount_minor": 2500})).is_success
+        page = (await house.public.get(f"/r/{links[1]}")).text
+        assert "All dates together: €125.00" in page
+        assert re.findall(r"<dt>([^<]+)</dt><dd>€100.00", page) == ["To pay for all dates"]
+        paid = (await house.organizer.post(path, json={"amount_minor": 10000})).json()
         assert [each["due_minor"] for each in paid["dates"]] == [0] * 5
         gone = await house.public.post(f"/r/{links[1]}/dates/cancel", data={"key": strong_key()})
         assert gone.status_code == 303, gone.text
