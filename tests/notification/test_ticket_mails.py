@@ -620,7 +620,8 @@ async def test_nobody_pays_for_a_cancelled_event(desk):
 
 
 async def test_the_mail_about_a_cancelled_event_has_the_lower_price(desk):
-    """A part of the price went back before. The total is what the page says, too."""
+    """A part of the price went back before. The total is what the page says, too. Money does not come
+    without an account, so there is something to do."""
     await desk.stage.ask(AdoptRules(VERSION_7))
     made = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
     await desk.mails()
@@ -631,6 +632,8 @@ async def test_the_mail_about_a_cancelled_event_has_the_lower_price(desk):
     await desk.ask(CancelEvent())
     text = (await desk.mails())["Ada"].text
     assert "Total: €39.20\r\nPaid: €49.00\r\nYou get back: €9.80" in text
+    assert "please enter it there" in " ".join(text.split())
+    assert "do not need to do anything" not in " ".join(text.split())
 
 
 async def test_practice_mails_do_not_send_people_to_the_entrance(desk):
