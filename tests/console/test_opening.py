@@ -3,6 +3,8 @@
 import re
 from dataclasses import replace
 
+import pytest
+
 from tests.console.browsing import a_console
 from tests.registration.house import EVENT
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
@@ -74,6 +76,22 @@ async def test_opening_keeps_the_tax_of_each_ticket():
         await ada.send(SELLER | {"tax": "included", "percent": "20", "returning": "no"}, path)
         made = (await house.organizer.get(f"/v1/events/{event}")).json()
         assert [each["tax_percent"] for each in made["categories"]] == [20, 7, 0, 0]
+
+
+@pytest.mark.parametrize(("tax", "rates"), [("none", (0, 0)), ("included", (20, 7))])
+async def test_a_part_of_a_price_keeps_its_rate_only_if_tax_is_due(tax, rates):
+    """Otherwise invoices would show VAT for the food, which the organizer does not charge."""
+    async with a_console() as (house, _, browser):
+        ada = await browser()
+        food = {"title": "Food", "amount_minor": 3000, "tax_percent": 7}
+        dinner = {"key": "dinner", "price": {"amount_minor": 5000}, "tax_percent": 19, "tax_parts": [food]}
+        event = (await house.organizer.post("/v1/events", json=PAID | {"categories": [dinner]})).json()["id"]
+        path = f"/console/events/{event}/opening"
+        await ada.open(path)
+        await ada.send(SELLER | {"tax": tax, "percent": "20", "returning": "no"}, path)
+        [ticket] = (await house.organizer.get(f"/v1/events/{event}")).json()["categories"]
+        [part] = ticket["tax_parts"]
+        assert (ticket["tax_percent"], part["tax_percent"]) == rates
 
 
 async def test_what_is_missing_to_be_paid_online_is_said_before_anything_is_typed():

@@ -200,19 +200,23 @@ async def _save_seller(visitor: Visitor, seller: dict[str, str], fields: Fields)
     await visitor.api.ask("PUT", path, known | new)
 
 
+def _taxed(event: dict[str, Any], category: dict[str, Any], rate: object) -> dict[str, Any]:
+    """The ticket with this rate, unless it has its own. Where no tax is due, none of its parts has any."""
+    if not rate:
+        parts = [each | {"tax_percent": 0} for each in category["tax_parts"]]
+        return category | {"tax_percent": 0, "tax_parts": parts}
+    if category["price"]["amount_minor"] and not _has_own_tax(event, category):
+        return category | {"tax_percent": rate}
+    return category
+
+
 def _changes(event: dict[str, Any], fields: Fields) -> dict[str, Any]:
     """The merge patch with the tax of everything that costs money, and whether tickets can be given back."""
     hundredths = read_percent(fields.get("percent", ""), fields["lang"]) if fields["tax"] == _TAX else 0
     rate = hundredths / 100 if isinstance(hundredths, int) else hundredths
-    tickets = [
-        each | {"tax_percent": rate}
-        if each["price"]["amount_minor"] and not (rate and _has_own_tax(event, each))
-        else each
-        for each in event["categories"]
-    ]
     returning = fields["returning"] == "yes"
     return {
-        "categories": tickets,
+        "categories": [_taxed(event, each, rate) for each in event["categories"]],
         "returning": returning,
         "returning_until": returning_until(fields) if returning else None,
         "refund_steps": refund_steps(fields) if returning else [],
