@@ -34,7 +34,7 @@ async def test_an_organizer_sets_up_invoices_and_writes_one():
         assert "HC27-" in await owner.send({"prefix": "HC27-"})
         here = f"/console/events/{event}/people/{made}"
         assert "Write an invoice" in await owner.open(here)
-        await owner.open(f"{here}/invoices")
+        assert "They get a mail about it." in await owner.open(f"{here}/invoices")
         text = await owner.send({"name": "Example Engines Ltd", "country": "GB"})
         assert "HC27-0001" in text
         assert "Example Engines Ltd" in text
