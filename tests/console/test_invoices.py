@@ -111,6 +111,21 @@ async def test_who_charges_no_vat_is_asked_why():
         assert (details["exempt"], details["street"]) == (reason, SELLER["street"])
 
 
+async def test_receipts_are_not_chosen_while_a_ticket_has_vat():
+    """They would show it, though the organizer has just said that there is none."""
+    food = {"title": "Food", "amount_minor": 3000, "tax_percent": 7}
+    for taxes, refused in (({"tax_percent": 19}, True), ({"tax_parts": [food]}, True), ({}, False)):
+        async with a_console() as (house, _, browser):
+            await house.adopted()
+            ticket = TAXED["categories"][0] | {"tax_percent": 0} | taxes
+            await house.open_event(**(TAXED | {"categories": [ticket]}))
+            owner = await browser()
+            await owner.open("/console/invoices")
+            text = await owner.send(SELLER | {"action": "save", "receipts": "1"})
+            assert ("VAT is entered for Standard, " in text) == refused
+            assert (await house.organizer.get("/v1/invoice-details")).is_success != refused
+
+
 async def test_viewers_change_nothing():
     """They see invoices, but no forms."""
     async with a_console() as (house, _, browser):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from datetime import UTC, date, datetime
 from typing import Any, Final
 from urllib.parse import quote
@@ -56,6 +57,10 @@ class InvoicePages:
             if not body["exempt"] and "receipts" not in fields and (ticket := await _untaxed(visitor)):
                 reason = visitor.text["invoices"]["exempt_needed"].format(ticket=ticket)
                 return await self._page(visitor, fields, invalid_body(), {"exempt": reason})
+            begins_receipts = "receipts" in fields and "receipts" not in await self._details(visitor)
+            if begins_receipts and (ticket := await _ticket(visitor, _has_vat, "draft", "open")):
+                reason = visitor.text["invoices"]["vat_entered"].format(ticket=ticket)
+                return await self._page(visitor, fields, invalid_body(), {"receipts": reason})
             if "receipts" not in fields and _lacks_postcode(body):
                 raise invalid_body(FaultAt("/postal_code", "missing"))
             await visitor.api.ask("PUT", _DETAILS, body | {name: name in fields for name in _SWITCHES})
@@ -208,9 +213,18 @@ def _lacks_postcode(seller: Fields) -> bool:
 
 async def _untaxed(visitor: Visitor) -> str:
     """A ticket that costs money and has no VAT, of an event that is not over; empty if there is none."""
+    return await _ticket(visitor, lambda each: not each["tax_percent"], "draft", "open", "closed")
+
+
+def _has_vat(category: dict[str, Any]) -> bool:
+    return any(each["tax_percent"] for each in (category, *category["tax_parts"]))
+
+
+async def _ticket(visitor: Visitor, fits: Callable[[dict[str, Any]], bool], *states: str) -> str:
+    """The name of a paid ticket that fits, with that of its event in one of these states; or empty."""
     for each in (await visitor.api.get("/v1/events", limit=limits.PAGE_MAX_ROWS))["items"]:
-        for category in each["categories"] if each["status"] in ("draft", "open", "closed") else ():
-            if category["price"]["amount_minor"] and not category["tax_percent"]:
+        for category in each["categories"] if each["status"] in states else ():
+            if category["price"]["amount_minor"] and fits(category):
                 return f"{best(category['title'], visitor)}, {best(each['title'], visitor)}"
     return ""
 
