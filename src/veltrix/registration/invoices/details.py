@@ -25,7 +25,7 @@ _ID: Final = "details"
 
 
 class InvoiceDetails(msgspec.Struct, forbid_unknown_fields=True):
-    """Who writes your invoices. With `receipts`, people get receipts, which say nothing of taxes.
+    """Who writes your invoices. With `receipts`, people get receipts, which are no tax invoices.
 
     `exempt` is why no tax is due for tickets without one, and `note` stands below every invoice. With
     `deductible`, receipts say which part of the price is a gift.

@@ -44,7 +44,7 @@ class InvoiceIn(msgspec.Struct, forbid_unknown_fields=True):
 class InvoiceOut(msgspec.Struct):
     """An invoice, or the cancellation of one. `id` is its place in the event, and `number` stands on it.
 
-    `about` is the number of the document that it cancels or replaces. `receipt`: it says nothing of taxes.
+    `about` is the number of the document that it cancels or replaces. `receipt`: it is no tax invoice.
     `electronic`: there is an XML file too. It is deleted after `kept_until`; then `buyer` is null, and there
     are no files. `settled`: it asked for money, and all has arrived since. `lacks_address`: it needs the
     buyer's address and has none; write another one with it.
