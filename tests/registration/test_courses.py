@@ -257,3 +257,23 @@ async def test_refunds_for_a_course_count_from_its_first_date():
         ahead_ms = instant_ms("2031-03-15T19:00", "UTC") - now_ms()
         house.clock.now_ms = lambda: now_ms() + ahead_ms
         assert "€75.00 comes back in all." in (await house.public.get(f"/r/{links[-1]}")).text
+
+
+async def test_a_date_that_was_taken_away_is_sold_no_more():
+    """Its people keep it. Others get the course without it, until it is in the calendar again."""
+    async with a_house() as house:
+        series, events = await a_course(house)
+        assert (await book(house, booking(events, payment="at_door"))).json()["state"] == "confirmed"
+        await house.organizer.patch(f"/v1/series/{series}", json={"without": ["2031-03-25"]})
+        await settled(house, series)
+        taken_away = (await dates_of(house, series))[1]
+        assert (taken_away["status"], taken_away["taken"]) == ("closed", 1)
+        for page in ("", "/dates", "/calendar.ics"):
+            shown = (await house.public.get(f"/e/acme/{series}{page}")).text
+            assert (events[1] in shown, "25 March" in shown.replace("\xa0", " ")) == (False, False), page
+        others = booking([events[0], *events[2:]], "Bo", payment="at_door")
+        assert (await book(house, others)).json()["state"] == "confirmed"
+        await house.organizer.patch(f"/v1/series/{series}", json={"without": []})
+        await settled(house, series)
+        assert [each["status"] for each in await dates_of(house, series)] == ["open"] * 6
+        assert events[1] in (await house.public.get(f"/e/acme/{series}/dates")).text

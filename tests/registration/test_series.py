@@ -12,6 +12,7 @@ from python_calamine import CalamineWorkbook
 from tests.registration.house import POLL_S, a_house, person
 from tests.registration.test_online_payment import eventually
 from veltrix.domain import limits
+from veltrix.domain.event import instant_ms
 from veltrix.registration.http.problems import Problem
 from veltrix.registration.series.maker import extra
 from veltrix.registration.series.records import Series, SeriesDate
@@ -354,3 +355,25 @@ async def test_planned_messages_are_for_every_date():
         sent = sorted((each["send"]["when"], each["send"].get("time")) for each in listed)
         assert sent == [("at", "2031-03-31T09:00:00+02:00"), ("before_start", None)]
         assert {each["texts"]["en"]["subject"] for each in listed} == {"Bring an apron"}
+
+
+async def test_a_series_is_looked_at_when_a_warning_is_due():
+    """From then on often, because people also cancel. And at once when a date has moved."""
+    async with a_house() as house:
+        series, maker = await a_series(house, warn={"people": 1, "days": 3}), house.service.series
+        first = (await dates(house, series))[0]["event"]
+        await house.register(first)
+
+        async def next_look_ms(now_ms):
+            house.clock.now_ms = lambda: now_ms
+            await maker.tend(await maker.store.find("acme", series))
+            return (await maker.store.find("acme", series)).document.due_ms
+
+        real, due_ms = house.clock.now_ms, instant_ms("2031-03-15T19:00", ZONE)
+        assert await next_look_ms(due_ms - 60_000) == due_ms
+        assert await next_look_ms(due_ms) == due_ms + limits.SERIES_AGAIN_MS
+        house.clock.now_ms = real
+        assert (
+            await house.organizer.patch(f"/v1/events/{first}", json={"starts_at": "2031-03-18T18:00"})
+        ).is_success
+        assert (await maker.store.find("acme", series)).document.due_ms <= real()

@@ -159,8 +159,8 @@ class Core:
         """The series of an organizer's events, by event id, for lists that leave them out."""
         self.warn_of_few: Callable[[str, str, Text, Sequence[EventView]], Awaitable[None]] | None = None
         """Warns an organizer that few have booked these dates of a series. The console sets it."""
-        self.date_moved: Callable[[Event], Awaitable[None]] | None = None
-        """Called after somebody changed when a date of a series begins."""
+        self.date_changed: Callable[[Event], Awaitable[None]] | None = None
+        """Called after somebody changed when a date of a series begins, or cancelled it."""
         self.expect_refund: Callable[[str, Registration, bool], Awaitable[None]] | None = None
         """Called before a command that may return online payments, so that no crash delays that."""
         self.only_practises: Callable[[str], Awaitable[bool]] | None = None

@@ -339,8 +339,8 @@ class Events:
         spec = await self._readable(entry.partition, spec)
         envelope = core.envelope(request, entry, ChangeEvent(spec, event.version), content)
         answer = await core.submit(call, request, envelope, entry.partition)
-        if kept is not None and call.series is None and core.date_moved is not None:
-            await core.date_moved(replace(event, spec=spec))
+        if kept is not None and call.series is None and core.date_changed is not None:
+            await core.date_changed(replace(event, spec=spec))
         return answer
 
     @_status_operation("open", "Open or reopen registration")
@@ -356,7 +356,11 @@ class Events:
     @_status_operation("cancel", "Cancel the event and notify everybody")
     async def cancel(self, call: Call) -> Answer:
         """Cancel an event."""
-        return await self._command(call, "cancel", CancelEvent())
+        core, answer = self._core, await self._command(call, "cancel", CancelEvent())
+        if core.date_changed is not None and answer.status == 200:
+            event = (await owned(core, call)).event
+            await core.date_changed(replace(event, status=EventStatus.CANCELLED))
+        return answer
 
     @Operation(
         "DELETE",

@@ -30,7 +30,7 @@ from veltrix.registration.organizer.websites import Websites
 from veltrix.registration.pages.event_view import EventPageView, event_view
 from veltrix.registration.pages.pages import Pages
 from veltrix.registration.pages.series_page import SeriesPages
-from veltrix.registration.series.maker import coming, title_of
+from veltrix.registration.series.maker import public_dates, title_of
 
 _PUBLIC: Final = frozenset({EventStatus.OPEN, EventStatus.CLOSED, EventStatus.ENDED})
 _REFRESH: Final = timedelta(hours=1)
@@ -178,7 +178,7 @@ class EventLists:
         unlisted, language = (await self._websites.find(organizer)).unlisted, self._pages.language(call)
         now_ms, found = self._core.ports.clock.now_ms(), []
         for record in await self.series.store.all(organizer):
-            left = [each for each in coming(record.value, now_ms) if each.event]
+            left = [each for each in public_dates(record.value, now_ms) if not each.cancelled]
             if left and record.value.open and record.id not in unlisted:
                 title = Text(**title_of(record.value.template)).best(language)
                 starts = min(each.starts for each in left)

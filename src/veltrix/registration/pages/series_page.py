@@ -23,7 +23,7 @@ from veltrix.registration.http.url_repair import parameters
 from veltrix.registration.pages.covers import cover
 from veltrix.registration.pages.event_view import event_view
 from veltrix.registration.pages.pages import Pages
-from veltrix.registration.series.maker import coming
+from veltrix.registration.series.maker import coming, public_dates
 from veltrix.registration.series.places import places_of
 from veltrix.registration.series.records import Series, SeriesDate, SeriesStore
 from veltrix.registration.series.words import as_moved, calendar_text
@@ -64,7 +64,7 @@ class SeriesPages:
         """The page. Raises `Problem` unknown_event."""
         series = await self.find(organizer, series_id)
         now_ms = self._core.ports.clock.now_ms()
-        left = [each for each in coming(series, now_ms) if each.event]
+        left = public_dates(series, now_ms)
         next_free = await self._next(left)
         known = next_free or [
             view
@@ -134,8 +134,8 @@ class SeriesPages:
         oldest_ms = self._core.ports.clock.now_ms() - limits.LISTED_PAST_DAYS * limits.DAY_MS
         oldest = f"{datetime.fromtimestamp(oldest_ms / 1000, UTC):%Y-%m-%d}"
         now_ms = self._core.ports.clock.now_ms()
-        left = [each for each in series.dates if each.event and each.starts >= oldest]
-        over = len(left) - len([each for each in coming(series, now_ms) if each.event])
+        left = [each for each in series.dates if each.event and not each.left_out and each.starts >= oldest]
+        over = len(left) - len(public_dates(series, now_ms))
         first = max(0, over - limits.SERIES_IN_FEED_MAX)
         found = [await self._view(each) for each in left[first : max(0, over) + limits.SERIES_IN_FEED_MAX]]
         public = _PUBLIC | {EventStatus.ENDED}
@@ -144,7 +144,7 @@ class SeriesPages:
     async def free(self, organizer: str, series_id: str) -> list[EventView]:
         """The dates that can be booked now. Raises `Problem` unknown_event."""
         series, now_ms = await self.find(organizer, series_id), self._core.ports.clock.now_ms()
-        left = [each for each in coming(series, now_ms) if each.event][: limits.BOOKED_DATES_MAX]
+        left = public_dates(series, now_ms)[: limits.BOOKED_DATES_MAX]
         found = [await self._view(each) for each in left]
         return [
             each

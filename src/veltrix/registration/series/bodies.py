@@ -14,7 +14,7 @@ from veltrix.ports.queries import EventView
 from veltrix.registration.bodies.payments import TextOut
 from veltrix.registration.bodies.responses import time_of
 from veltrix.registration.records.records import Record
-from veltrix.registration.series.maker import coming, title_of
+from veltrix.registration.series.maker import going_on, title_of
 from veltrix.registration.series.places import places_of, too_few
 from veltrix.registration.series.records import Series, SeriesDate, Warn, mark_of
 from veltrix.registration.series.rules import LOCAL, Calendar, local
@@ -67,8 +67,8 @@ class SeriesIn(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class SeriesOut(msgspec.Struct):
-    """A series. `coming` is the number of dates that are not over, `unmade` how many of them have no event
-    yet.
+    """A series. `coming` is the number of dates to come that are not cancelled, `unmade` how many of them
+    have no event yet.
 
     `next_at` is when the next one begins. `url` is its page, and `calendar_url` a feed for calendar programs.
     Since all later dates were moved, new ones begin `moved_minutes` later than `rule` and `dates` say.
@@ -132,7 +132,7 @@ class SeriesDatePage(msgspec.Struct):
 def series_out(record: Record[Series], base_url: str, now_ms: int) -> SeriesOut:
     """A series as the API shows it."""
     series, document = record.value, record.document
-    left = coming(series, now_ms)
+    left = going_on(series, now_ms)
     page = f"{base_url}/e/{document.organizer}/{record.id}"
     return SeriesOut(
         id=record.id,

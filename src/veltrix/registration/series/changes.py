@@ -153,8 +153,8 @@ class SeriesChanges:
         told = OfSeries(series_id, Told.CHANGE)
         await self._requests.ask(running, "PATCH", f"/v1/events/{event}", patch, once=once, series=told)
         after = (await self._core.event_cache.latest(event)).event
-        if self._core.date_moved is not None:
-            await self._core.date_moved(after)
+        if self._core.date_changed is not None:
+            await self._core.date_changed(after)
         before, now = editable(view.event), editable(after)
         new = frozenset(name for name in now if now[name] != before.get(name))
         return FirstDate(new, view.event.spec.starts_local, "full_refund_until" not in patch)
@@ -277,23 +277,14 @@ class SeriesChanges:
                 raise
             return False
         after = await self._core.ports.queries.event(date.event)
-        if after is not None and not is_by_hand(date, view):
-            await self._mark(running.organizer, order["series"], date, after)
+        if after is not None:
+            made = date.made if is_by_hand(date, view) else mark_of(after.event.spec)
+
+            def changed(now: SeriesDate) -> SeriesDate:
+                return msgspec.structs.replace(now.like(after.event), made=made)
+
+            await self._maker.change_date(running.organizer, order["series"], date.number, changed)
         return True
-
-    async def _mark(self, organizer: str, series_id: str, date: SeriesDate, view: EventView) -> None:
-        spec = view.event.spec
-
-        def change(now: Series) -> Series:
-            dates = [
-                msgspec.structs.replace(each.beginning(spec.starts_local), made=mark_of(spec))
-                if each.number == date.number
-                else each
-                for each in now.dates
-            ]
-            return msgspec.structs.replace(now, dates=dates)
-
-        await self._store.change(organizer, series_id, change)
 
     async def _tell(self, running: Running, series: Series, tell: Tell) -> None:
         """Send each person one mail about all their dates. Whoever repeats it sends none twice."""

@@ -10,13 +10,14 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime, timedelta
+from functools import partial
 from typing import Any, Final
 from zoneinfo import ZoneInfo
 
 import msgspec
 
 from veltrix.domain import limits
-from veltrix.domain.event import Event, EventStatus, OfSeries, Text
+from veltrix.domain.event import Event, EventStatus, OfSeries, Text, instant_ms
 from veltrix.observability.logging import get_logger
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.errors import PortError
@@ -84,7 +85,7 @@ class SeriesMaker:
         self._jobs = jobs
         self.requests = self._requests = JobRequests(core, jobs, router)
         jobs.add_kind(KIND, self.step)
-        core.date_moved = self._moved
+        core.date_changed = self._changed
 
     async def run(self) -> None:
         """Look for series that need something, until cancelled."""
@@ -109,11 +110,13 @@ class SeriesMaker:
         series = planned(record.value, now_ms)
         left = unmade(series, now_ms)
         waits = any(not each.problem for each in left)
-        due_ms = now_ms + limits.SERIES_AGAIN_MS if waits else self._next_ms(series, now_ms)
         if not waits:  # one mail is for all
             series = await self._warned(organizer, record.id, series, now_ms)
+        due_ms = now_ms + limits.SERIES_AGAIN_MS if waits else self._next_ms(series, now_ms)
         changed = await self._store.records.change(record, series, due_ms=due_ms)
-        if changed is not None and (left or tidy):
+        if changed is None and tidy:  # whoever was faster does not tidy
+            await self.tend(await self._store.find(organizer, record.id), tidy=True)
+        elif changed is not None and (left or tidy):
             order = {"series": record.id, "tidy": tidy}
             once = f"{record.id} {changed.document.version}"
             await self._jobs.start(key_of(organizer, record.id), KIND, order, once=once)
@@ -134,21 +137,24 @@ class SeriesMaker:
         await warn(organizer, series_id, Text(**title_of(series.template)), list(few.values()))
         return msgspec.structs.replace(series, warned=[*series.warned, *few][-limits.SERIES_DATES_MAX :])
 
-    async def _moved(self, event: Event) -> None:
-        """Remember when a date begins that somebody moved."""
+    async def _changed(self, event: Event) -> None:
+        """Remember when a date begins that somebody moved, or that it is cancelled."""
         series = event.spec.series
-        if series is None:
-            return
-        found = await self._store.records.get(event.organizer, series.id)
+        found = None if series is None else await self._store.records.get(event.organizer, series.id)
         date = None if found is None else found.value.of_event(event.id)
-        if date is None or date.starts == (starts := event.spec.starts_local[: len(date.at)]):
-            return
+        if found is not None and date is not None and date.like(event) != date:
+            await self.change_date(event.organizer, found.id, date.number, lambda each: each.like(event))
 
-        def change(now: Series) -> Series:
-            dates = [each.beginning(starts) if each.number == date.number else each for each in now.dates]
+    async def change_date(
+        self, organizer: str, series_id: str, number: int, change: Callable[[SeriesDate], SeriesDate]
+    ) -> None:
+        """Change what a series knows of a date. It is looked at soon, because a warning may be due now."""
+
+        def changed(now: Series) -> Series:
+            dates = [change(each) if each.number == number else each for each in now.dates]
             return msgspec.structs.replace(now, dates=dates)
 
-        await self._store.change(event.organizer, series.id, change)
+        await self._store.change(organizer, series_id, changed, self._core.ports.clock.now_ms())
 
     async def step(self, running: Running) -> int | None:
         """Make the next dates, and save them."""
@@ -167,7 +173,7 @@ class SeriesMaker:
         for each in made:
             running.count("refused" if each.problem else "done")
         if made:
-            await self._save(running.organizer, series_id, made)
+            await self._save(running.organizer, series_id, made, last=len(made) == len(left))
             job.state["tried"] = sorted(tried | {each.number for each in made})
             return 0
         if job.order.get("tidy"):
@@ -175,18 +181,51 @@ class SeriesMaker:
         return None
 
     async def _tidy(self, running: Running, series_id: str, series: Series) -> None:
-        """Remove the dates that are in the calendar no more and that nobody has registered for."""
-        gone = set[int]()
-        for each in extra(series, self._core.ports.clock.now_ms()):
-            await running.give_way()
-            if not each.event or await self._removed(running, each.event):
-                gone.add(each.number)
+        """Remove the dates that are in the calendar no more. Those that somebody has registered for are only
+        closed, until they are in it again."""
+        now_ms, gone = self._core.ports.clock.now_ms(), set[int]()
+        left_out = {each.number for each in extra(series, now_ms)}
+        for each in coming(series, now_ms):
+            if each.number in left_out:
+                await running.give_way()
+                if not each.event or await self._removed(running, each.event):
+                    gone.add(each.number)
+                else:
+                    await self._leave_out(running, series_id, each)
+            elif each.left_out:
+                await self._take_back(running, series_id, each)
 
         def change(now: Series) -> Series:
             return msgspec.structs.replace(now, dates=[each for each in now.dates if each.number not in gone])
 
         if gone:
             await self._store.change(running.organizer, series_id, change)
+
+    async def _leave_out(self, running: Running, series_id: str, date: SeriesDate) -> None:
+        """Stop selling a date. Its status is saved first, so that a crash does not lose it."""
+        view = await self._core.ports.queries.event(date.event)
+        if view is None:
+            return
+        if not date.left_out:
+            marked = partial(msgspec.structs.replace, left_out=view.event.status.value)
+            await self.change_date(running.organizer, series_id, date.number, marked)
+        if view.event.status is EventStatus.OPEN:
+            await self._done(running, "close", date.event)
+
+    async def _take_back(self, running: Running, series_id: str, date: SeriesDate) -> None:
+        """Sell a date again, if it was sold before."""
+        if date.left_out == EventStatus.OPEN:
+            await self._done(running, "open", date.event)
+        unmarked = partial(msgspec.structs.replace, left_out="")
+        await self.change_date(running.organizer, series_id, date.number, unmarked)
+
+    async def _done(self, running: Running, action: str, event: str) -> None:
+        """Open or close an event, unless that is refused, as when it was cancelled meanwhile."""
+        try:
+            await self._requests.ask(running, "POST", f"/v1/events/{event}/{action}", key=f"{action}-{event}")
+        except Problem as problem:
+            if problem.status >= 500 or problem.status == 429:
+                raise
 
     async def _removed(self, running: Running, event: str) -> bool:
         """Whether an event is gone. One that somebody has registered for stays."""
@@ -206,15 +245,18 @@ class SeriesMaker:
             return False  # somebody registered just now
         return True
 
-    async def _save(self, organizer: str, series: str, made: Sequence[SeriesDate]) -> None:
-        """Store what was made. If a series was left without its date meanwhile, the event stays."""
+    async def _save(self, organizer: str, series: str, made: Sequence[SeriesDate], *, last: bool) -> None:
+        """Store what was made. If a series was left without its date meanwhile, the event stays. After the
+        `last` ones it is looked at soon, because warnings have waited for them."""
         by_number = {each.number: each for each in made}
 
         def change(now: Series) -> Series:
             dates = [by_number.get(each.number, each) for each in now.dates]
             return msgspec.structs.replace(now, dates=dates)
 
-        await self._store.change(organizer, series, change)
+        is_whole = last and not any(each.problem for each in made)
+        due_ms = self._core.ports.clock.now_ms() if is_whole else None
+        await self._store.change(organizer, series, change, due_ms)
 
     async def _make(self, running: Running, series_id: str, series: Series, date: SeriesDate) -> SeriesDate:
         """The date with its event."""
@@ -284,10 +326,18 @@ class SeriesMaker:
         return None if series.of_event(view.event.id) else view.event.id
 
     def _next_ms(self, series: Series, now_ms: int) -> int:
-        """When to look at the series next: some times a day, until its last date is over."""
+        """When to look at the series next: some times a day, until its last date is over. Also when a
+        warning is due, and often from then on, because people may cancel."""
         last = max((each.starts for each in series.dates), default="")
         over = ends(series.calendar, series.zone) and last < f"{now_there(series, now_ms) - _DAY:{LOCAL}}"
-        return 0 if over else now_ms + limits.SERIES_TEND_MS
+        if over:
+            return 0
+        usual_ms = now_ms + limits.SERIES_TEND_MS
+        watched = next((each for each in going_on(series, now_ms) if each.number not in series.warned), None)
+        if series.warn is None or watched is None:
+            return usual_ms
+        warn_ms = instant_ms(watched.starts, series.zone) - series.warn.days * limits.DAY_MS
+        return min(usual_ms, warn_ms) if warn_ms > now_ms else now_ms + limits.SERIES_AGAIN_MS
 
 
 _DAY: Final = timedelta(days=1)
@@ -319,3 +369,13 @@ def coming(series: Series, now_ms: int) -> list[SeriesDate]:
     """The dates that have not begun yet, the earliest first. One that was moved counts where it is now."""
     now = f"{now_there(series, now_ms):{LOCAL}}"
     return sorted((each for each in series.dates if each.starts >= now), key=lambda each: each.starts)
+
+
+def going_on(series: Series, now_ms: int) -> list[SeriesDate]:
+    """The dates to come that are not cancelled."""
+    return [each for each in coming(series, now_ms) if not each.cancelled]
+
+
+def public_dates(series: Series, now_ms: int) -> list[SeriesDate]:
+    """The dates to come that visitors may be shown: they have an event, and are in the calendar."""
+    return [each for each in coming(series, now_ms) if each.event and not each.left_out]

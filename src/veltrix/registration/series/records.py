@@ -33,6 +33,8 @@ class SeriesDate(msgspec.Struct, array_like=True):
     `made` is what the series has made of the event, see `mark_of`: if it is another one now, somebody changed
     the date by hand. `problem` is the code of the problem why there is no event yet. `moved` is the local
     time when the event begins, if that is another one.
+
+    `left_out` is the status that its event had when the date left the calendar, and stayed for its people.
     """
 
     number: int
@@ -41,6 +43,8 @@ class SeriesDate(msgspec.Struct, array_like=True):
     made: str = ""
     problem: str = ""
     moved: str = ""
+    left_out: str = ""
+    cancelled: bool = False
 
     @property
     def starts(self) -> str:
@@ -51,6 +55,11 @@ class SeriesDate(msgspec.Struct, array_like=True):
         """The same date, with the local time when its event begins."""
         starts = starts_local[: len(self.at)]
         return msgspec.structs.replace(self, moved="" if starts == self.at else starts)
+
+    def like(self, event: Event) -> SeriesDate:
+        """The same date, with when its event begins and whether it is cancelled."""
+        cancelled = self.cancelled or event.status is EventStatus.CANCELLED
+        return msgspec.structs.replace(self.beginning(event.spec.starts_local), cancelled=cancelled)
 
 
 class Warn(msgspec.Struct, forbid_unknown_fields=True):
@@ -160,6 +169,8 @@ class SeriesStore:
             return {}
         now_ms, found = self._core.ports.clock.now_ms(), dict[str, Event]()
         for each in series.dates:
+            if each.left_out:
+                continue
             if not each.event:
                 if instant_ms(each.at, series.zone) > now_ms:
                     found[""] = event
