@@ -25,8 +25,8 @@ class LaterDatePages:
     @console_page("GET", "/series/{series}/later", "laterDates", Scope.WRITE)
     @signed_in
     async def ask(self, visitor: Visitor) -> Answer:
-        """What is new about a date, and which later ones can get it too. Before drafts of a paid event open,
-        one of them asks what buyers must know."""
+        """What is new about a date, and which later ones can get it too. Drafts of a paid event open on
+        the page that asks what buyers must know."""
         fields = parameters(visitor.call.scope)
         if _what(fields) == "open":
             event = await visitor.api.get(f"/v1/events/{fields.get('event', '')}")
@@ -39,14 +39,10 @@ class LaterDatePages:
     async def change(self, visitor: Visitor) -> Answer:
         """Begin the change."""
         fields, series = await visitor.form(), visitor.call.params["series"]
-        also = [name.removeprefix(_ALSO) for name, on in fields.items() if name.startswith(_ALSO) and on]
-        refund = bool(fields.get("refund"))
-        body = {"event": fields.get("event", ""), "what": _what(fields), "also": also, "refund": refund}
         try:
-            await visitor.api.post(f"/v1/series/{series}/changes", body, key=fields.get("key", ""))
+            return await change_dates(visitor, series, fields)
         except Problem as problem:
             return await self._page(visitor, fields, problem)
-        return visitor.go(f"/console/series/{series}", f"later_{body['what']}")
 
     @staticmethod
     async def _page(visitor: Visitor, fields: Fields, problem: Problem | None = None) -> Answer:
@@ -60,10 +56,20 @@ class LaterDatePages:
             date=event,
             what=what,
             found=found,
+            fields=fields,
             new=new_values(visitor, event, found),
             paid=any(each["price"]["amount_minor"] for each in event["categories"]),
             key=new_key(visitor),
         )
+
+
+async def change_dates(visitor: Visitor, series: str, fields: Fields) -> Answer:
+    """Begin what a form says about many dates, and go to the series. Raises `Problem`."""
+    also = [name.removeprefix(_ALSO) for name, on in fields.items() if name.startswith(_ALSO) and on]
+    refund = bool(fields.get("refund"))
+    body = {"event": fields.get("event", ""), "what": _what(fields), "also": also, "refund": refund}
+    await visitor.api.post(f"/v1/series/{series}/changes", body, key=fields.get("key", ""))
+    return visitor.go(f"/console/series/{series}", f"later_{body['what']}")
 
 
 def _what(fields: Fields) -> str:

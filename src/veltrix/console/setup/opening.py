@@ -14,6 +14,7 @@ from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_
 from veltrix.console.common.refused_prices import refused_price_of
 from veltrix.console.common.sale import sale_of
 from veltrix.console.organization.branding import branding_text
+from veltrix.console.setup.later_dates import change_dates
 from veltrix.formats import percent
 from veltrix.numbers import read_percent
 from veltrix.ports.access import Scope
@@ -21,6 +22,7 @@ from veltrix.registration.events.copies import body_of
 from veltrix.registration.http.problems import Problem, invalid_body
 from veltrix.registration.http.public_path import PublicPath
 from veltrix.registration.http.requests import Answer
+from veltrix.registration.http.url_repair import parameters
 
 SELLER: Final = ("name", "address", "imprint", "privacy", "terms")
 """What buyers must know about the organizer, by the names of the branding."""
@@ -42,7 +44,8 @@ class OpeningPages:
     @console_page("POST", "/events/{event}/opening", "openEvent", Scope.WRITE)
     @signed_in
     async def open(self, visitor: Visitor) -> Answer:
-        """Save the answers, and open registration; or only make or end the draft's link."""
+        """Save the answers, and open registration, perhaps for all drafts of a series; or only make or end
+        the draft's link."""
         fields, event = await visitor.form(), await event_of(visitor)
         path = f"/v1/events/{event['id']}"
         if link := fields.get("link"):
@@ -67,13 +70,14 @@ class OpeningPages:
                 changes = _changes(event, fields)
                 await visitor.api.patch(path, changes, key=fields.get("key", ""), version=event["version"])
             await visitor.api.post(f"{path}/open", key=f"{fields.get('key', '')}+")
+            if fields.get("all") and event["series"]:
+                drafts = fields | {"event": event["id"], "what": "open"}
+                return await change_dates(visitor, event["series"], drafts)
         except Problem as problem:
             faults = {pointer.split("/")[1]: text for pointer, text in visitor.faults(problem).items()}
             if "categories" in faults:
                 faults["percent"] = faults.pop("categories")
             return await self._page(visitor, fields, problem, faults)
-        if fields.get("all") and event["series"]:
-            return visitor.go(f"/console/series/{event['series']}/later?event={event['id']}&what=open")
         sale = sale_of(event | {"status": "open"}, self.console.core.ports.clock.now_ms())
         return visitor.go(
             f"/console/events/{event['id']}", "event_planned" if sale.state == "planned" else "event_open"
@@ -111,6 +115,7 @@ class OpeningPages:
             ),
             asks_reason=_lacks_reason(visitor, details),
             provider=provider,
+            found=await _drafts(visitor, event, fields),
             refused=await refused_price_of(visitor, event),
             link=(await visitor.api.get(f"/v1/events/{event['id']}/preview"))["url"],
             shown=await self._shown(visitor, event),
@@ -123,6 +128,15 @@ class OpeningPages:
         answer = await visitor.api.send("POST", "/v1/preview", body)
         assert isinstance(answer, Answer), "a page does not stream"
         return PublicPath(self.console.core.settings.base_url).added(answer).body.decode()
+
+
+async def _drafts(visitor: Visitor, event: dict[str, Any], fields: Fields) -> dict[str, Any] | None:
+    """The drafts of the event's series, if all are to open."""
+    if not event["series"] or not (parameters(visitor.call.scope) | fields).get("all"):
+        return None
+    path = f"/v1/series/{event['series']}/changes"
+    found: dict[str, Any] = await visitor.api.get(path, event=event["id"], what="open")
+    return found
 
 
 async def _seller(visitor: Visitor) -> dict[str, str]:
