@@ -63,3 +63,22 @@ for (const button of document.querySelectorAll("[data-print]")) {
   button.hidden = false;
   button.addEventListener("click", () => print());
 }
+
+// What counts the dates of a series follows their boxes. The server counts, because it knows the prices.
+const dates = document.querySelector("#dates");
+if (dates?.querySelector("[data-counts]")) {
+  const form = dates.closest("form");
+  const shown = [...new FormData(form)].filter(([name]) => !name.startsWith("on."));
+  let latest;
+  dates.addEventListener("change", async () => {
+    const boxes = [...new FormData(form)].filter(([name]) => name.startsWith("on."));
+    const body = (latest = new URLSearchParams([...shown, ...boxes]));
+    const answer = await fetch(location.href, { method: "POST", body }).catch(() => null);
+    const page = new DOMParser().parseFromString(answer?.ok ? await answer.text() : "", "text/html");
+    for (const now of body === latest ? page.querySelectorAll("[data-counts]") : []) {
+      const part = document.getElementById(now.id);
+      part.replaceChildren(...now.childNodes);
+      part.hidden = now.hidden;
+    }
+  });
+}

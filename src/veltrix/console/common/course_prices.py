@@ -4,14 +4,12 @@ the whole."""
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import Any
 
 from veltrix.console.common.events import best
 from veltrix.console.common.pages import Visitor
 from veltrix.domain import limits
 from veltrix.formats import amount
-
-_TO_COME: Final = ("draft", "open", "closed")
 
 
 async def course_prices(visitor: Visitor, event: dict[str, Any]) -> list[str]:
@@ -21,9 +19,21 @@ async def course_prices(visitor: Visitor, event: dict[str, Any]) -> list[str]:
         return []
     if not (await visitor.api.get(f"/v1/series/{event['series']}"))["only_together"]:
         return []
-    found = await visitor.api.get("/v1/events", series=event["series"], limit=limits.PAGE_MAX_ROWS)
-    others = [each for each in found["items"] if each["status"] in _TO_COME and each["id"] != event["id"]]
-    return prices_for(visitor, [event, *others])
+    events = await events_of_course(visitor, event["series"])
+    dates = sorted(events.values(), key=lambda each: each["id"] != event["id"])
+    return prices_for(visitor, dates) if dates else []
+
+
+async def events_of_course(visitor: Visitor, series: str) -> dict[str, dict[str, Any]]:
+    """The events that a course consists of, also those that are over, by their times in the calendar."""
+    found = await visitor.api.get("/v1/events", series=series, limit=limits.PAGE_MAX_ROWS)
+    events = {each["id"]: each for each in found["items"] if each["status"] != "cancelled"}
+    dates = (await visitor.api.get(f"/v1/series/{series}/dates", limit=limits.PAGE_MAX_ROWS))["items"]
+    return {
+        each["planned_at"]: events[each["event"]]
+        for each in dates
+        if each["event"] in events and not each["extra"]
+    }
 
 
 def prices_for(visitor: Visitor, dates: Sequence[dict[str, Any]]) -> list[str]:

@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 from zoneinfo import ZoneInfo
 
-from veltrix.console.common.course_prices import prices_for
+from veltrix.console.common.course_prices import events_of_course, prices_for
 from veltrix.console.common.events import event_of, practises
 from veltrix.console.common.forms import new_key, price_of
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
@@ -20,7 +20,7 @@ from veltrix.registration.http.problems import Problem
 from veltrix.registration.http.requests import Answer, Sendable
 from veltrix.registration.http.url_repair import parameters
 from veltrix.registration.pages.series_page import month_of, weeks_of
-from veltrix.registration.series.rules import Calendar, later
+from veltrix.registration.series.rules import LOCAL, Calendar, later
 from veltrix.registration.series.words import as_moved, calendar_text
 
 _ROWS: Final = 50
@@ -195,7 +195,7 @@ class SeriesPages:
         listed = [] if plan is None or plan.faults else plan.dates
         wanted = [at for at, on in listed if on and at not in gone]
         booked = any(each["taken"] for at, each in known.items() if at not in gone)
-        dated = what if new else await _next_of(visitor, what)
+        dates = [what] * len(wanted) if new else await _course_of(visitor, what, wanted, self._now(what))
         return visitor.page(
             "repeat.html",
             problem,
@@ -209,7 +209,7 @@ class SeriesPages:
             },
             gone=gone,
             not_in_course=booked and what["only_together"] and any(at not in known for at in wanted),
-            course=prices_for(visitor, [dated] * len(wanted)) if dated and len(wanted) > 1 else [],
+            course=prices_for(visitor, dates) if len(dates) > 1 else [],
             starts=starts,
             choices={
                 name: calendar_text(Calendar(calendar.starts, rule), visitor.language)
@@ -237,10 +237,15 @@ async def _series_of(visitor: Visitor) -> dict[str, Any]:
     return series
 
 
-async def _next_of(visitor: Visitor, series: dict[str, Any]) -> dict[str, Any] | None:
-    """The event of the next date."""
-    found = await visitor.api.get("/v1/events", series=series["id"], limit=1)
-    return next(iter(found["items"]), None)
+async def _course_of(
+    visitor: Visitor, series: dict[str, Any], wanted: list[str], now: datetime
+) -> list[dict[str, Any]]:
+    """The events of a series as a whole, with the `wanted` dates to come. The last stands for new ones."""
+    events = await events_of_course(visitor, series["id"])
+    if not events:
+        return []
+    over = [each for at, each in events.items() if at <= f"{now:{LOCAL}}"]
+    return over + [events.get(at) or events[max(events)] for at in wanted]
 
 
 async def _dates_from(visitor: Visitor, series: dict[str, Any], now: datetime) -> dict[str, dict[str, Any]]:
