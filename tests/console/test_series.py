@@ -7,6 +7,11 @@ from html import unescape
 from tests.console.browsing import a_console, mails
 from tests.console.test_opening import PAID, SELLER
 from tests.registration.house import person
+from tests.registration.test_all_dates import PRICED
+from tests.registration.test_bookings import book, booking
+from tests.registration.test_invoices import COMPANY
+from tests.registration.test_invoices import SELLER as INVOICE_DETAILS
+from tests.registration.test_online_payment import eventually
 from tests.registration.test_series import a_series, dates, settled
 from tests.registration.test_series_changes import moved_later
 from veltrix.ports.members import Role
@@ -104,6 +109,11 @@ async def test_the_organizer_reads_what_a_whole_course_costs():
         last = (await dates(house, series))[-1]["event"]
         assert (await house.organizer.post(f"/v1/events/{last}/cancel")).is_success
         assert "Course: €1,400.00 for 7 dates" in await ada.open(f"/console/series/{series}/calendar")
+        assert "Course: €1,400.00 for 7 dates" in await ada.open(f"/console/events/{last}/tickets")
+        dearer = {"categories": [ticket | {"price": price | {"amount_minor": 25000}}]}
+        third = (await dates(house, series))[2]["event"]
+        assert (await house.organizer.patch(f"/v1/events/{third}", json=dearer)).is_success
+        assert "Course: €1,450.00 for 7 dates" in await ada.open(f"/console/series/{series}/calendar")
 
 
 async def test_the_page_of_a_series_says_what_cannot_be_practised():
@@ -159,10 +169,15 @@ async def test_a_single_date_is_cancelled_as_such():
         await settled(house, series)
         page = await ada.open(f"/console/events/{event}")
         assert ("Cancel the event" in page, "Cancel only this date" in page) == (False, True)
+        await house.register(event)
         answer = await ada.send({"action": "cancel"})
         assert "This date is cancelled." in answer
         assert [each["status"] for each in await dates(house, series)] == ["cancelled", "open", "open"]
         assert "The other dates stay." in ada.asked
+        page = await ada.open(f"/console/series/{series}")
+        assert ("1 of 3" in page, "1/3" in page, "had booked: 1" in page) == (False, False, True)
+        listed = (await ada.open("/console")).replace("\xa0", " ")
+        assert ("Next: Tuesday, 25 March" in listed, "Dates: 2" in listed) == (True, True)
 
 
 async def test_dates_change_on_the_same_form():
@@ -313,10 +328,12 @@ async def test_all_drafts_of_a_series_open_at_once():
         page = await ada.open(f"/console/series/{series}")
         await ada.open(unescape(re.search(r'href="([^"]*what=open[^"]*)"', page)[1]))
         assert ada.page.url.path == f"/console/events/{event}/opening"
-        page = await ada.send(SELLER | {"tax": "included", "percent": "19", "returning": "no"})
-        assert "Dates that open: 2" in page
-        assert "being opened" in await ada.send({f"also.{found[3]['event']}": "1"})
+        assert "Dates that open: 3" in ada.page.text
+        answers = SELLER | {"tax": "included", "returning": "no", f"also.{found[3]['event']}": "1"}
+        assert re.search(r'name="also[^>]* checked', await ada.send(answers)), "the rate is missing"
+        assert "being opened" in await ada.send(answers | {"percent": "19"}), "no page is left to leave"
         await settled(house, series)
+        assert [each["by_hand"] for each in await dates(house, series)] == [False, False, False, True]
         events = [(await house.organizer.get(f"/v1/events/{each['event']}")).json() for each in found]
         assert [each["status"] for each in events] == ["open"] * 4
         assert [each["categories"][0]["tax_percent"] for each in events] == [19] * 4
@@ -459,3 +476,41 @@ async def test_a_date_and_the_later_ones_change_at_once():
         ]
         assert venues == ["Quay 12"] * 3
         assert [to for to, mail in mails(house) if "Pottery" in mail["subject"]] == ["bo@example.org"]
+
+
+async def test_dates_of_a_series_are_told_apart_or_named_once():
+    """Among the events to compare with, and in the warning of a key for tests."""
+    async with a_console() as (house, _, browser):
+        ada, event = await browser(), await a_course(house, **(PRICED | {"payment": {"online": {}}}))
+        assert (await house.organizer.put("/v1/payment-account", json={"provider": "practice"})).is_success
+        series = await a_series(house, event=event, rule="FREQ=WEEKLY;COUNT=3")
+        last = (await dates(house, series))[-1]["event"]
+        assert (await house.organizer.delete("/v1/payment-account")).is_success
+        await ada.open("/console/payment-account")
+        assert "buy tickets now: Pottery. " in await ada.send({"provider": "stripe", "secret": "sk_test_1"})
+        await house.organizer.patch(f"/v1/events/{last}", json={"payment": {"online": None, "at_door": True}})
+        assert (await house.register(last)).is_success
+        page = (await ada.open(f"/console/events/{last}")).replace("\xa0", " ")
+        names = ["Pottery, Tuesday, 25 March 2031, 19:00", "Pottery, Tuesday, 18 March 2031, 19:00"]
+        assert re.findall(r'<option value="evt_[^>]*>([^<]+)', page) == names
+
+
+async def test_the_invoice_for_several_dates_is_changed_from_any_of_them():
+    """The person's page of each date shows it, and has the form for another address."""
+    async with a_console() as (house, _, browser):
+        ada, event = await browser(), await a_course(house, **PRICED)
+        await house.organizer.put("/v1/invoice-details", json=INVOICE_DETAILS)
+        series = await a_series(house, event=event, rule="FREQ=WEEKLY;COUNT=2")
+        events = [each["event"] for each in await dates(house, series)]
+        await book(house, booking(events, payment="at_door", invoice=COMPANY))
+        (second,) = (await house.organizer.get(f"/v1/events/{events[1]}/registrations")).json()["items"]
+        path = f"/console/events/{events[1]}/people/{second['id']}"
+
+        async def shown():
+            return COMPANY["name"] in unescape(await ada.open(path))
+
+        await eventually(shown)
+        assert f'href="{path}/invoices"' in ada.page.text
+        assert COMPANY["name"] in unescape(await ada.open(f"{path}/invoices"))
+        assert "Clay Ltd" in await ada.send(COMPANY | {"name": "Clay Ltd"})
+        assert ada.page.url.path == path

@@ -127,8 +127,8 @@ async def earlier_dates(visitor: Visitor, event: Event) -> list[Event]:
         if problem.code != "unknown_series":
             raise
         return []
-    ids = [each["event"] for each in dates if each["event"]][-limits.COMPARED_EVENTS_MAX :]
-    return [await visitor.api.get(f"/v1/events/{each}") for each in ids]
+    ids = [each["event"] for each in dates if each["event"] and each["status"] != "cancelled"]
+    return [await visitor.api.get(f"/v1/events/{each}") for each in ids[-limits.COMPARED_EVENTS_MAX :]]
 
 
 async def all_series(visitor: Visitor) -> list[Event]:

@@ -39,8 +39,8 @@ class PaymentAccountPages:
             return self._page(visitor, None, {})
         sold = await _sold_online(visitor, drafts=True)
         wrong = [(each, said(visitor, each, account["provider"])) for each in sold]
-        refused = [(event, text) for event, text in wrong if text]
-        return self._page(visitor, account, _fields(account), refused=refused)
+        refused = {(event["series"] or event["id"], text): (event, text) for event, text in wrong if text}
+        return self._page(visitor, account, _fields(account), refused=list(refused.values()))
 
     @console_page("POST", "/payment-account", "savePaymentAccount", Scope.ADMIN)
     @signed_in
@@ -54,9 +54,8 @@ class PaymentAccountPages:
                     practises, lost = account["provider"] == "practice", str(account.get("practised", 0))
                     name = "end_practice" if practises else "remove_account"
                     stops = [each for each in await _sold_online(visitor) if _is_only_online(each)]
-                    titles = ", ".join(best(each["title"], visitor) for each in stops)
                     name += "_selling" if stops else ""
-                    return ask(visitor, None, {"action": "remove"}, name, 0, lost, titles)
+                    return ask(visitor, None, {"action": "remove"}, name, 0, lost, _titles(visitor, stops))
                 await visitor.api.ask("DELETE", _ACCOUNT)
                 return visitor.go("/console/payment-account", "deleted")
             if _TEST_KEY.match(fields.get("secret", "").strip()) and "test" not in fields:
@@ -100,7 +99,7 @@ class PaymentAccountPages:
             "payment_account.html",
             problem,
             refused=refused,
-            selling=", ".join(best(each["title"], visitor) for each in selling),
+            selling=_titles(visitor, selling),
             account=account,
             fields=fields,
             faults={name.strip("/"): text for name, text in faults.items()},
@@ -115,6 +114,11 @@ async def _sold_online(visitor: Visitor, *, drafts: bool = False) -> list[dict[s
     wanted = ("open", "draft") if drafts else ("open",)
     online = [each for each in events if each["payment"] and each["payment"]["online"] and is_paid(each)]
     return [each for each in online if each["status"] in wanted]
+
+
+def _titles(visitor: Visitor, events: Sequence[dict[str, Any]]) -> str:
+    """The names of events, each once: the dates of a series have the same."""
+    return ", ".join(dict.fromkeys(best(each["title"], visitor) for each in events))
 
 
 def _is_only_online(event: dict[str, Any]) -> bool:
