@@ -45,6 +45,8 @@ from veltrix.domain.registration import (
 )
 from veltrix.domain.rules.version_7 import VERSION_7
 from veltrix.domain.rules.version_8 import VERSION_8
+from veltrix.domain.rules.version_9 import VERSION_9
+from veltrix.registration.invoices.content import title_of
 
 BOX = sealed("cmd_" + "7" * 32)
 WISH = InvoiceWish("HC27-", "en", BOX)
@@ -68,7 +70,7 @@ lines_of_any_invoice = st.lists(
 @pytest.fixture
 def partition() -> Partition:
     """An empty partition under the newest rules."""
-    return under_rules(VERSION_8)
+    return under_rules(VERSION_9)
 
 
 @pytest.fixture
@@ -165,6 +167,49 @@ def test_a_partial_refund_makes_a_second_document(partition: Partition, event: s
     _, cancellation, invoice = partition.registration(found.id).invoices or ()
     assert (cancellation.about, invoice.about) == ("HC27-0001", "HC27-0001")
     assert [(line.price_minor, line.kept) for line in invoice.lines] == [(4_900, True), (14_900, UNSET)]
+
+
+@pytest.mark.parametrize(("decides", "undecided"), [(False, True), (True, UNSET)])
+def test_an_amount_is_called_kept_once_somebody_has_decided_that(partition, event, decides, undecided):
+    """Until then, the rest of a part refund may go back too."""
+    found = partition.registration(partition.registered(event, "std", "std"))
+    paid(partition, found, 29_800)
+    invoiced(partition, found)
+    partition.ask(ask.Cancel(found.id, found.seats[0].number), event)
+    paid(partition, found, -10_000)
+    if decides:
+        assert partition.ask(ask.ReturnMoney(found.id, keep=True), event).decision.refusal is None
+        assert len(documents(partition, found)) == 3, "“not refunded” is still true"
+        invoiced(partition, found)
+    lines = open_invoice(partition.registration(found.id)).lines
+    assert [line.undecided for line in lines] == [undecided, UNSET]
+    assert title_of(lines[0], "en").endswith("amount kept)" if decides else "not refunded so far)")
+
+
+@pytest.mark.parametrize(("version", "last_minor"), [(VERSION_8, 44_700), (VERSION_9, 14_900)])
+def test_the_thousandth_ticket_is_charged_once(version: int, last_minor: int):
+    """Older rules took it for one of another date, and their logs replay so. The next change mends that."""
+    partition = under_rules(version)
+    spec = event_spec(categories=(category("std", price_minor=14_900),), payment=PaymentTerms(at_door=True))
+    event = partition.create(spec)
+    partition.of(event).next_seat = 1_000
+    found = partition.registration(partition.registered(event, "std"))
+    invoiced(partition, found)
+    paid(partition, found, 100)
+    assert documents(partition, found)[-1][1] == last_minor
+    partition.ask(ask.AdoptRules(VERSION_9), "")
+    paid(partition, found, 100)
+    assert documents(partition, found)[-1][1] == 14_900
+
+
+def test_a_correction_that_veltrix_asks_for_stays_with_the_buyer(partition: Partition, event: str):
+    """Whoever has the registration now neither sees it nor gets a mail."""
+    found = partition.registration(partition.registered(event, "std"))
+    invoiced(partition, found)
+    partition.ask(ask.Transfer(found.id, "b" * 32, sealed("cmd_" + "8" * 32)), event)
+    (fact,) = invoiced(partition, found, actor=Actor.SYSTEM).facts
+    assert (fact.registration.holder, open_invoice(fact.registration).holder) == (2, 1)
+    assert addressees(fact) == []
 
 
 def test_a_lower_price_is_told_with_its_documents(partition: Partition, event: str):
@@ -301,15 +346,16 @@ def test_very_many_corrections_end(partition: Partition, event: str, monkeypatch
 
 @pytest.mark.parametrize("seed", range(25))
 def test_whatever_happens_the_documents_add_up(seed: int):
-    """In random sequences of commands, half of the people want invoices."""
+    """In random sequences of commands, half of the people want invoices. One event has sold many tickets."""
     random = Random(seed)
-    partition, asker = under_rules(VERSION_8), None
-    events = [partition.create(any_spec(random, slug, VERSION_8)) for slug in ("first", "second")]
+    partition, asker = under_rules(VERSION_9), None
+    events = [partition.create(any_spec(random, slug, VERSION_9)) for slug in ("first", "second")]
     asker = Asker(partition, events)
+    partition.of(events[1]).next_seat = 990
     written: dict[str, tuple[Invoice, ...]] = {}
     numbers: dict[str, list[int]] = {event: [] for event in events}
     for _ in range(150):
-        envelope = asker.envelope(any_intent(random, VERSION_8))
+        envelope = asker.envelope(any_intent(random, VERSION_9))
         if random.random() < 0.2:
             wanted = [each for each in partition.of(random.choice(events)).registrations.values() if each]
             if wanted:

@@ -10,9 +10,9 @@ from tests.domain.partition import sealed
 from tests.invariants.test_money import Books
 from veltrix.domain import commands as ask
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
-from veltrix.domain.registration import Invoice, Registration
+from veltrix.domain.registration import OTHER_DATES, Invoice, Registration
 from veltrix.domain.rules.version_7 import VERSION_7
-from veltrix.lab.invariants.invoices import check_invoices
+from veltrix.lab.invariants.invoices import check_invoices, check_shared_invoices
 
 
 @pytest.fixture
@@ -48,6 +48,17 @@ def test_wrong_invoices_are_found(books: Books):
     assert "an invoice changed" in complaints(books, replace(first, title="Other"), cancellation, second)
     assert "invoice 4 follows 2" in complaints(books, first, cancellation, replace(second, number=4))
     assert "add up to 0; it costs 100" in complaints(books, first, cancellation)
+
+
+def test_an_invoice_for_a_date_that_nobody_has_is_found(books: Books):
+    """The booking has one date, and its invoice two."""
+    last = books.facts[-1]
+    invoice = last.fact.registration.invoices[-1]
+    lines = (*invoice.lines, replace(invoice.lines[0], seats=(OTHER_DATES + 1,)))
+    after = replace(last.fact.registration, booking="bok_1", invoices=(replace(invoice, lines=lines),))
+    assert list(check_shared_invoices([replace(last, fact=replace(last.fact, registration=after))])) == [
+        "bok_1: its invoices add up to 200, and not to 100 to 100"
+    ]
 
 
 def test_an_invoice_for_money_that_goes_back_is_found(books: Books):

@@ -9,8 +9,14 @@ from tests.registration.test_invoices import COMPANY, SELLER, sheets_of_month
 from tests.registration.test_online_payment import a_shop, begun, eventually, noticed
 from tests.registration.test_series import a_series
 from tests.registration.test_series import dates as dates_of
+from veltrix.domain import limits
 
 CARD = 2500
+
+
+@pytest.fixture(autouse=True)
+def _corrected_at_once(monkeypatch):
+    monkeypatch.setattr(limits, "INVOICE_QUIET_S", 0.0)
 
 
 async def invoices(house, ref):
@@ -198,3 +204,84 @@ async def test_a_corrected_invoice_does_not_ask_for_what_was_paid():
             return is_corrected and "<ram:DuePayableAmount>0.00<" in await last_xml(house, first)
 
         await eventually(paid)
+
+
+async def corrected_later(house, first):
+    """The documents after their correction, for which the clock is turned forward."""
+    path = f"/v1/registrations/{first}/invoices"
+
+    async def outdated():
+        return any(each["outdated"] for each in (await house.organizer.get(path)).json()["items"])
+
+    async def corrected():
+        now_ms = house.clock.now_ms
+        house.clock.now_ms = lambda: now_ms() + 60_000
+        return not await outdated()
+
+    assert await outdated()
+    await eventually(corrected)
+    return await invoices(house, first)
+
+
+@pytest.mark.parametrize("what", ["given back", "called off"])
+async def test_a_course_that_ends_has_one_cancellation(monkeypatch, what):
+    """Its dates end one after the other, and there are no invoices for what is left in between."""
+    async with a_shop(partitions=3) as (house, _, _event):
+        events, (first, *_) = await at_the_door(house)
+        monkeypatch.setattr(limits, "INVOICE_QUIET_S", 60.0)
+        paths = [f"/v1/events/{each}/cancel" for each in events]
+        for path in paths if what == "called off" else [f"/v1/registrations/{first}/dates/cancel"]:
+            assert (await house.organizer.post(path, json={})).status_code == 200
+        assert await corrected_later(house, first) == [(False, 3 * CARD), (True, 3 * CARD)]
+
+
+async def test_a_paid_date_stays_on_the_invoice_until_its_money_goes_back(monkeypatch):
+    """Like a single ticket. After a part has gone back, the rest is neither called kept nor asked for."""
+    async with a_shop() as (house, _, _event):
+        _, (first, second, _) = await at_the_door(house)
+        monkeypatch.setattr(limits, "INVOICE_QUIET_S", 60.0)
+        path = f"/v1/registrations/{first}"
+        await house.organizer.post(f"{path}/dates/payments", json={"amount_minor": 3 * CARD})
+        await house.organizer.post(f"/v1/registrations/{second}/cancel", json={})
+        (holds,) = (await house.organizer.get(f"{path}/invoices")).json()["items"]
+        assert (holds["outdated"], holds["settled"]) == (False, True)
+        await house.organizer.post(f"/v1/registrations/{second}/payments", json={"amount_minor": -1000})
+        assert (await corrected_later(house, first))[1:] == [(True, 3 * CARD), (False, 3 * CARD - 1000)]
+        xml = await last_xml(house, first)
+        assert ("not refunded so far" in xml, "<ram:DuePayableAmount>0.00<" in xml) == (True, True)
+
+
+async def test_a_date_is_corrected_long_after_the_last_one():
+    """Nobody looks at the booking by then, unless something changes."""
+    async with a_shop() as (house, _, _event):
+        _, (first, second, _) = await at_the_door(house)
+        await house.organizer.post(
+            f"/v1/registrations/{first}/dates/payments", json={"amount_minor": 3 * CARD}
+        )
+        now_ms = house.clock.now_ms
+        house.clock.now_ms = lambda: now_ms() + 20 * 365 * limits.DAY_MS
+
+        async def rests():
+            return not await house.documents.due("booking", 2**52, 1)
+
+        await eventually(rests)
+        house.clock.now_ms = now_ms
+        await house.organizer.post(f"/v1/registrations/{second}/money-returns", json={"percent": 20})
+
+        async def corrected():
+            return (await invoices(house, first))[-1] == (False, 3 * CARD - 500)
+
+        await eventually(corrected)
+
+
+async def test_whoever_gets_a_date_does_not_get_the_invoice_for_all():
+    """It stays that of the buyer."""
+    async with a_shop() as (house, _, _event):
+        _, ids = await at_the_door(house)
+        for each in ids[:2]:
+            to = {"contact": {"name": "Grace", "email": "grace@example.org"}}
+            given = await house.organizer.post(f"/v1/registrations/{each}/transfer", json=to)
+            assert given.status_code == 200, given.text
+            link = house.service.core.signer.link(each, 2)
+            theirs = (await house.public.get(f"/v1/registrations/{link}/invoices")).json()
+            assert (theirs["items"], theirs["may_ask"]) == ([], False)

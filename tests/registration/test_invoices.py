@@ -13,6 +13,8 @@ from python_calamine import CalamineWorkbook
 from tests.registration.house import a_house, person, strong_key
 from tests.registration.test_online_payment import a_shop, begun, eventually
 from veltrix.adapters.system import SystemClock
+from veltrix.domain import limits
+from veltrix.domain.commands import Actor, AdoptRules, Envelope
 from veltrix.domain.identifiers import received_id
 from veltrix.formats import calendar_day
 from veltrix.registration.invoices import series
@@ -390,6 +392,24 @@ async def test_a_ticket_is_on_one_invoice():
         assert (await invoiced(house, received, status=403))["type"].endswith("organizer_must_change")
         assert "Get an invoice" not in (await house.public.get(f"/r/{received}")).text
         assert len((await house.public.get(f"/v1/registrations/{link}/invoices")).json()["items"]) == 1
+
+
+async def test_a_ticket_that_older_rules_charged_twice_is_corrected_after_the_update(monkeypatch):
+    """Within a day, although nothing happens to its registration."""
+    monkeypatch.setattr("veltrix.domain.rules.invoices.OTHER_DATES_BEFORE_9", 1)
+    async with a_house(rules_version=8) as house:
+        await house.adopted()
+        await house.organizer.put("/v1/invoice-details", json=SELLER)
+        registration, _ = await registered(house, await house.open_event(**TAXED))
+        assert (await invoiced(house, registration))["items"][-1]["total_minor"] == 2 * 11900
+        core, now_ms = house.service.core, house.clock.now_ms
+        adopt = Envelope("cmd_" + "9" * 32, "", "", AdoptRules(9), Actor.SYSTEM, now_ms(), "")
+        await core.gateway.append_and_wait(adopt, 0, limits.WAIT_MAX_S, "")
+        await core.rules.require(0, 9)
+        house.clock.now_ms = lambda: now_ms() + limits.DAY_MS
+        assert await house.service.invoices.reviews.sweep() == 1
+        found = (await house.organizer.get(f"/v1/registrations/{registration}/invoices")).json()["items"]
+        assert [each["total_minor"] for each in found[-2:]] == [2 * 11900, 11900]
 
 
 async def test_nobody_owes_for_a_cancelled_event():

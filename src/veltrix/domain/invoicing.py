@@ -8,13 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
+from typing import Final
 
 from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.event import Category, Event, EventSpec, EventStatus
 from veltrix.domain.registration import (
-    OTHER_DATES,
     SEATED,
     AddOnStatus,
     EncryptedPayload,
@@ -24,6 +24,13 @@ from veltrix.domain.registration import (
     RegistrationStatus,
     Seat,
 )
+
+KEPT_IN_PART: Final = 8
+"""The rules version from which on the invoice of a cancelled event keeps what was paid of it, also if that
+was only a part."""
+
+SAYS_UNDECIDED: Final = 9
+"""The rules version from which on a line says if nobody has decided yet to keep its amount."""
 
 _WHOLE_BP = 10_000
 
@@ -73,6 +80,11 @@ def line_nets(lines: Sequence[InvoiceLine]) -> list[int]:
     return nets
 
 
+def total_of(lines: Iterable[InvoiceLine]) -> int:
+    """The sum with taxes."""
+    return sum(line.price_minor * len(line.seats) for line in lines)
+
+
 def net_total(lines: Iterable[InvoiceLine]) -> int:
     """The sum without taxes."""
     return sum(each.net_minor for each in rate_sums(lines))
@@ -104,31 +116,41 @@ def box_of(registration: Registration) -> EncryptedPayload:
     return next(each.box for each in reversed(registration.invoices or ()) if each.box is not UNSET)
 
 
-def other_lines(invoice: Invoice) -> tuple[InvoiceLine, ...]:
-    """The lines of other dates than that of the registration."""
-    return tuple(line for line in invoice.lines if line.seats[0] >= OTHER_DATES)
+def other_lines(invoice: Invoice, found: Registration) -> tuple[InvoiceLine, ...]:
+    """The lines of other dates than that of the registration which has the invoice."""
+    own = {seat.number for seat in found.seats}
+    return tuple(line for line in invoice.lines if line.seats[0] not in own)
+
+
+def is_shared(found: Registration) -> bool:
+    """Whether the invoice that holds has lines of other dates."""
+    holds = open_invoice(found)
+    return holds is not None and bool(other_lines(holds, found))
 
 
 def invoice_lines(
-    event: Event, found: Registration, language: str, *, keeps_parts: bool = True
+    event: Event, found: Registration, language: str, rules_version: int = limits.NEWEST_RULES
 ) -> tuple[InvoiceLine, ...]:
     """What a registration has to pay for, by line: its places, and what was kept of the price of others.
 
     A ticket that was passed on stays on the invoice that it is on. For an event that is cancelled, nobody has
-    to pay: what is on an invoice and was paid counts until it is given back. Before rules version 8, an order
-    that was paid in part counted for nothing then: without `keeps_parts`.
+    to pay: what is on an invoice and was paid counts until it is given back.
     """
     single, known = list[InvoiceLine](), open_invoice(found)
     takes_place = event.status is not EventStatus.CANCELLED
-    in_part = keeps_parts and not takes_place
+    in_part = rules_version >= KEPT_IN_PART and not takes_place
     for seat in found.seats:
         if seat.passed_on is True and known is not None:
             single += [
                 replace(line, seats=(seat.number,)) for line in known.lines if seat.number in line.seats
             ]
     for seat, price_minor in _charged(found, takes_place=takes_place, in_part=in_part):
-        kept = UNSET if seat.has_place and found.status in SEATED and not in_part else True
-        single += [replace(line, kept=kept) for line in _parts(event.spec, seat, price_minor, language)]
+        kept = not seat.has_place or found.status not in SEATED or in_part
+        undecided = kept and seat.kept_minor is UNSET and rules_version >= SAYS_UNDECIDED
+        single += [
+            replace(line, kept=kept or UNSET, undecided=undecided or UNSET)
+            for line in _parts(event.spec, seat, price_minor, language)
+        ]
     lines: dict[InvoiceLine, list[int]] = {}
     for line in single:
         lines.setdefault(replace(line, seats=()), []).extend(line.seats)

@@ -231,6 +231,7 @@ INVOICE_PREFIX_MAX_CHARS: Final = 20
 INVOICE_YEARS: Final = 8  # from the end of the year
 INVOICE_YEARS_MAX: Final = 30
 INVOICE_MONTHS: Final = 6  # after the event, in which people get an invoice themselves
+INVOICE_QUIET_S: Final = 60.0  # after the last change of its dates, an invoice for several is corrected
 INVOICE_KEYS_LOOK_S: Final = 3_600.0
 OPEN_INVOICES_LISTED: Final = 100  # on the page; the month's spreadsheet has all
 INVOICES_TOGETHER: Final = 50  # that one process draws
@@ -248,7 +249,7 @@ DOOR_LINK_DAYS_MAX: Final = 60
 
 # -- searching people ----------------------------------------------------------------------------
 SEARCHED_EVENTS_MAX: Final = 8
-NEWEST_RULES: Final = 8  # those in decider.py; settings know it without importing them
+NEWEST_RULES: Final = 9  # those in decider.py; settings know it without importing them
 SEARCH_TEXT_MAX_CHARS: Final = 200
 ANSWERS_LOOK_S: Final = 3_600.0  # how often to look for events whose answers are to be deleted
 ANSWERS_KEPT_DAYS_MAX: Final = 3_650

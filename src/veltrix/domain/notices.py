@@ -224,6 +224,8 @@ def _concerned(fact: Fact, registration: Registration) -> list[Addressee]:
     owes = registration.payment_state() is PaymentState.DUE
     if fact.reason == MISTAKEN and registration.status in SEATED and not owes:
         return []  # such as a sale at the door that is undone
+    if fact.reason == INVOICE_ISSUED and not _wrote_invoice(registration):
+        return []  # it is that of whoever passed the registration on
     if fact.reason in _BY_REASON:
         return [_contact(_BY_REASON[fact.reason], registration)]
     if fact.reason == DATE_CHANGED:

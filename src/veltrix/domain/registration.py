@@ -283,9 +283,12 @@ class Seat:
         return self.addon.until_ms
 
 
-OTHER_DATES: Final = 1_000
+OTHER_DATES: Final = 2**32
 """Invoices for several dates number the seats of the second one from here on, those of the third from twice
-that."""
+that. No seat has such a number: ticket codes hold four bytes of it."""
+
+OTHER_DATES_BEFORE_9: Final = 1_000
+"""The same before rules version 9. Events with more tickets have such numbers too."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -293,8 +296,9 @@ class InvoiceLine:
     """The same thing for some seats: `title` as people saw it, and what each costs with the tax in it.
 
     `tax_bp` is the tax rate in hundredths of a percent. `worth_minor` is what somebody gets for it, where the
-    rest is a donation. `kept`: the seat was given back, and this part of its price was not. On an invoice for
-    several dates, `day` is that of the line, and seats of other dates have numbers from `OTHER_DATES` on.
+    rest is a donation. `kept`: the seat was given back, and this part of its price was not; if it is
+    `undecided`, it may still go back. On an invoice for several dates, `day` is that of the line, and seats
+    of other dates have numbers from `OTHER_DATES` on.
     """
 
     title: str
@@ -305,6 +309,7 @@ class InvoiceLine:
     worth_minor: int | UnsetType = UNSET
     kept: bool | UnsetType = UNSET
     day: str | UnsetType = UNSET
+    undecided: bool | UnsetType = UNSET
 
 
 @dataclass(frozen=True, slots=True)

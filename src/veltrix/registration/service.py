@@ -453,7 +453,7 @@ class RegistrationService:
             asyncio.create_task(self.answer_deletion.run(), name="registration/answers"),
             asyncio.create_task(self.series.run(), name="registration/series"),
             asyncio.create_task(self.invoices.keys.run(), name="registration/invoices"),
-            asyncio.create_task(self.invoices.cancelled_events.run(), name="registration/cancelled-events"),
+            asyncio.create_task(self.invoices.reviews.run(), name="registration/invoice-reviews"),
             asyncio.create_task(self.core.audit_log.run(), name="registration/audit-log"),
         ]
         self._probes.started = True
@@ -503,7 +503,7 @@ class RegistrationService:
             if fact.seq >= expected:
                 self.core.apply(fact)
                 self._online_payments.learn(fact)
-                self.invoices.cancelled_events.learn(fact)
+                self.invoices.reviews.learn(fact)
                 self.card_visits.learn(fact)
                 self._bookings.learn(fact)
                 self._wallets.learn(fact)

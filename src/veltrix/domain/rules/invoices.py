@@ -1,7 +1,8 @@
-"""The steps of rules versions 7 and 8 for invoices.
+"""The steps of rules versions 7 to 9 for invoices.
 
 Somebody asks for the first one, when they register or later. From then on, a decision that changes what the
-registration has to pay also corrects its invoice: by a cancellation, and mostly by a new one.
+registration has to pay also corrects its invoice: by a cancellation, and mostly by a new one. An invoice for
+several dates is the exception: other processes may decide them, so whoever knows all asks for its correction.
 """
 
 from __future__ import annotations
@@ -15,12 +16,21 @@ from msgspec import UNSET, UnsetType
 
 from veltrix.domain import limits
 from veltrix.domain.cards import service_time
-from veltrix.domain.commands import IssueInvoice
+from veltrix.domain.commands import Actor, IssueInvoice
 from veltrix.domain.event import EventSpec
 from veltrix.domain.facts import INVOICE_ISSUED, MISTAKEN, Fact, FactKind
-from veltrix.domain.invoicing import box_of, invoice_lines, open_invoice, other_lines, says_the_same
+from veltrix.domain.invoicing import (
+    KEPT_IN_PART,
+    box_of,
+    invoice_lines,
+    is_shared,
+    open_invoice,
+    says_the_same,
+    total_of,
+)
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.registration import (
+    OTHER_DATES_BEFORE_9,
     EncryptedPayload,
     Invoice,
     InvoiceLine,
@@ -36,11 +46,12 @@ from veltrix.domain.state import EventState
 INVOICES: Final = 7
 """The rules version from which on people get invoices."""
 
-KEPT_IN_PART: Final = 8
-"""The rules version from which on the invoice of a cancelled event keeps what was paid of it."""
-
 ALWAYS_DUE: Final = 8
 """The rules version from which on an invoice says until when to pay, also if nothing is held."""
+
+CORRECTED_ON_REQUEST: Final = 9
+"""The rules version from which on an invoice for several dates waits for a request to correct it, and such a
+request of Veltrix itself is for whoever had the invoice before."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,11 +74,15 @@ def issue_invoice(context: Context, body: IssueInvoice) -> Decided:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not show what others pay")
     if found.is_practice:
         return refused(Refusal.PAYMENT_REFUSED, "nobody paid for practice tickets")
-    if len(found.invoices or ()) >= limits.INVOICES_ASKED_MAX:
+    corrects = context.envelope.actor is Actor.SYSTEM and context.state.rules_version >= CORRECTED_ON_REQUEST
+    if len(found.invoices or ()) >= limits.INVOICES_ASKED_MAX and not corrects:
         return refused(Refusal.PAYMENT_REFUSED, f"it has {limits.INVOICES_ASKED_MAX} invoices already")
     after = after_change(context, found)
     others = _Others(body.others or (), body.others_paid_minor or 0)
-    head = _Head(body.prefix, body.language, after.holder, body.box, others)
+    holder = after.holder
+    if corrects:  # the first one is that of the order
+        holder = found.invoices[-1].holder if found.invoices else 1
+    head = _Head(body.prefix, body.language, holder, body.box, others)
     _write(context.event, after, context.now_ms, head, context.state.rules_version)
     if after.invoices == found.invoices:
         return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}, and nothing was paid for it")
@@ -89,12 +104,21 @@ def correct_invoice(event: EventState, fact: Fact, now_ms: int, rules_version: i
         _write_wished(event, after, now_ms, rules_version)
         return
     last = after.invoices[-1]
-    charged = _lines(event, after, last.language, rules_version)
-    others = _NO_OTHERS if last.cancels else _Others(other_lines(last), last.others_paid_minor or 0)
+    if rules_version >= CORRECTED_ON_REQUEST and is_shared(after):
+        return
+    others = _NO_OTHERS if last.cancels or rules_version >= CORRECTED_ON_REQUEST else _copied(last)
+    charged = invoice_lines(event.event, after, last.language, rules_version)
     same = says_the_same(() if last.cancels else last.lines, (*charged, *others.lines))
     if not same or (rules_version >= KEPT_IN_PART and _thanks_for_nothing(fact, after, last)):
         head = _Head(last.prefix, last.language, last.holder, others=others)
         _write(event, after, now_ms, head, rules_version)
+
+
+def _copied(last: Invoice) -> _Others:
+    """What a correction took over from the invoice before, until rules version 8. That was wrong from an
+    event's thousandth ticket on, which was charged once more with every change. Old logs replay so."""
+    lines = tuple(line for line in last.lines if line.seats[0] >= OTHER_DATES_BEFORE_9)
+    return _Others(lines, last.others_paid_minor or 0)
 
 
 def _thanks_for_nothing(fact: Fact, after: Registration, last: Invoice) -> bool:
@@ -123,7 +147,7 @@ def _write_wished(event: EventState, after: Registration, now_ms: int, rules_ver
     if after.status is RegistrationStatus.CONFIRMED or (
         after.status is RegistrationStatus.HELD and awaits_money
     ):
-        lines = _lines(event, after, wish.language, rules_version)
+        lines = invoice_lines(event.event, after, wish.language, rules_version)
         if any(line.price_minor for line in lines) and not after.is_practice:
             head = _Head(wish.prefix, wish.language, after.holder, wish.box)
             _write(event, after, now_ms, head, rules_version)
@@ -164,17 +188,11 @@ class _Head:
     others: _Others = _NO_OTHERS
 
 
-def _lines(
-    event: EventState, after: Registration, language: str, rules_version: int
-) -> tuple[InvoiceLine, ...]:
-    return invoice_lines(event.event, after, language, keeps_parts=rules_version >= KEPT_IN_PART)
-
-
 def _write(event: EventState, after: Registration, now_ms: int, head: _Head, rules_version: int) -> None:
     """Add a cancellation of the invoice that holds, and a new one if there is something to pay for."""
     spec, written, number = event.event.spec, list(after.invoices or ()), event.invoices + 1
     date, holds = _local_date(spec, now_ms), open_invoice(after)
-    lines, others = _lines(event, after, head.language, rules_version), head.others
+    lines, others = invoice_lines(event.event, after, head.language, rules_version), head.others
     starts, ends = service_time(spec, after)
     if others.lines:
         lines = (*(replace(line, day=starts[: len("2031-03-18")]) for line in lines), *others.lines)
@@ -189,7 +207,7 @@ def _write(event: EventState, after: Registration, now_ms: int, head: _Head, rul
         paid_minor = 0 if after.payment is UNSET else after.payment.paid_minor
         due_ms = after.hold_deadline_ms if after.total_minor() > paid_minor else None
         paid_minor += others.paid_minor
-        owes = sum(line.price_minor * len(line.seats) for line in lines) > paid_minor
+        owes = total_of(lines) > paid_minor
         if due_ms is None and owes and rules_version >= ALWAYS_DUE:
             due_ms = _due_ms(spec, after, now_ms)
         written.append(

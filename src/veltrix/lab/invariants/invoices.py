@@ -3,13 +3,15 @@ and are not about money that is for no place."""
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterable, Iterator
 
 from msgspec import UNSET
 
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.facts import NumberedFact
-from veltrix.domain.registration import OTHER_DATES, SEATED, Invoice, Registration
+from veltrix.domain.invoicing import is_shared, other_lines
+from veltrix.domain.registration import SEATED, Invoice, Registration
 
 
 def check_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:
@@ -34,8 +36,35 @@ def check_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:
         written[after.id] = after.invoices
         if len(after.invoices) > len(before):
             yield from (f"{where}: {wrong}" for wrong in _unsold(after, before))
-        if events[fact.event].status is not EventStatus.CANCELLED:
+        waits = is_shared(after) and len(after.invoices) == len(before)  # see `check_shared_invoices`
+        if events[fact.event].status is not EventStatus.CANCELLED and not waits:
             yield from (f"{where}: {wrong}" for wrong in _wrong_sum(after))
+
+
+def check_shared_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:
+    """Compare the documents of each booking with what its dates cost, once nothing is on its way. Nobody has
+    to pay for an event that is cancelled."""
+    bookings, cancelled = defaultdict[str, dict[str, Registration]](dict), set[str]()
+    for fact in (each.fact for each in facts):
+        if fact.event_after is not None and fact.event_after.status is EventStatus.CANCELLED:
+            cancelled.add(fact.event)
+        if fact.registration is not None and fact.registration.booking is not UNSET:
+            bookings[fact.registration.booking][fact.registration.id] = fact.registration
+    for booking, dates in bookings.items():
+        if not any(other_lines(invoice, each) for each in dates.values() for invoice in each.invoices or ()):
+            continue
+        written = [invoice for each in dates.values() for invoice in each.invoices or ()]
+        sum_minor = sum((-1 if each.cancels else 1) * each.total_minor() for each in written)
+        costs = [
+            (0 if each.event in cancelled else each.total_minor(), _paid(each)) for each in dates.values()
+        ]
+        least_minor, most_minor = sum(cost for cost, _ in costs), sum(max(pair) for pair in costs)
+        if not least_minor <= sum_minor <= most_minor:
+            yield f"{booking}: its invoices add up to {sum_minor}, and not to {least_minor} to {most_minor}"
+
+
+def _paid(found: Registration) -> int:
+    return 0 if found.payment is UNSET else found.payment.paid_minor
 
 
 def _unsold(after: Registration, before: tuple[Invoice, ...]) -> Iterator[str]:
@@ -48,8 +77,9 @@ def _unsold(after: Registration, before: tuple[Invoice, ...]) -> Iterator[str]:
         if seat.kept_minor or seat.passed_on or (after.status in SEATED and seat.has_place)
     }
     new = [line for each in (after.invoices or ())[-1:] if not each.cancels for line in each.lines]
+    own = {seat.number for seat in after.seats}
     for line in new:
-        if line.seats[0] < OTHER_DATES and (wrong := set(line.seats) - sold - known):
+        if wrong := own.intersection(line.seats) - sold - known:
             yield f"{sorted(wrong)} are on a new invoice, and nobody has them"
 
 
@@ -58,13 +88,13 @@ def _wrong_sum(after: Registration) -> Iterator[str]:
     paid."""
     if any(seat.passed_on for seat in after.seats):
         return  # these are on the invoice, although another registration pays for them
+    own = {seat.number for seat in after.seats}
     sum_minor = sum(
         (-1 if each.cancels else 1) * line.price_minor * len(line.seats)
         for each in after.invoices or ()
         for line in each.lines
-        if line.seats[0] < OTHER_DATES
+        if line.seats[0] in own
     )
-    total_minor = after.total_minor()
-    paid_minor = 0 if after.payment is UNSET else after.payment.paid_minor
+    total_minor, paid_minor = after.total_minor(), _paid(after)
     if not total_minor <= sum_minor <= max(total_minor, paid_minor):
         yield f"its invoices add up to {sum_minor}; it costs {total_minor}, and {paid_minor} is paid"

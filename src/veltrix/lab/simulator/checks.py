@@ -21,7 +21,7 @@ from veltrix.lab.invariants.answers import out_of_order
 from veltrix.lab.invariants.bookings import check_bookings
 from veltrix.lab.invariants.cards import check_cards
 from veltrix.lab.invariants.history import EventRules, History, PoolRow, Row, Seat
-from veltrix.lab.invariants.invoices import check_invoices
+from veltrix.lab.invariants.invoices import check_invoices, check_shared_invoices
 from veltrix.lab.invariants.ledger import PartitionRecords, check_partition, last_continuations
 from veltrix.lab.invariants.money import check_money
 from veltrix.lab.invariants.notices import (
@@ -126,6 +126,7 @@ async def check_run(
     if cluster.shop is not None:
         facts = list(seen.facts)
         complaints += check_bookings(facts)
+        complaints += check_shared_invoices(facts)
         complaints += check_cards(facts)
         complaints += check_online(
             cluster.shop.payments(), _last(facts), late_payments(facts), _returned(seen.exchanges, facts)

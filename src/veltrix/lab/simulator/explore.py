@@ -256,7 +256,10 @@ async def _judged(
 ) -> list[str]:
     """Return every violation. After a violation during the run, do not wait for the rest to complete."""
     if not _broken(cluster, observer):
-        if await _converged(cluster):
+        converged = await _converged(cluster)
+        if converged and cluster.shop is not None and await cluster.shop.skip_a_day(cluster.clock.now_ms()):
+            converged = await _converged(cluster)
+        if converged:
             return await checks.check_run(cluster, recorder.exchanges, mailbox, observer)
         late = f"not converged {CONVERGED_S:.0f} simulated seconds after calm"
         return [late, *await checks.check_run(cluster, recorder.exchanges, mailbox, observer)]

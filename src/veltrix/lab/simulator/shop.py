@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import asyncio
+import sys
 from collections.abc import Callable, Collection, Coroutine, Iterable, Mapping, Sequence
+from dataclasses import replace
 from typing import Any, Final, cast
 
 from msgspec import UNSET
 
 from veltrix.adapters.memory import MemoryDocuments
+from veltrix.domain import limits
 from veltrix.domain.registration import SEATED, Registration
 from veltrix.lab.invariants.online import AtProvider
 from veltrix.lab.simulator.cards import HOLDERS_SHARE, CardHolders
@@ -98,6 +101,13 @@ class Shop:
         made = {each.payment for each in self.payments()}
         open_ = _open_beyond(until_ms, registrations) - made if due else set()
         return len(due) < _DUE and open_.issuperset(each.id for each in due)
+
+    async def skip_a_day(self, now_ms: int) -> bool:
+        """Let the daily look at each booking be now: it finds what a process missed. Whether there is one."""
+        due = await self._stored.due("booking", now_ms + limits.DAY_MS, sys.maxsize)
+        for each in due:
+            await self._stored.change(replace(each, due_ms=now_ms))
+        return bool(due)
 
     def payments(self) -> list[AtProvider]:
         """What the provider knows of the payments that were made."""
@@ -191,7 +201,7 @@ class Buyers:
         await self._ask(random, f"/v1/registrations/{made['link']}/cancel", ticket)
 
     async def _book(self, random: Dice) -> None:
-        """Book all events together, and mostly pay."""
+        """Book all events together, and mostly pay. Some give a date back then, or all."""
         self._numbers += 1
         contact = {"name": "Dora", "email": f"dora{self._numbers}@example.org"}
         dates = [
@@ -209,6 +219,13 @@ class Buyers:
         if payment is not None and payment["url"] is not None and random.random() >= LEAVES_SHARE:
             self._shop.provider.pay_at(payment["url"])
             await self._ask(random, "/payment-notices/stripe/acme", payment["id"])
+            if wanted and random.random() < 2 * RETURN_SHARE:
+                await asyncio.sleep(random.expovariate(1 / CARD_S))
+                link, what = (
+                    random.choice(booking["dates"])["link"],
+                    random.choice(["cancel", "dates/cancel"]),
+                )
+                await self._ask(random, f"/v1/registrations/{link}/{what}", {})
 
     async def _move(self, random: Dice, event: str) -> None:
         """Move the event to another day. Some people give their tickets back for the full price."""

@@ -248,7 +248,9 @@ class Renderer:
 def _is_for_dates(registration: Registration, files: Sequence[Attachment]) -> bool:
     """Whether the last of these invoices has other dates than that of the registration."""
     last = max((each.number for each in files), default=0)
-    return any(each.number == last and other_lines(each) for each in registration.invoices or ())
+    return any(
+        each.number == last and other_lines(each, registration) for each in registration.invoices or ()
+    )
 
 
 def _moved_from(fact: Fact) -> str:

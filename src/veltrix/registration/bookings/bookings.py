@@ -15,12 +15,13 @@ from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.commands import ConfirmHold, Envelope, ReleaseHold
-from veltrix.domain.facts import NumberedFact
+from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import RegistrationStatus
 from veltrix.domain.rules.bookings import awaits_payment
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
+from veltrix.ports.queries import Filter
 from veltrix.registration.commands.core import Core
 from veltrix.registration.http.problems import Problem
 from veltrix.registration.organizer.system_commands import SystemCommands
@@ -38,6 +39,7 @@ _LATE_MS: Final = 5 * 60_000
 _AFTER_MS: Final = 30_000
 """How long after the time to pay somebody looks what became of the dates. A payment tells at once."""
 _WORKED_AT_ONCE: Final = 20
+_OVER: Final = frozenset({BookingStage.CONFIRMED, BookingStage.RELEASED})
 _RESTS_S: Final = _LEASE_MS / 1000 + 5.0
 """How long a process leaves bookings to others after a failure: perhaps it alone cannot reach a store."""
 _RESTS_MAX_S: Final = 600.0
@@ -57,9 +59,10 @@ class Bookings:
         self.bill: Callable[[Booking], Awaitable[bool]] | None = None
         """Writes or corrects the invoice for all dates, and returns whether there is one. Raises
         `Problem`."""
-        self._told = dict[tuple[str, str], bool]()
-        """The bookings of which a fact told something, each with its organizer, and whether that had an
-        invoice."""
+        self._changed = dict[tuple[str, str], None]()
+        """The bookings of which a fact told something, each with its organizer, in that order."""
+        self._cancelled = dict[tuple[str, str], int]()
+        """Cancelled events with their organizers, and up to which arrival their bookings are known."""
 
     async def take(self, organizer: str, booking: str, envelopes: Sequence[Envelope]) -> Record[Booking]:
         """Ask for every date at the same time. A repeated request asks for nothing again."""
@@ -73,20 +76,23 @@ class Bookings:
 
     def learn(self, numbered: NumberedFact) -> None:
         """See from a fact whether the invoice for several dates may have to be corrected."""
-        found = numbered.fact.registration
-        if found is not None and found.booking is not UNSET:
-            booking = numbered.fact.organizer, found.booking
-            self._told[booking] = bool(found.invoices) or self._told.get(booking, False)
+        fact = numbered.fact
+        if fact.registration is not None and fact.registration.booking is not UNSET:
+            self._changed[fact.organizer, fact.registration.booking] = None
+        elif fact.kind is FactKind.EVENT_CANCELLED:
+            self._cancelled[fact.organizer, fact.event] = -1
 
     async def run(self) -> None:
         """Work on bookings that are due, until cancelled."""
         clock, rests_s = self._core.ports.clock, _RESTS_S
         while True:
             try:
-                while self._told:
-                    booking = next(iter(self._told))
-                    await self._look_at(*booking, billed=self._told[booking])  # if this fails, it is repeated
-                    del self._told[booking]
+                if self._cancelled:
+                    await self._find_cancelled()
+                while self._changed:
+                    booking = next(iter(self._changed))
+                    await self._look_at(*booking)  # if this fails, it is repeated
+                    del self._changed[booking]
                 due = await self.records.due(clock.now_ms(), _WORKED_AT_ONCE)
                 lease_ms = clock.now_ms() + _LEASE_MS
                 claimed = [await self.records.change(each, each.value, due_ms=lease_ms) for each in due]
@@ -94,23 +100,42 @@ class Bookings:
                     if each is not None:
                         await self.advance(each)
                 rests_s = _RESTS_S
-                await asyncio.sleep(0 if due else limits.JOB_POLL_S)
+                await asyncio.sleep(0 if due or self._cancelled else limits.JOB_POLL_S)
             except (PortError, Problem) as error:  # the lease runs out, and the step is repeated
                 _log.warning("booking_interrupted", error=str(error))
                 await asyncio.sleep(rests_s)
                 rests_s = min(2 * rests_s, _RESTS_MAX_S)
 
-    async def _look_at(self, organizer: str, booking: str, *, billed: bool) -> None:
-        """Let a booking be due now, if it is over but for its invoice."""
-        record, now_ms = await self.records.get(organizer, booking), self._core.ports.clock.now_ms()
-        if record is None or record.value.stage is not BookingStage.CONFIRMED or len(record.value.dates) == 1:
+    async def _find_cancelled(self) -> None:
+        """Find the bookings of a cancelled event, one page of them: its registrations have no facts then."""
+        (organizer, event), arrival = next(iter(self._cancelled.items()))
+        page = await self._core.ports.queries.registrations(Filter(event), arrival, limits.PAGE_MAX_ROWS)
+        self._changed |= {(organizer, each.booking): None for each in page if each.booking is not UNSET}
+        if page:
+            self._cancelled[organizer, event] = page[-1].arrival
+        else:
+            del self._cancelled[organizer, event]
+
+    async def _look_at(self, organizer: str, booking: str) -> None:
+        """Have the invoice of a booking that is over corrected, once nothing more has changed for a while.
+        Dates change one after the other, and each step would get an invoice of its own."""
+        record = await self.records.get(organizer, booking)
+        if record is None or record.value.stage not in _OVER or len(record.value.dates) == 1:
             return
-        if billed or record.document.due_ms > now_ms:
-            await self.records.change(record, record.value, due_ms=now_ms)
+        first = await self._core.ports.queries.registration(record.value.dates[0].registration)
+        if first is None or (first.invoices is UNSET and first.invoice_wish is UNSET):
+            return
+        waits_ms = round(limits.INVOICE_QUIET_S * 1000) if first.invoices else 0
+        while record is not None:
+            if await self.records.change(
+                record, record.value, due_ms=self._core.ports.clock.now_ms() + waits_ms
+            ):
+                return
+            record = await self.records.get(organizer, booking)
 
     async def _billed(self, value: Booking, now_ms: int) -> int:
-        """Let the invoice say what all dates cost, until they are over. Returns when to look again: facts
-        tell of most changes, but not if a process dies."""
+        """Let the invoice say what all dates cost. Returns when to look again, until some months after the
+        last date: facts tell of most changes, but not if a process dies."""
         if self.bill is None:
             return 0
         try:
@@ -120,8 +145,10 @@ class Bookings:
             _log.warning("invoice_not_decided", reason=problem.code)
             return now_ms + _SOON_MS
         events = [await self._core.event_cache.find(each.event) for each in value.dates]
-        over = now_ms > max(each.event.spec.ends_ms() for each in events)
-        return 0 if over else now_ms + limits.DAY_MS
+        until_ms = (
+            max(each.event.spec.ends_ms() for each in events) + limits.INVOICE_MONTHS * 30 * limits.DAY_MS
+        )
+        return 0 if now_ms > until_ms else now_ms + limits.DAY_MS
 
     async def advance(self, record: Record[Booking]) -> Record[Booking]:
         """Do what can be done now, and return the booking as it is then."""
@@ -157,7 +184,7 @@ class Bookings:
                 await self._all(record, value, ReleaseHold, value.stage)
                 return late_ms
             return await self._all(record, value, ReleaseHold, BookingStage.RELEASED)
-        return await self._billed(value, now_ms) if value.stage is BookingStage.CONFIRMED else 0
+        return await self._billed(value, now_ms) if value.stage in _OVER else 0
 
     async def _taken(self, record: Record[Booking], value: Booking, now_ms: int) -> int:
         """See how the dates were decided."""

@@ -168,9 +168,11 @@ def lacks_address(invoice: Invoice, texts: InvoiceTexts) -> bool:
 
 
 def title_of(line: InvoiceLine, language: str) -> str:
-    """What a line is about, and whether it is only what was kept of a cancelled ticket. On an invoice for
+    """What a line is about, and whether it is only what is left of a cancelled ticket. On an invoice for
     several dates, it has its own."""
     title = line.title
     if line.day is not UNSET:
         title = f"{title}, {calendar_day(date.fromisoformat(line.day), language)}"
-    return str(texts_in(language, "invoices")["kept"].format(title=title)) if line.kept else title
+    if not line.kept:
+        return title
+    return str(texts_in(language, "invoices")["undecided" if line.undecided else "kept"].format(title=title))

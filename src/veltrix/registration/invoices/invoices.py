@@ -13,7 +13,7 @@ from veltrix.domain import limits
 from veltrix.domain.codes import ordered_minor
 from veltrix.domain.commands import IssueInvoice, Register
 from veltrix.domain.event import EventSpec
-from veltrix.domain.invoicing import invoice_lines, needs_address, open_invoice, says_the_same
+from veltrix.domain.invoicing import invoice_lines, needs_address, open_invoice, says_the_same, total_of
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.payment_reference import payment_reference
 from veltrix.domain.registration import (
@@ -34,7 +34,6 @@ from veltrix.registration.bodies.vat_ids import read_vat_id
 from veltrix.registration.commands.core import Core
 from veltrix.registration.commands.event_cache import CachedEvent
 from veltrix.registration.http.problems import FaultAt, Problem, invalid_body
-from veltrix.registration.invoices.cancelled_events import CancelledEvents
 from veltrix.registration.invoices.content import (
     WITH_IT,
     Account,
@@ -46,6 +45,7 @@ from veltrix.registration.invoices.content import (
 )
 from veltrix.registration.invoices.details import DetailsOperations, InvoiceDetails
 from veltrix.registration.invoices.keeping import InvoiceKeys
+from veltrix.registration.invoices.reviews import Reviews
 from veltrix.registration.invoices.series import SeriesOperations
 from veltrix.registration.invoices.together import Together, has_present_days
 from veltrix.registration.organizer.personal_data_report import PersonInvoice
@@ -63,7 +63,7 @@ class Invoices:
     def __init__(self, core: Core) -> None:
         self._core = core
         self.details, self.series = DetailsOperations(core), SeriesOperations(core)
-        self.keys, self.cancelled_events = InvoiceKeys(core), CancelledEvents(core, self.series)
+        self.keys, self.reviews = InvoiceKeys(core), Reviews(core, self.series)
         self.together = Together(core)
 
     async def write(self, subject: Subject, buyer: Buyer, language: str, submit: Submit) -> None:
@@ -102,7 +102,7 @@ class Invoices:
         if subject.link is None:
             own = data.person.locale or entry.event.spec.title.default
             language = own if holds is None else holds.language
-        others = await self.together.lines(dates, language_of(language))
+        others = await self.together.lines(found, dates, language_of(language))
         if holds is not None:
             (known,) = await read_texts(core.ports.vault, [found])
             charged = (*invoice_lines(entry.event, found, holds.language), *others.lines)
@@ -197,17 +197,14 @@ class Invoices:
         wished = await read_wish(self._core.ports.vault, registration)
         return [*found, shown(None, wished)] if wished is not None and 1 in holders else found
 
-    @staticmethod
-    def charged_minor(subject: Subject) -> int:
-        """What an invoice that is written now would be over; 0 if there is nothing to write one for."""
-        lines = invoice_lines(subject.entry.event, subject.registration, LANGUAGES[0])
-        return sum(line.price_minor * len(line.seats) for line in lines)
-
     async def total_minor(self, subject: Subject) -> int:
-        """The same with what other dates cost that were booked together."""
+        """What an invoice that is written now would be over, with the dates that were booked together; 0 if
+        there is nothing to write one for."""
         dates = await self.together.others(subject.registration)
-        others = await self.together.lines(dates, LANGUAGES[0])
-        return self.charged_minor(subject) + sum(line.price_minor * len(line.seats) for line in others.lines)
+        others = await self.together.lines(subject.registration, dates, LANGUAGES[0])
+        return total_of(
+            (*invoice_lines(subject.entry.event, subject.registration, LANGUAGES[0]), *others.lines)
+        )
 
     async def needs_address(self, subject: Subject) -> bool:
         """Whether an invoice that is written now needs the buyer's address."""
@@ -228,12 +225,18 @@ class Invoices:
     async def may_ask(self, subject: Subject) -> bool:
         """Whether people can get an invoice themselves: not long after the event, not in practice, not if
         nothing is to be paid, and not if the ticket is on that of whoever passed it on."""
-        if not self.charged_minor(subject) or await self.practises(subject):
+        if not await self.total_minor(subject) or await self.practises(subject):
             return False
         holds = open_invoice(subject.registration)
         if holds is not None and holds.received:
             return False
-        ends_ms = subject.entry.event.spec.ends_ms() + limits.INVOICE_MONTHS * 30 * limits.DAY_MS
+        if await self.together.is_on_buyers_invoice(subject.registration):
+            return False
+        others = await self.together.others(subject.registration)
+        entries = [subject.entry, *[await self._core.event_cache.find(each.event) for _, each in others]]
+        ends_ms = (
+            max(each.event.spec.ends_ms() for each in entries) + limits.INVOICE_MONTHS * 30 * limits.DAY_MS
+        )
         return self._core.ports.clock.now_ms() < ends_ms
 
 

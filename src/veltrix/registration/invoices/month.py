@@ -67,7 +67,7 @@ class Month:
             if invoice.received:
                 continue
             self._owners[event.id, invoice.number] = found.id
-            if found.booking is not UNSET and other_lines(invoice):
+            if found.booking is not UNSET and other_lines(invoice, found):
                 self._together[found.booking] = found.id
             document = Document(event, invoice, texts)
             if invoice.date[:_MONTH] == self.name:

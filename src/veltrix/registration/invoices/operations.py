@@ -27,6 +27,7 @@ from veltrix.registration.invoices.drawing import draw
 from veltrix.registration.invoices.electronic import has_electronic
 from veltrix.registration.invoices.invoices import Invoices
 from veltrix.registration.invoices.sheet import electronic_of, look_of, sheet_of
+from veltrix.registration.invoices.together import Standing
 from veltrix.registration.organizer.images import Images
 from veltrix.registration.printing.typesetting import PDF, pdf_answer
 from veltrix.registration.registrations.actions import Registrations, Subject
@@ -63,6 +64,7 @@ class InvoiceOut(msgspec.Struct):
     kept_until: str
     settled: bool
     lacks_address: bool
+    outdated: bool
 
 
 class InvoiceList(msgspec.Struct):
@@ -224,9 +226,9 @@ class InvoiceOperations:
         found = await self._invoices.read(subject.registration)
         years = self._core.settings.invoice_years
         holds = open_invoice(subject.registration)
-        settled = await self._invoices.together.settled(subject.registration)
+        standing = await self._invoices.together.standing(subject.registration)
         shown = [
-            _shown(invoice, texts, years, settled=invoice == settled, holds=invoice == holds)
+            _shown(invoice, texts, years, standing, holds=invoice == holds)
             for invoice, texts in found
             if _is_theirs(subject, invoice)
         ]
@@ -258,7 +260,7 @@ def _is_theirs(subject: Subject, invoice: Invoice) -> bool:
 
 
 def _shown(
-    invoice: Invoice, texts: InvoiceTexts | None, years: int, *, settled: bool, holds: bool
+    invoice: Invoice, texts: InvoiceTexts | None, years: int, standing: Standing, *, holds: bool
 ) -> InvoiceOut:
     return InvoiceOut(
         invoice.number,
@@ -272,6 +274,7 @@ def _shown(
         texts is not None and texts.receipt,
         texts is not None and has_electronic(invoice, texts),
         invoice.kept_until(years),
-        settled,
+        invoice == standing.settled,
         holds and texts is not None and lacks_address(invoice, texts),
+        invoice == standing.outdated,
     )

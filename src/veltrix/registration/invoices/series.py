@@ -40,7 +40,7 @@ class SeriesOperations:
     """Handlers of the prefix, and the prefix for those who write invoices.
 
     A record for each prefix has the event that took it. Its id is the prefix without regard to case. It falls
-    due when somebody should look at the event's invoices: see `CancelledEvents`.
+    due when somebody should look at the event's invoices: see `Reviews`.
     """
 
     def __init__(self, core: Core) -> None:

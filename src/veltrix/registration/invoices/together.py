@@ -1,7 +1,7 @@
 """One invoice for dates that were booked together.
 
 The registration for the first date has it, with lines for all. Another process may decide the other dates, so
-it is asked for anew whenever one of them costs something else.
+it is asked for anew when one of them costs something else: see `Bookings` for when.
 """
 
 from __future__ import annotations
@@ -13,9 +13,27 @@ from msgspec import UNSET
 
 from veltrix.domain.cards import service_time
 from veltrix.domain.commands import IssueInvoice
-from veltrix.domain.event import EventSpec
-from veltrix.domain.invoicing import box_of, invoice_lines, is_settled, open_invoice, says_the_same
-from veltrix.domain.registration import OTHER_DATES, Invoice, InvoiceLine, PaymentState, Registration
+from veltrix.domain.event import Event, EventSpec
+from veltrix.domain.invoicing import (
+    box_of,
+    invoice_lines,
+    is_settled,
+    is_shared,
+    open_invoice,
+    other_lines,
+    says_the_same,
+    total_of,
+)
+from veltrix.domain.registration import (
+    OTHER_DATES,
+    OTHER_DATES_BEFORE_9,
+    Invoice,
+    InvoiceLine,
+    PaymentState,
+    Registration,
+)
+from veltrix.domain.rules.version_8 import VERSION_8
+from veltrix.domain.rules.version_9 import VERSION_9
 from veltrix.ports.access import ApiKey
 from veltrix.registration.bodies.personal_data import decrypt_registrations
 from veltrix.registration.bodies.responses import attendee_of
@@ -30,7 +48,8 @@ _TAKEN: Final = frozenset({BookingStage.HELD, BookingStage.CONFIRMING, BookingSt
 
 
 Dates = list[tuple[int, Registration]]
-"""The registrations for other dates, each with what the numbers of its seats begin with on the invoice."""
+"""The registrations for other dates, each with what the numbers of its seats begin with on the invoice.
+As their invoice, they have their part of the one that holds."""
 
 
 class OtherLines(NamedTuple):
@@ -40,10 +59,46 @@ class OtherLines(NamedTuple):
     paid_minor: int = 0
 
 
-def _paid_minor(dates: Dates) -> int:
-    """What was paid for these dates, without what is too much."""
-    paid = [(other.payment, other.total_minor()) for _, other in dates]
-    return sum(min(payment.paid_minor, total_minor) for payment, total_minor in paid if payment is not UNSET)
+class Standing(NamedTuple):
+    """The invoice that holds: `settled` if it asked for money that has all arrived since, `outdated` if it is
+    for several dates and waits for its correction."""
+
+    settled: Invoice | None = None
+    outdated: Invoice | None = None
+
+
+def _numbers_apart(first: Registration) -> int:
+    """How far apart the seats of two dates are numbered. An invoice that holds keeps its numbers."""
+    holds = open_invoice(first)
+    lines = () if holds is None else other_lines(holds, first)
+    return OTHER_DATES_BEFORE_9 if any(line.seats[0] < OTHER_DATES for line in lines) else OTHER_DATES
+
+
+def _paid_minor(found: Registration) -> int:
+    return 0 if found.payment is UNSET else found.payment.paid_minor
+
+
+def _with_its_part(other: Registration, number: int, holds: Invoice | None) -> Registration:
+    """A date as if it had its lines of this invoice as one of its own. What was sold stays on an invoice as
+    long as its money is there, and only the invoice knows what was sold."""
+    numbers = {number + seat.number for seat in other.seats}
+    lines = tuple(
+        replace(line, seats=tuple(seat - number for seat in line.seats), day=UNSET)
+        for line in (() if holds is None else holds.lines)
+        if line.seats[0] in numbers
+    )
+    return replace(other, invoices=(replace(holds, lines=lines),) if holds is not None and lines else UNSET)
+
+
+def _is_outdated(event: Event, first: Registration, language: str, others: OtherLines) -> bool:
+    """Whether the dates cost something else than the invoice says, or it thanks for money that is gone."""
+    holds = open_invoice(first)
+    charged = (*invoice_lines(event, first, language), *others.lines)
+    if not says_the_same(() if holds is None else holds.lines, charged):
+        return True
+    if holds is None or not others.lines:
+        return False
+    return _paid_minor(first) + others.paid_minor < holds.total_minor() <= holds.paid_minor
 
 
 def has_present_days(holds: Invoice, spec: EventSpec, first: Registration, others: OtherLines) -> bool:
@@ -56,8 +111,8 @@ def has_present_days(holds: Invoice, spec: EventSpec, first: Registration, other
 
 
 def _repeats_the_past(spec: EventSpec, first: Registration, dates: Dates, others: OtherLines) -> bool:
-    """Whether the invoice that holds is a correction with days or payments that are not true any more. The
-    decider knows the other dates only from the invoice before, and copies what that said."""
+    """Whether the invoice that holds is a correction with days or payments that are not true any more.
+    Before rules version 9, the decider copied what the invoice before said about the other dates."""
     holds = open_invoice(first)
     if holds is None or holds.about is UNSET or not others.lines:
         return False
@@ -99,25 +154,52 @@ class Together:
         return found if first is None or first.holder != 1 or first.id == found.id else first
 
     async def others(self, first: Registration) -> Dates:
-        """The dates that were booked with this first one; none for another one."""
+        """The dates that belong on an invoice of this first one; none for another one, nor for somebody who
+        only got the first one from its buyer."""
         booking = await self._booking(first)
         if booking is None or booking.dates[0].registration != first.id:
             return []
-        return await self._others(booking)
+        return await self._others(booking, first) if first.holder == 1 or is_shared(first) else []
 
-    async def lines(self, dates: Dates, language: str) -> OtherLines:
-        """What these dates cost."""
-        lines = list[InvoiceLine]()
+    async def is_on_buyers_invoice(self, found: Registration) -> bool:
+        """Whether somebody got a date from its buyer, whose invoice for several dates has it."""
+        booking = None if found.holder == 1 else await self._booking(found)
+        if booking is None:
+            return False
+        first = await self._core.ports.queries.registration(booking.dates[0].registration)
+        holds = None if first is None else open_invoice(first)
+        if first is None or holds is None or holds.holder != 1:
+            return False
+        if first.id == found.id:
+            return is_shared(first)
+        return any(other.id == found.id and other.invoices for _, other in await self._others(booking, first))
+
+    async def lines(self, first: Registration, dates: Dates, language: str) -> OtherLines:
+        """What these dates cost on an invoice of the first one. What was paid too much is left out."""
+        if not dates:
+            return OtherLines()
+        partition = (await self._core.event_cache.find(first.event)).partition
+        rules_version = VERSION_9 if await self._core.rules.adopted(partition, VERSION_9) else VERSION_8
+        lines, paid_minor = list[InvoiceLine](), 0
         for number, other in dates:
             event = (await self._core.event_cache.latest(other.event)).event
-            for line in invoice_lines(event, other, language):
+            own = invoice_lines(event, other, language, rules_version)
+            paid_minor += min(_paid_minor(other), total_of(own))
+            for line in own:
                 seats = tuple(number + seat for seat in line.seats)
                 lines.append(replace(line, seats=seats, day=event.spec.starts_local[:_DAY]))
-        return OtherLines(tuple(lines), _paid_minor(dates))
+        return OtherLines(tuple(lines), paid_minor)
 
-    async def settled(self, first: Registration) -> Invoice | None:
-        """The invoice that holds, if it asked for money that has all arrived since."""
-        return open_invoice(first) if is_settled(first, _paid_minor(await self.others(first))) else None
+    async def standing(self, first: Registration) -> Standing:
+        """What became of the invoice that holds since it was written."""
+        holds = open_invoice(first)
+        if holds is None:
+            return Standing()
+        others = await self.lines(first, await self.others(first), holds.language)
+        event = (await self._core.event_cache.latest(first.event)).event if is_shared(first) else None
+        if event is not None and _is_outdated(event, first, holds.language, others):
+            return Standing(outdated=holds)
+        return Standing(settled=holds if is_settled(first, others.paid_minor) else None)
 
     async def names(self, dates: Dates) -> dict[int, str]:
         """Who comes to these dates, by the numbers that their seats have on the invoice."""
@@ -137,31 +219,37 @@ class Together:
         if first is None or len(booking.dates) == 1:
             return False
         wish, holds = first.invoice_wish, open_invoice(first)
-        if holds is not None:
-            box = box_of(first)
-            prefix, language = holds.prefix, holds.language
-        elif wish is not UNSET and not (wish.receipt and first.payment_state() is PaymentState.DUE):
-            prefix, language, box = wish.prefix, wish.language, wish.box
-        else:
-            return wish is not UNSET
-        entry = await self._core.event_cache.latest(first.event)
-        dates = await self._others(booking)
-        others = await self.lines(dates, language)
-        charged = (*invoice_lines(entry.event, first, language), *others.lines)
-        same = says_the_same(() if holds is None else holds.lines, charged)
-        if same and not _repeats_the_past(entry.event.spec, first, dates, others):
+        if holds is not None and (holds.holder == 1 or is_shared(first)):
+            prefix, language, box = holds.prefix, holds.language, box_of(first)
+        elif wish is UNSET or booking.stage is BookingStage.RELEASED:
+            return False
+        elif wish.receipt and first.payment_state() is PaymentState.DUE:
             return True
-        command = IssueInvoice(
-            first.id, prefix, language, box, others.lines or UNSET, others.paid_minor or UNSET
-        )
-        name = f"{first.id}/{first.version}/{sum(line.price_minor * len(line.seats) for line in charged)}"
-        if await self._commands.settled(entry, command, "invoice for several dates", name) is None:
-            raise Problem("overloaded")
+        else:
+            prefix, language, box = wish.prefix, wish.language, wish.box
+        entry = await self._core.event_cache.latest(first.event)
+        dates = await self._others(booking, first)
+        others = await self.lines(first, dates, language)
+        event = entry.event
+        if _is_outdated(event, first, language, others) or _repeats_the_past(
+            event.spec, first, dates, others
+        ):
+            lines, paid_minor = others.lines or UNSET, others.paid_minor or UNSET
+            command = IssueInvoice(first.id, prefix, language, box, lines, paid_minor)
+            total_minor = total_of((*invoice_lines(event, first, language), *others.lines))
+            name = f"{first.id}/{first.version}/{total_minor}"
+            if await self._commands.settled(entry, command, "invoice for several dates", name) is None:
+                raise Problem("overloaded")
         return True
 
-    async def _others(self, booking: Booking) -> Dates:
-        found = [await self._core.ports.queries.registration(each.registration) for each in booking.dates[1:]]
-        return [(index * OTHER_DATES, other) for index, other in enumerate(found, 1) if other is not None]
+    async def _others(self, booking: Booking, first: Registration) -> Dates:
+        """All dates but the first, and but those with an invoice of their own."""
+        dates, holds, apart = Dates(), open_invoice(first), _numbers_apart(first)
+        for index, each in enumerate(booking.dates[1:], 1):
+            other = await self._core.ports.queries.registration(each.registration)
+            if other is not None and open_invoice(other) is None:
+                dates.append((index * apart, _with_its_part(other, index * apart, holds)))
+        return dates
 
     async def _booking(self, found: Registration) -> Booking | None:
         """The booking of several dates that a registration belongs to."""

@@ -89,7 +89,7 @@ class InvoicePages:
             "is_wished": found.invoice_wish is not UNSET,
             "is_unpaid": details.receipts and found.payment_state() is PaymentState.DUE,
             "written": written,
-            "settled": await self._invoices.together.settled(found),
+            "standing": await self._invoices.together.standing(found),
             "incomplete": next((each for each, said in written[-1:] if lacks_address(each, said)), None),
             "void": {each.about for each, _ in written if each.cancels},
             "electronic": has_electronic,

@@ -1,7 +1,11 @@
-"""Cancels the invoices of people who were to pay for an event that does not take place.
+"""Corrects the invoices of an event that are wrong although their registrations have not changed.
 
-What was paid stays on its invoice until it goes back; the decider corrects it then. Each event with invoices
-has a record, which falls due when the event is cancelled, and now and then in case that nobody heard of it.
+Those are the invoices of people who were to pay for an event that does not take place. What was paid stays on
+its invoice until it goes back; the decider corrects it then. And once for each event, they are those that
+charge a ticket several times, as before rules version 9.
+
+Each event with invoices has a record, which falls due when the event is cancelled, and daily until it is
+over, in case that nobody heard of it.
 """
 
 from __future__ import annotations
@@ -10,15 +14,16 @@ import asyncio
 from contextlib import suppress
 from typing import Final
 
-from msgspec import UNSET
+import msgspec
 
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Envelope, IssueInvoice
 from veltrix.domain.event import EventStatus
 from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.identifiers import command_id
-from veltrix.domain.invoicing import box_of, invoice_lines, open_invoice, other_lines, says_the_same
+from veltrix.domain.invoicing import box_of, invoice_lines, is_shared, open_invoice, says_the_same
 from veltrix.domain.registration import Registration
+from veltrix.domain.rules.version_9 import VERSION_9
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
 from veltrix.ports.queries import Filter
@@ -27,18 +32,26 @@ from veltrix.registration.commands.event_cache import CachedEvent
 from veltrix.registration.commands.gateway import Settled
 from veltrix.registration.http.problems import Problem
 from veltrix.registration.invoices.series import Prefix, SeriesOperations
-from veltrix.registration.records.records import Record
+from veltrix.registration.records.records import Record, Records
 
 _log = get_logger("registration")
 _NEVER: Final = 0
 
 
-class CancelledEvents:
-    """Looks after the invoices of cancelled events."""
+class Reviewed(msgspec.Struct):
+    """An event's invoices were looked through under this rules version."""
+
+    rules_version: int
+
+
+class Reviews:
+    """Looks after the invoices of events."""
 
     def __init__(self, core: Core, series: SeriesOperations) -> None:
         self._core = core
         self._series = series
+        ports = core.ports
+        self._reviewed = Records(ports.documents, core.signer, ports.entropy, "invoice_review", Reviewed)
         self._heard: set[tuple[str, str]] = set()
         self._wake = asyncio.Event()
 
@@ -50,7 +63,7 @@ class CancelledEvents:
             self._wake.set()
 
     async def run(self) -> None:
-        """Cancel invoices, until cancelled."""
+        """Correct invoices, until cancelled."""
         while True:
             self._wake.clear()
             try:
@@ -78,32 +91,35 @@ class CancelledEvents:
 
     async def _look(self, record: Record[Prefix]) -> None:
         entry = await self._core.event_cache.latest(record.document.event)
-        event = entry.event
-        if event.status is EventStatus.CANCELLED:
+        event, now_ms = entry.event, self._core.ports.clock.now_ms()
+        is_cancelled = event.status is EventStatus.CANCELLED
+        is_new = await self._reviewed.get(event.organizer, event.id) is None
+        is_new = is_new and await self._core.rules.adopted(entry.partition, VERSION_9)
+        if is_cancelled or is_new:
             await self._correct(entry)
-        elif self._core.ports.clock.now_ms() < event.spec.ends_ms():
-            return  # tomorrow again
-        await self._series.records.change(record, record.value, due_ms=_NEVER)
+        if is_new:
+            await self._reviewed.add(
+                self._reviewed.new(event.organizer, event.id, Reviewed(VERSION_9), now_ms, event=event.id)
+            )
+        if is_cancelled or now_ms >= event.spec.ends_ms():  # else tomorrow again
+            await self._series.records.change(record, record.value, due_ms=_NEVER)
 
     async def _correct(self, entry: CachedEvent) -> None:
-        """Cancel what nobody has to pay any more."""
+        """Correct the invoices that say something else than what is charged."""
         arrival, queries = -1, self._core.ports.queries
         while page := await queries.registrations(Filter(entry.event.id), arrival, limits.PAGE_MAX_ROWS):
             arrival = page[-1].arrival
             for found in page:
                 holds = open_invoice(found)
-                if holds is None or found.is_practice:
+                if holds is None or found.is_practice or is_shared(found):  # `Bookings` corrects those
                     continue
-                charged = (*invoice_lines(entry.event, found, holds.language), *other_lines(holds))
-                if not says_the_same(holds.lines, charged):
-                    await self._cancel(entry, found)
+                if not says_the_same(holds.lines, invoice_lines(entry.event, found, holds.language)):
+                    await self._ask_anew(entry, found)
 
-    async def _cancel(self, entry: CachedEvent, found: Registration) -> None:
+    async def _ask_anew(self, entry: CachedEvent, found: Registration) -> None:
         """Ask for the invoice anew, unless the registration has just changed: then it was corrected."""
-        last = (found.invoices or ())[-1]
-        box = box_of(found)
-        others, event = other_lines(last) or UNSET, entry.event
-        body = IssueInvoice(found.id, last.prefix, last.language, box, others, last.others_paid_minor)
+        last, event = (found.invoices or ())[-1], entry.event
+        body = IssueInvoice(found.id, last.prefix, last.language, box_of(found))
         parts = (
             event.organizer,
             "invoice of a cancelled event",
