@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import itertools
 import json
+from collections import Counter
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import replace
@@ -29,6 +30,7 @@ from veltrix.adapters.memory import (
 from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.domain.credentials import Signer
 from veltrix.domain.decider import NEWEST_RULES
+from veltrix.domain.notices import NoticeKind, addressees
 from veltrix.notification.mail.built_in_texts import built_in_texts
 from veltrix.notification.mail.prepared_template import SenderIdentity
 from veltrix.notification.mail.previews import TemplatePreviews
@@ -255,6 +257,16 @@ async def until(condition: Any, timeout_s: float = 30.0) -> None:
             if condition():  # what is waited for has no event of its own
                 return
             await asyncio.sleep(0 if turn < TURNS else POLL_S)
+
+
+async def notices_of(house: House) -> Counter[NoticeKind]:
+    """How many mails of each kind follow from the facts so far."""
+    facts = [
+        each
+        for number in range(house.log.identity.partitions)
+        for each in await house.ledger.facts(number, 0, 1_000)
+    ]
+    return Counter(told.kind for each in facts for told in addressees(each.fact))
 
 
 def lines(text: str) -> list[Any]:

@@ -8,11 +8,12 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from tests.console.browsing import mails
-from tests.registration.house import a_house, person, strong_key
+from tests.registration.house import a_house, notices_of, person, strong_key
 from tests.registration.test_invoices import SELLER, invoiced, words
 from tests.registration.test_online_payment import begun, eventually
 from tests.registration.test_series import a_series
 from tests.registration.test_series import dates as dates_of
+from veltrix.domain.notices import NoticeKind
 
 AT_DOOR = {"payment": {"at_door": True}, "pools": [{"key": "main", "capacity": 1}], "waitlist": None}
 OFFER = {"visits": 3, "months": 60, "price": {"amount_minor": 3000, "currency": "EUR"}}
@@ -190,12 +191,13 @@ async def test_a_crash_costs_no_visit():
 
 
 async def test_people_withdraw_from_a_card():
-    """Dates to come are free again, and everything goes back."""
+    """Dates to come are free again, and everything goes back. One mail says both."""
     async with a_house(partitions=4) as house:
         series, sale = await a_sale(house)
         date = (await dates_of(house, series))[0]["event"]
         link = await a_card(house, sale)
         assert (await book(house, link, date)).status_code == 200
+        known = await notices_of(house)
         ended = await act(house, link, "withdraw")
         assert ended.status_code == 200, ended.text
         found = ended.json()["registration"]
@@ -205,6 +207,7 @@ async def test_people_withdraw_from_a_card():
             return (await house.public.get(f"/v1/events/{date}/seats")).json()["pools"][0]["taken"] == 0
 
         await eventually(free)
+        assert await notices_of(house) - known == {NoticeKind.WITHDRAWN: 1}
         assert (await book(house, link, date)).json()["type"].endswith("not_active")
 
 
@@ -273,6 +276,13 @@ async def test_people_choose_their_dates_on_the_page_of_the_card():
         assert "Confirmed" in (await house.public.get(f"/r/{ticket}?lang=en")).text
         refused = await house.public.post(f"/r/{link}/visits?lang=en", data=form | {"key": strong_key()})
         assert (refused.status_code, "Sold out" in refused.text) == (409, True)
+
+
+async def test_a_card_is_named_in_the_language_of_its_reader():
+    """Also if the series has its title in one language only."""
+    async with a_house() as house:
+        _, sale = await a_sale(house, title="Hamlet")
+        assert "Hamlet: Mehrfachkarte" in (await house.public.get(f"/e/{sale}?lang=de")).text
 
 
 async def test_a_card_leads_to_all_dates():

@@ -12,7 +12,8 @@ from msgspec import Meta
 
 from veltrix.domain import limits
 from veltrix.domain.cards import cards_of, state_of, visits_left, visits_of
-from veltrix.domain.event import EventStatus, OfSeries, QuestionKind
+from veltrix.domain.event import EventStatus, OfSeries, QuestionKind, Text
+from veltrix.domain.languages import best_tag
 from veltrix.domain.registration import RegistrationStatus
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Filter
@@ -230,7 +231,6 @@ class CardSales:
         until = f"{now + _YEARS:{LOCAL}}"
         if ends(series.calendar, series.zone) and last > f"{now:{LOCAL}}":
             until = last
-        title = title_of(template)
         form = template.get("form") or {}
         questions = [each for each in form.get("questions", ()) if not each.get("categories")]
         begin = {"key": BEGIN, "kind": QuestionKind.BOOLEAN.value, "label": _words(lambda t: t["begin"])}
@@ -239,12 +239,7 @@ class CardSales:
             payment = payment | {"at_door": False}
         return {
             "slug": template["slug"],
-            "title": {
-                "default": title["default"],
-                "values": {
-                    tag: _of(tag)["title"].format(title=text) for tag, text in title["values"].items()
-                },
-            },
+            "title": _title(Text(**title_of(template))),
             "description": _words(lambda t: t["about"]),
             "time_zone": series.zone,
             "starts_at": f"{now:{LOCAL}}",
@@ -259,6 +254,13 @@ class CardSales:
             "languages": template.get("languages") or [],
             "form": {"questions": [*questions, begin]},
         }
+
+
+def _title(series: Text) -> dict[str, Any]:
+    """The title of the event: in the languages of the series' title, and in all others that pages have."""
+    tags = [*series.values, *(each for each in LANGUAGES if best_tag((each,), series.values) is None)]
+    values = {tag: _of(tag)["title"].format(title=series.best(tag)) for tag in tags}
+    return {"default": series.default, "values": values}
 
 
 def _category(series: Series, order: Mapping[str, Any], key: str) -> dict[str, Any]:

@@ -16,6 +16,7 @@ from enum import StrEnum
 from typing import Final
 
 import msgspec
+from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.cards import cards_of, has_visit, state_of
@@ -269,7 +270,10 @@ class CardVisits:
         gone = card is None or card.status is RegistrationStatus.CANCELLED
         counted = card is not None and any(each.id == record.id for each in state_of(card).uses)
         if gone and found.status in ACTIVE and not (counted and _has_come(found)):
-            if await self._commands.settled(date, Cancel(found.id), "card", f"{record.id}/cancel") is None:
+            # The mail about the end of the card says it, unless somebody else has the date by now.
+            told = card is not None and card.holder == found.holder == 1
+            command = Cancel(found.id, moved=told or UNSET)
+            if await self._commands.settled(date, command, "card", f"{record.id}/cancel") is None:
                 return now_ms + _SOON_MS
             return await self._give_back(record, value)
         return min(now_ms + _LOOK_MS, spec.ends_ms())
