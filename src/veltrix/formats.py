@@ -139,6 +139,13 @@ def day_and_time(local: str, language: str) -> str:
     return _at(_day(moment, language), _clock(moment, language), language)
 
 
+def short_day_and_time(at_ms: int, zone: str, language: str) -> str:
+    """An instant for a list to choose from on a phone: `Fri, 1 Mar 2030, 18:00`."""
+    forms = _forms(language)
+    weekday = forms["weekdays"][_moment(at_ms, zone).weekday()]
+    return str(forms["short_weekday"].format(weekday=weekday, day=short_minute(at_ms, zone, language)))
+
+
 def month_name(day: date, language: str) -> str:
     """A month with its year: `March 2030`."""
     return f"{_forms(language)['months'][day.month - 1]} {day.year}"

@@ -6,7 +6,7 @@ from typing import Any
 
 from msgspec import UNSET
 
-from veltrix.formats import amount, day_and_time
+from veltrix.formats import amount, day_and_time, short_day_and_time
 from veltrix.registration.commands.core import Core
 from veltrix.registration.http.operations import html_page
 from veltrix.registration.http.problems import Problem
@@ -52,8 +52,13 @@ class DatePages:
         if found is None:
             return None
         language = self._pages.language(call)
+        zone = subject.entry.event.spec.time_zone
         dates = [
-            (each.event.id, day_and_time(each.event.spec.starts_local, language), places_of(each).free)
+            (
+                each.event.id,
+                short_day_and_time(each.event.spec.starts_ms(), zone, language),
+                places_of(each).free,
+            )
             for each in found
         ]
         due_minor = due_again_minor(subject.registration)
