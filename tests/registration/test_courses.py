@@ -6,7 +6,7 @@ from html import unescape
 import pytest
 
 from tests.console.browsing import mails
-from tests.registration.house import EVENT, a_house, strong_key
+from tests.registration.house import EVENT, a_house, notices_of, strong_key
 from tests.registration.test_all_dates import PRICED, TIMES
 from tests.registration.test_bookings import book, booking
 from tests.registration.test_online_payment import a_shop, begun, eventually, noticed
@@ -133,7 +133,7 @@ async def test_a_course_promises_refunds_only_until_it_begins():
 
 
 async def test_one_mail_tells_of_all_refunds_of_a_course():
-    """It names the sum that comes back."""
+    """It names the sum that comes back, and so does the page of each date."""
     steps = [{"hours": 0, "percent": 100}]
     async with a_shop(returning=True, refund_steps=steps, **TIMES) as (house, provider, event):
         series = await a_series(house, event=event, only_together=True)
@@ -157,6 +157,10 @@ async def test_one_mail_tells_of_all_refunds_of_a_course():
         await eventually(returned)
         ((_, mail),) = mails(house)[before:]
         assert "€150.00 comes back by itself" in mail.get_body(("plain",)).get_content()
+        page = (await house.public.get(gone.headers["location"])).text
+        assert sums(page) == {"Paid": "€150.00", "Sent back": "€150.00"}
+        assert re.findall(r"(€\S+) was sent back on", page) == ["€150.00"]
+        assert "Payment for these 6 dates" in page
 
 
 async def test_the_mail_for_a_course_has_what_that_for_one_date_has():
@@ -277,3 +281,45 @@ async def test_a_date_that_was_taken_away_is_sold_no_more():
         await settled(house, series)
         assert [each["status"] for each in await dates_of(house, series)] == ["open"] * 6
         assert events[1] in (await house.public.get(f"/e/acme/{series}/dates")).text
+
+
+def sums(page):
+    """The amounts on the page of a registration, by their names."""
+    return dict(re.findall(r"<dt>([^<]+)</dt><dd>(€[^<]+)", page))
+
+
+async def test_who_chose_to_pay_at_the_door_pays_all_dates_online_at_once():
+    """From the page of any date, also of one that is paid. One mail tells of it."""
+    async with a_shop(payment={"online": {}, "at_door": True}, **TIMES) as (house, provider, event):
+        series = await a_series(house, event=event, only_together=True)
+        events = [each["event"] for each in await dates_of(house, series)]
+        made = (await book(house, booking(events, payment="at_door"))).json()
+        links = [each["link"] for each in made["dates"]]
+        first = (await registration(house, links[0]))["id"]
+        cash = {"amount_minor": 2500, "source": "by_hand"}
+        assert (await house.organizer.post(f"/v1/registrations/{first}/payments", json=cash)).is_success
+        for link in (links[0], links[3]):
+            assert "Pay €125.00 now for 5 dates" in (await house.public.get(f"/r/{link}")).text
+            assert (await house.public.post(f"/r/{link}/pay", data={"key": strong_key()})).status_code == 200
+        payment, before = await begun(house, links[1]), len(mails(house))
+        known = await notices_of(house)
+        assert (payment["amount_minor"], len(provider.pages)) == (12500, 1)
+        assert provider.pay(payment["id"])
+        assert (await house.public.get(f"/r/{links[1]}/paid")).headers["location"].endswith("done=paid")
+        assert (await house.public.get(f"/v1/registrations/{links[0]}/dates")).json()["due_minor"] == 0
+        ((_, mail),) = mails(house)[before:]
+        assert "We have received €125.00" in mail.get_body(("plain",)).get_content()
+        assert await notices_of(house) == known
+
+
+async def test_the_page_of_a_course_says_what_it_costs():
+    """Before people begin to book it."""
+    async with a_house() as house:
+        series, events = await a_course(house)
+        await priced(house, events[-1], 10000)
+        page = (await house.public.get(f"/e/acme/{series}")).text
+        assert re.findall(r"(\w+)</span>: <strong>([^<]+)", page) == [
+            ("Standard", "€225.00"),
+            ("VIP", "€594.00"),
+        ]
+        assert "Price for all 6 dates" in page

@@ -345,6 +345,7 @@ class RegistrationService:
             operations.changes.tell = SeriesMails(core, letters).tell
             mails = BookingMails(core, letters)
             self._bookings.tell, self.all_dates.tell = mails.tell, mails.tell_done
+            self._online_payments.purchases.tell = mails.tell_done
             self._online_payments.refunds.tell = PayerMails(core, letters).tell
         dates, register = (
             SeriesPages(core, pages, self.series.store),

@@ -8,8 +8,9 @@ from typing import Final, NamedTuple
 from msgspec import UNSET
 
 from veltrix.domain.event import Event, EventStatus
-from veltrix.domain.refunds import back_minor, may_return
+from veltrix.domain.refunds import back_minor, may_return, undecided_minor
 from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
+from veltrix.domain.transfers_back import may_owe_transfer
 from veltrix.registration.commands.core import Core
 from veltrix.registration.records.bookings import booking_records, taken_dates
 
@@ -74,6 +75,19 @@ class DatesTogether:
         dates.setdefault(found.id, own[0])
         return sorted(dates.values(), key=lambda date: date.event.spec.starts_ms())
 
+    async def given_back_with(self, found: Registration) -> list[DateTogether]:
+        """The dates whose money people read of as one sum: this one, and if it was given back, the others of
+        which that is true, as far as their refunds are decided alike."""
+        if not _has_refund(found):
+            return [DateTogether(found, (await self._core.event_cache.find(found.event)).event)]
+        return [
+            each
+            for each in await self.of(found)
+            if _has_refund(each.registration)
+            and each.registration.seats[0].currency == found.seats[0].currency
+            and bool(undecided_minor(each.registration)) == bool(undecided_minor(found))
+        ]
+
     async def look_again(self, found: Registration) -> None:
         """Have the dates of a booking confirmed soon, if all are paid."""
         organizer = (await self._core.event_cache.find(found.event)).event.organizer
@@ -98,6 +112,15 @@ class DatesTogether:
                 return found
             registration = taken.value.registration
         return found
+
+
+def _has_refund(found: Registration) -> bool:
+    """Whether a date that somebody paid was given back. A refund by transfer is left out: each has a form for
+    its account."""
+    payment = found.payment
+    if found.status is not RegistrationStatus.CANCELLED or payment is UNSET or may_owe_transfer(found):
+        return False
+    return bool(payment.paid_minor or payment.returned)
 
 
 def may_give_back(date: DateTogether, now_ms: int) -> bool:

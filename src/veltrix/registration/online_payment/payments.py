@@ -11,6 +11,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from copy import deepcopy
+from functools import partial
 from itertools import pairwise
 from typing import Final, NamedTuple
 
@@ -120,23 +121,26 @@ class OnlinePayments:
         on_page: bool = False,
     ) -> Record[PaymentRecord]:
         """The payment of what a registration owes: the open one, or a new one. `at_door`: whoever pays it may
-        not see the registration. `on_page`: they come back to a page in this language. Raises `Problem`."""
-        together = await self.purchases.owed_with(organizer, registration)
-        registration = together[0]
-        opened = opened_of(registration)
+        not see the registration. `on_page`: they come back to a page in this language. On their own
+        page, people pay for all dates that they booked together. Raises `Problem`."""
+        owed_with = partial(self.purchases.owed_with, organizer, all_dates=on_page and not at_door)
+        asked, together = registration, await owed_with(registration)
+        opened = opened_of(together[0])
         known = None if opened is None else await self.records.get(organizer, opened.id)
         if known is not None:
             known = await self._soon(known)
             if known.value.stage is not Stage.CLOSED:
                 return known
-            registration = await self.core.ports.queries.registration(registration.id) or registration
+            together = await owed_with(await self.core.ports.queries.registration(asked.id) or asked)
+        registration = together[0]
         account = await self.accounts.of(organizer)
         if account is None:
             raise Problem("no_payment_account")
         closes_ms = self.core.ports.clock.now_ms() + limits.PROVIDER_PAGE_MINUTES * 60_000
         value = PaymentRecord(registration.id, account.provider, language, closes_ms, at_door=at_door)
         value.payer, value.person, value.on_page = registration.box, registration.person, on_page
-        if is_incomplete(registration):
+        value.one_mail = len(together) > 1 and not is_incomplete(registration)
+        if is_incomplete(registration) or [each.id for each in together] != [asked.id]:
             value.dates = {each.id: 0 for each in together}
         record = await self._new(organizer, registration, value)
         if not value.dates:

@@ -6,7 +6,7 @@ same, and whoever repeats that after a crash changes nothing.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
@@ -15,10 +15,11 @@ from msgspec import UNSET
 from veltrix.domain import limits
 from veltrix.domain.commands import ClosePayment, Command, OpenPayment, RecordPayment
 from veltrix.domain.outcomes import Outcome
-from veltrix.domain.registration import MoneySource, OpenedPayment, Registration
+from veltrix.domain.registration import MoneySource, OpenedPayment, Registration, RegistrationStatus
 from veltrix.domain.rules.bookings import awaits_payment, is_incomplete
 from veltrix.domain.rules.version_8 import VERSION_8
 from veltrix.registration.commands.core import Core
+from veltrix.registration.commands.dates_together import DatesTogether, DateTogether
 from veltrix.registration.commands.gateway import Settled
 from veltrix.registration.online_payment.records import PaymentRecord
 from veltrix.registration.organizer.system_commands import SystemCommands
@@ -47,15 +48,38 @@ class Purchases:
         self._core = core
         self._commands = SystemCommands(core)
         self._bookings = booking_records(core.ports.documents, core.signer, core.ports.entropy)
+        self.dates = DatesTogether(core)
+        self.tell: Callable[[str, str, Sequence[DateTogether], int], Awaitable[None]] | None = None
+        """Mails somebody that dates are paid: the organizer, the payment, the dates, and the amount. It may
+        be called twice for the same."""
 
-    async def owed_with(self, organizer: str, registration: Registration) -> list[Registration]:
-        """What is paid together: this registration, or all dates of its booking that are not paid."""
+    async def owed_with(
+        self, organizer: str, registration: Registration, *, all_dates: bool
+    ) -> list[Registration]:
+        """What is paid together: this registration, or all dates of its booking that wait for their payment.
+        `all_dates`: also those that are confirmed already, because they were to be paid at the door."""
         if not is_incomplete(registration):
-            return [registration]
+            unpaid = await self.unpaid(registration, await self.dates.of(registration)) if all_dates else []
+            return unpaid or [registration]
         assert registration.booking is not UNSET, "it was booked with others"
         booking = await self._bookings.get(organizer, registration.booking)
         dates = [] if booking is None else [each.registration for each in booking.value.registrations()]
         return [each for each in await self._found(dates) if awaits_payment(each)] or [registration]
+
+    async def unpaid(self, own: Registration, dates: Sequence[DateTogether]) -> list[Registration]:
+        """The confirmed ones among the dates of `own` that one payment pays: all that are owed, unless a
+        payment is open for only some of them."""
+        owed = [
+            each.registration
+            for each in dates
+            if each.stands
+            and each.due_minor > 0
+            and each.registration.status is RegistrationStatus.CONFIRMED
+            and each.registration.seats[0].currency == own.seats[0].currency
+            and await self._core.takes_money(each.event)
+        ]
+        first = next((each for each in owed if each.id == own.id), owed[0] if owed else own)
+        return [each for each in owed if _opened_id(each) == _opened_id(first)]
 
     async def of(self, value: PaymentRecord) -> list[Registration]:
         """What a payment pays for; the registration of its record comes first."""
@@ -100,6 +124,7 @@ class Purchases:
                 MoneySource.PROVIDER,
                 question=record.id,
                 practice=record.value.practice,
+                moved=record.value.one_mail or UNSET,
             )
             settled = await self.submit(record, body, _named("paid", record, each.id))
             if settled is None:
@@ -107,6 +132,8 @@ class Purchases:
             recorded.append(Recorded(each, amount_minor, settled))
         if dates:
             await self._tell_booking(record.document.organizer, recorded[0].registration)
+        if record.value.one_mail:
+            await self._tell_paid(record, recorded)
         return recorded
 
     async def closed(self, record: Record[PaymentRecord]) -> bool:
@@ -164,6 +191,18 @@ class Purchases:
             if await self._bookings.change(booking, booking.value, due_ms=self._core.ports.clock.now_ms()):
                 return
 
+    async def _tell_paid(self, record: Record[PaymentRecord], recorded: Sequence[Recorded]) -> None:
+        """Have one mail sent about all dates that got money of a payment."""
+        accepted = [each for each in recorded if each.settled.decision.outcome is Outcome.ACCEPTED]
+        if self.tell is None or not accepted:
+            return
+        await self._core.ports.queries.barrier()  # the mail says what is left to pay
+        paid = {each.registration.id for each in accepted}
+        (first,) = await self._found([accepted[0].registration.id])
+        dates = [each for each in await self.dates.of(first) if each.registration.id in paid]
+        paid_minor = sum(each.amount_minor for each in accepted)
+        await self.tell(record.document.organizer, record.id, dates, paid_minor)
+
     async def _found(self, registrations: list[str]) -> list[Registration]:
         queries = self._core.ports.queries
         found = [await queries.registration(each) for each in registrations]
@@ -174,6 +213,11 @@ def opened_of(registration: Registration) -> OpenedPayment | None:
     """The payment that can still be made for a registration."""
     payment = registration.payment
     return None if payment is UNSET or payment.opened is UNSET else payment.opened
+
+
+def _opened_id(registration: Registration) -> str:
+    opened = opened_of(registration)
+    return "" if opened is None else opened.id
 
 
 def _named(name: str, record: Record[PaymentRecord], registration: str) -> str:

@@ -80,7 +80,8 @@ class PaymentRecord(msgspec.Struct):
     `dates` that were booked together, these are their registrations, by id, with the part of each. `payer` is
     the personal data of whoever began it, and `person` the hash of their address. `told` are registrations
     that were given back with other dates: one mail tells of all their refunds. `on_page`: it was begun on one
-    of our pages, so its `language` is the one that somebody read there.
+    of our pages, so its `language` is the one that somebody read there. `one_mail`: its dates were confirmed
+    before, and one mail tells that they are paid.
     """
 
     registration: str
@@ -110,6 +111,7 @@ class PaymentRecord(msgspec.Struct):
     person: str = ""
     told: list[str] = []
     on_page: bool = False
+    one_mail: bool = False
 
     @property
     def practice(self) -> bool | UnsetType:

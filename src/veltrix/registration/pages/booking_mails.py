@@ -10,7 +10,7 @@ from msgspec import UNSET
 
 from veltrix.domain.event import EventSpec
 from veltrix.domain.refunds import undecided_minor
-from veltrix.domain.registration import ACTIVE, MoneySource, PaymentMethod, Registration
+from veltrix.domain.registration import ACTIVE, PaymentMethod, Registration
 from veltrix.domain.rules.bookings import awaits_payment
 from veltrix.formats import amount, day_and_time, language_of, minute, span
 from veltrix.registration.bodies.personal_data import decrypt_registrations
@@ -19,6 +19,7 @@ from veltrix.registration.commands.dates_together import DateTogether
 from veltrix.registration.organizer.mail_trouble import MailTrouble, mail_trouble
 from veltrix.registration.pages.course_terms import BookedSpec, date_terms
 from veltrix.registration.pages.letters import LetterLink, Letters, LetterText
+from veltrix.registration.pages.money_back import coming_back, owed_by_way
 from veltrix.registration.records.bookings import Booking
 from veltrix.texts import texts
 
@@ -198,19 +199,10 @@ def _days(booked: Booked, language: str) -> str:
 def _coming_back(gone: Booked, language: str) -> str:
     """What comes back for dates that were given back, and how; empty if nothing does, or the organizer still
     decides."""
-    words, owed_minor, sources = texts(language, "pages"), 0, set[MoneySource]()
-    for each, _ in gone:
-        if each.payment is not UNSET:
-            owed_minor += each.payment.paid_minor - each.total_minor()
-            sources |= {money.source for money in each.payment.money or ()}
-        if undecided_minor(each):
-            return ""
-    if owed_minor <= 0:
+    dates = [each for each, _ in gone]
+    if not dates or any(undecided_minor(each) for each in dates):
         return ""
-    ways = {MoneySource.PROVIDER: "back_online", MoneySource.TRANSFER: "back_transfer"}
-    way = next((name for source, name in ways.items() if source in sources), "back_by_hand")
-    shown = amount(owed_minor, gone[0][0].seats[0].currency, language)
-    return str(words[way].format(amount=shown))
+    return coming_back(owed_by_way(dates), dates[0].seats[0].currency, language)
 
 
 def _total(booked: Booked, language: str) -> str:

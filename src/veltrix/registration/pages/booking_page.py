@@ -17,8 +17,8 @@ from veltrix.domain.commands import Actor
 from veltrix.domain.event import Event, EventSpec
 from veltrix.domain.identifiers import SERIES
 from veltrix.domain.refunds import Course
-from veltrix.domain.registration import ACTIVE, PaymentMethod
-from veltrix.domain.rules.bookings import awaits_payment
+from veltrix.domain.registration import ACTIVE, PaymentMethod, Registration
+from veltrix.domain.rules.bookings import awaits_payment, is_incomplete
 from veltrix.formats import amount, day_and_time, money
 from veltrix.ports.queries import EventView
 from veltrix.registration.bookings.operations import ROUTE, BookingBody, BookingOperations, DateIn
@@ -38,6 +38,7 @@ from veltrix.registration.http.url_repair import parameters
 from veltrix.registration.http.who import Who
 from veltrix.registration.invoices.details import DetailsOperations
 from veltrix.registration.online_payment.accounts import Accounts
+from veltrix.registration.online_payment.purchases import Purchases
 from veltrix.registration.organizer.all_dates import AllDates
 from veltrix.registration.pages.course_terms import BookedSpec, date_terms
 from veltrix.registration.pages.event_page import next_key, seat_form
@@ -52,7 +53,12 @@ from veltrix.registration.pages.forms import (
 )
 from veltrix.registration.pages.pages import REDRAW, Pages
 from veltrix.registration.pages.registration_page import RegistrationPages
-from veltrix.registration.pages.series_page import SeriesPages, takes_several
+from veltrix.registration.pages.series_page import (
+    SeriesPages,
+    prices_together,
+    takes_several,
+    ticket_price_minor,
+)
 from veltrix.registration.pages.ticket_types import CategoryView
 from veltrix.registration.records.bookings import BookingStage
 from veltrix.registration.registrations.actions import Subject
@@ -89,10 +95,10 @@ class OtherDate(NamedTuple):
 
 
 class TogetherView(NamedTuple):
-    """The other dates of the same booking, and what all cost together. `due` is still to be
-    paid, and `online` is what one payment pays now. `returns` are the dates that can be given back together,
-    and `back` is what comes back for them. `whole`: none can be given back alone, and
-    `terms` say until when all can be."""
+    """The other dates of the same booking, and what all cost together. `due` is still to be paid, and
+    `online` is the button for one payment, if there is one. `returns` are the dates that can be given back
+    together, and `back` is what comes back for them. `whole`: none can be given back alone, and `terms` say
+    until when all can be."""
 
     dates: list[OtherDate]
     total: str
@@ -113,26 +119,9 @@ def _starts_ms(date: EventView) -> int:
     return date.event.spec.starts_ms()
 
 
-def _price_minor(date: EventView, ticket: CategoryView) -> int:
-    """What a ticket costs on a date. Dates may differ."""
-    found = date.event.spec.category(ticket.key)
-    return ticket.price_minor if found is None else found.price_minor
-
-
-def _prices(event: EventPageView, dates: Sequence[EventView], language: str) -> dict[str, str]:
-    """What each ticket costs for these dates together."""
-    sums = {each.key: sum(_price_minor(date, each) for date in dates) for each in event.on_sale}
-    return {
-        each.key: amount(sums[each.key], each.currency, language)
-        if sums[each.key] and len(dates) > 1
-        else each.price
-        for each in event.on_sale
-    }
-
-
 def _other_prices(date: EventView, tickets: Sequence[CategoryView], language: str) -> str:
     """What these tickets cost on a date, as far as that differs from what the page says."""
-    found = [(each, _price_minor(date, each)) for each in tickets]
+    found = [(each, ticket_price_minor(date, each)) for each in tickets]
     return ", ".join(
         (f"{each.title} " if len(tickets) > 1 else "") + money(price_minor, each.currency, language)
         for each, price_minor in found
@@ -166,7 +155,9 @@ def _choices(
 def _lines(dates: Sequence[EventView], tickets: Sequence[CategoryView], language: str) -> list[str]:
     """What is ordered, as on a receipt: a line for each kind of ticket and price."""
     prices = Counter(
-        (ticket.title, _price_minor(each, ticket), ticket.currency) for ticket in tickets for each in dates
+        (ticket.title, ticket_price_minor(each, ticket), ticket.currency)
+        for ticket in tickets
+        for each in dates
     )
     return [
         f"{number} × {title}, {money(price_minor, currency, language)}"
@@ -239,6 +230,7 @@ class BookingPages:
         accounts: Accounts,
     ) -> None:
         self._accounts = accounts
+        self._purchases = Purchases(core)
         self._core = core
         self._pages = pages
         self._series = series
@@ -324,11 +316,10 @@ class BookingPages:
         sums = (
             sum(each.registration.total_minor() for each in yours),
             owed_together(found),
-            sum(each.due_minor for each in found if awaits_payment(each.registration)),
             back_together(returned, now_ms),
         )
         currency = registration.seats[0].currency
-        total, due, online, back = (amount(each, currency, language) if each else "" for each in sums)
+        total, due, back = (amount(each, currency, language) if each else "" for each in sums)
         whole = len(yours) > 1 and not await self._core.is_alone(subject.entry.event)
         if whole and yours[0] not in returned:  # the course has begun
             returned, back = [], ""
@@ -338,7 +329,22 @@ class BookingPages:
             this, first = (BookedSpec(each.registration, each.event.spec) for each in (own, yours[0]))
             terms = date_terms(this, first, now_ms, language)
         returns = returns if len(returns) > 1 else []
+        online = await self._pay_button(registration, found, language)
         return TogetherView(dates, total, due, online, returns, back, whole, terms)
+
+    async def _pay_button(self, own: Registration, dates: Sequence[DateTogether], language: str) -> str:
+        """What one online payment pays now, and for how many dates; empty if there is none."""
+        paid = [each for each in dates if each.stands and awaits_payment(each.registration)]
+        if not is_incomplete(own):
+            unpaid = await self._purchases.unpaid(own, dates)
+            paid = [each for each in dates if each.registration in unpaid]
+        if not paid:
+            return ""
+        owed = amount(sum(each.due_minor for each in paid), own.seats[0].currency, language)
+        words = texts(language, "pages")
+        return str(
+            words["several_pay_now" if len(paid) > 1 else "pay_now"].format(amount=owed, count=len(paid))
+        )
 
     @html_page("POST", "/r/{link}/dates/cancel", "datesCancelForm", Who.CONTACT)
     async def give_back(self, call: Call) -> Answer:
@@ -396,7 +402,7 @@ class BookingPages:
         priced = [each for each in shown.on_sale if not orders or each in tickets]
         dates = _choices(free, ours, priced, language, now_ms, course)
         errors = {} if problem is None else faults_by_field(explain(problem.errors, language), language)
-        total = sum(_price_minor(each, ticket) for each in ours for ticket in tickets)
+        total = sum(ticket_price_minor(each, ticket) for each in ours for ticket in tickets)
         details = await self._details.offered(organizer)
         return self._pages.refilled(
             call,
@@ -411,7 +417,7 @@ class BookingPages:
             seats=[seat_form(values, index, errors, each.key, shown) for index, each in enumerate(tickets)],
             missing=missing,
             whole=whole,
-            prices=_prices(shown, free if whole else free[:1], language),
+            prices=prices_together(shown, free if whole else free[:1], language),
             changed=changed,
             lines=_lines(ours, tickets, language),
             orders=orders,

@@ -78,6 +78,12 @@ class DoorPayPages:
     async def _page(self, call: Call, subject: Subject, problem: Problem | None = None) -> Answer:
         event, registration = self._pages.translated(call, subject.entry.event), subject.registration
         language, due = self._pages.language(call), due_minor(subject.registration)
+        online, opened = (
+            await self._core.takes_money(event),
+            await self._payments.opened(event.organizer, registration),
+        )
+        if online and opened is not None and opened.value.one_mail:  # the button leads to this one
+            due = opened.value.amount_minor or due
         answer = self._pages.page(
             call,
             "door_pay.html",
@@ -86,7 +92,7 @@ class DoorPayPages:
             key=self._pages.new_key(),
             due=amount(due, registration.seats[0].currency, language) if due else "",
             valid=registration.status is RegistrationStatus.CONFIRMED,
-            online=await self._core.takes_money(event),
+            online=online,
             problem=None if problem is None else problem.body(language, call.trace_id),
         )
         if problem is not None:

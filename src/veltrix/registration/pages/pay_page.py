@@ -6,7 +6,7 @@ from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.commands import OpenPayment
-from veltrix.domain.registration import MoneySource, PaymentState
+from veltrix.domain.registration import MoneySource, PaymentState, Registration
 from veltrix.formats import amount
 from veltrix.ports.errors import Rejected
 from veltrix.ports.payment_provider import ProviderPaymentState
@@ -42,23 +42,23 @@ class PayPages:
 
     async def refund_failed(self, _: Call, subject: Subject) -> str:
         """The name of the text that says why the provider has not returned money; empty if it has."""
-        found = subject.registration
-        if found.payment_state() is PaymentState.REFUND_OWED:
-            for each in await self._paid_with(subject):
-                if each.has_failed(found.id):
-                    return "owed_disputed" if each.disputed else "owed_otherwise"
+        for found, event in await self._payments.purchases.dates.given_back_with(subject.registration):
+            if found.payment_state() is PaymentState.REFUND_OWED:
+                for each in await self._paid_with(event.organizer, found):
+                    if each.has_failed(found.id):
+                        return "owed_disputed" if each.disputed else "owed_otherwise"
         return ""
 
     async def left_by_bank(self, subject: Subject) -> int | None:
         """How much can still go back online after a bank has taken money back; None if none has."""
-        paid = await self._paid_with(subject)
+        paid = await self._paid_with(subject.entry.event.organizer, subject.registration)
         if not any(each.withdrawn_minor for each in paid):
             return None
         return sum(each.returnable_minor for each in paid)
 
-    async def _paid_with(self, subject: Subject) -> list[PaymentRecord]:
+    async def _paid_with(self, organizer: str, registration: Registration) -> list[PaymentRecord]:
         """The online payments of which a registration has money."""
-        payment, organizer = subject.registration.payment, subject.entry.event.organizer
+        payment = registration.payment
         money = () if payment is UNSET else payment.money or ()
         ids = dict.fromkeys(each.reference for each in money if each.source is MoneySource.PROVIDER)
         found = [await self._payments.records.get(organizer, each) for each in ids]
@@ -76,6 +76,14 @@ class PayPages:
                 subject = await self._single.of_page(call)
             return await self._own_page.page(call, subject, problem=problem)
         return self.way_out(call, record, f"/r/{subject.link}")
+
+    async def _opened(self, subject: Subject) -> Record[PaymentRecord] | None:
+        """The payment that the button on this page has begun. It may be only for other dates."""
+        organizer, payments = subject.entry.event.organizer, self._payments
+        owed = await payments.purchases.owed_with(organizer, subject.registration, all_dates=True)
+        return await payments.opened(organizer, subject.registration) or await payments.opened(
+            organizer, owed[0]
+        )
 
     async def begin(
         self, call: Call, subject: Subject, request: Request, *, at_door: bool = False
@@ -95,8 +103,7 @@ class PayPages:
         """Wait until the provider has opened the payment."""
         subject = await self._single.of_page(call)
         await self._pages.brand(call, subject.entry.event.organizer, subject.entry.event.id)
-        record = await self._payments.opened(subject.entry.event.organizer, subject.registration)
-        return self.way_out(call, record, f"/r/{subject.link}")
+        return self.way_out(call, await self._opened(subject), f"/r/{subject.link}")
 
     @html_page("GET", "/r/{link}/paid", "paidPage", Who.CONTACT)
     async def back(self, call: Call) -> Answer:

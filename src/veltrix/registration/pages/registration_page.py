@@ -15,6 +15,7 @@ from veltrix.domain.transfers_back import may_owe_transfer, owed_by_transfer
 from veltrix.registration.bodies.mail_domains import meant
 from veltrix.registration.bodies.personal_data import decrypt_registrations
 from veltrix.registration.commands.core import Core
+from veltrix.registration.commands.dates_together import DatesTogether
 from veltrix.registration.http.operations import html_page
 from veltrix.registration.http.problems import Problem, explain
 from veltrix.registration.http.requests import Answer, Call
@@ -58,6 +59,7 @@ class RegistrationPages:
         self._pages = pages
         self._single = single
         self._recent = RecentRegistrations(core.signer)
+        self._dates = DatesTogether(core)
         self._parts: dict[str, Part] = {}
         self.visited: Callable[[str, Registration], Awaitable[None]] | None = None
         """Hears that somebody opens the page of a registration, of this organizer."""
@@ -202,6 +204,7 @@ class RegistrationPages:
         viewer = RegistrationViewer(
             registration, event, opened, core.signer, core.links, language, now_ms, subject.seat, ahead
         )
+        viewer.paid_dates = await self._dates.given_back_with(registration)
         viewer.takes_money = await core.takes_money(event)
         if self.left_by_bank is not None:
             viewer.left_by_bank_minor = await self.left_by_bank(subject)

@@ -37,13 +37,15 @@ from veltrix.domain.registration import (
     RegistrationStatus,
     Seat,
 )
-from veltrix.formats import amount, minute, money
+from veltrix.formats import amount, day_and_time, minute, money
 from veltrix.ports.queries import PoolView
 from veltrix.refund_terms import refund_terms
 from veltrix.registration.bodies.personal_data import RegistrationData
 from veltrix.registration.bodies.responses import arrival_text, is_unknown
+from veltrix.registration.commands.dates_together import DateTogether
 from veltrix.registration.links import Links
 from veltrix.registration.pages.event_view import date_cancelled, paragraphs, transfer_is_late
+from veltrix.registration.pages.money_back import by_day, coming_back, owed_by_way, way_back
 from veltrix.registration.pages.ticket_types import ON_SALE, AppliedCode, CategoryView, TicketTypes
 from veltrix.texts import texts
 
@@ -91,7 +93,8 @@ class PaymentView(NamedTuple):
     is what the organizer keeps; `kept_part` is how much of it that is while some tickets are left.
     `undecided`: the organizer may still keep the `refund`. `way_back` says how it arrives, and `sent` what
     was sent back, when and to where. `account` is set while something has to be transferred. `to_giver`: a
-    refund goes to whoever passed the ticket on. `door_instead`: a transfer may not arrive in time."""
+    refund goes to whoever passed the ticket on. `door_instead`: a transfer may not arrive in time. If all
+    this is about several `dates` that were given back, these say when they are."""
 
     total: str
     kept: bool
@@ -112,6 +115,7 @@ class PaymentView(NamedTuple):
     instructions: str
     to_giver: bool
     door_instead: bool
+    dates: list[str]
 
 
 class PermissionView(NamedTuple):
@@ -204,6 +208,8 @@ class RegistrationViewer:
         """How much can still go back online after a bank has taken money back; None if none has."""
         self.places: Mapping[int, int] = {}
         """How many wait before each waiting add-on, by seat number."""
+        self.paid_dates: Sequence[DateTogether] = (DateTogether(registration, event),)
+        """The dates whose money is shown as one sum."""
 
     def view(self) -> RegistrationPageView:
         """The content of the page."""
@@ -291,7 +297,7 @@ class RegistrationViewer:
             return text["owed_disputed" if self._single is None else "cancel_refund"]
         else:
             shown, kept = (amount(minor, currency, self._language) for minor in found)
-            way = self._way(payment)
+            way = way_back(payment)
             said = text[f"back_{way}"].format(amount=shown)
             if way == "transfer" and self.asks_account:
                 known = text["refund_goes"].format(iban=masked(self.refund_iban))
@@ -307,28 +313,23 @@ class RegistrationViewer:
         tickets that were given back and for a cancelled event."""
         text, registration = self._text, self._registration
         if due_minor < 0:
-            way = self._way(payment)
+            owed = owed_by_way(each.registration for each in self.paid_dates)
+            way = next(iter(owed), way_back(payment))
             said: str = text["owed_undecided" if undecided_minor(registration) else f"owed_{way}"]
-            if minor := sure_minor(self._event.spec, registration):
+            if len(owed) > 1 and not undecided_minor(registration):
+                said = coming_back(owed, registration.seats[0].currency, self._language)
+            if minor := sum(sure_minor(each.event.spec, each.registration) for each in self.paid_dates):
                 shown = amount(minor, registration.seats[0].currency, self._language)
                 said += " " + text["at_least"].format(amount=shown)
             return f"{said} {text['back_to_giver']}" if payment.goes_to_giver() else said
         cancelled = self._event.status is EventStatus.CANCELLED
         return text["owed_undecided"] if cancelled and returnable_minor(registration, cancelled=True) else ""
 
-    def _way(self, payment: Payment) -> str:
-        """How money goes back: online, by transfer, or from hand to hand."""
-        sources = {each.source for each in payment.money or ()}
-        if MoneySource.PROVIDER in sources:
-            return "online"
-        by_transfer = MoneySource.TRANSFER in sources or payment.method is PaymentMethod.TRANSFER
-        return "transfer" if by_transfer else "by_hand"
-
     def _sent(self, returned: Sequence[Money]) -> Iterator[str]:
         """What was sent back. It is not known when from before rules version 7."""
         text, zone, currency = self._text, self._event.spec.time_zone, self._registration.seats[0].currency
         ways = {MoneySource.PROVIDER: "sent_online", MoneySource.TRANSFER: "sent_transfer"}
-        for each in returned:
+        for each in by_day(returned, zone) if len(self.paid_dates) > 1 else returned:
             if each.at_ms is not UNSET:
                 yield text[ways.get(each.source, "sent_by_hand")].format(
                     amount=amount(each.amount_minor, currency, self._language),
@@ -525,11 +526,13 @@ class RegistrationViewer:
         """What it costs and how it is paid; None if it is free."""
         registration, language, spec = self._registration, self._language, self._event.spec
         payment = registration.payment
-        total_minor = registration.total_minor()
-        paid_minor = 0 if payment is UNSET else payment.paid_minor
+        dates = [each.registration for each in self.paid_dates]
+        payments = [each.payment for each in dates if each.payment is not UNSET]
+        total_minor = sum(each.total_minor() for each in dates)
+        paid_minor = sum(each.paid_minor for each in payments)
         if self._event.status is EventStatus.CANCELLED:  # nobody owes anything for it
             total_minor = min(total_minor, paid_minor)
-        returned = () if payment is UNSET else payment.returned or ()
+        returned = [back for each in payments for back in each.returned or ()]
         returned_minor = sum(each.amount_minor for each in returned)
         if not total_minor and not paid_minor and not returned_minor:
             return None
@@ -571,6 +574,9 @@ class RegistrationViewer:
             account is not None
             and bool(spec.payment and spec.payment.at_door)
             and transfer_is_late(spec, self._now_ms),
+            [day_and_time(each.event.spec.starts_local, language) for each in self.paid_dates]
+            if len(dates) > 1
+            else [],
         )
 
 

@@ -14,15 +14,16 @@ from markupsafe import Markup
 from veltrix.domain import limits
 from veltrix.domain.codes import locked_categories
 from veltrix.domain.event import EventSpec, EventStatus
-from veltrix.formats import day_and_time, month_name
+from veltrix.formats import amount, day_and_time, month_name
 from veltrix.ports.queries import EventView
 from veltrix.registration.commands.core import Core
 from veltrix.registration.http.problems import Problem
 from veltrix.registration.http.requests import Answer, Call
 from veltrix.registration.http.url_repair import parameters
 from veltrix.registration.pages.covers import cover
-from veltrix.registration.pages.event_view import event_view
+from veltrix.registration.pages.event_view import EventPageView, event_view
 from veltrix.registration.pages.pages import Pages
+from veltrix.registration.pages.ticket_types import CategoryView
 from veltrix.registration.series.maker import coming, public_dates
 from veltrix.registration.series.places import places_of
 from veltrix.registration.series.records import Series, SeriesDate, SeriesStore
@@ -49,6 +50,13 @@ class DateView(NamedTuple):
     note: str
     free: bool
     venue: str
+
+
+class CourseView(NamedTuple):
+    """How many dates a course has, and the name of each ticket with its price for all of them."""
+
+    dates: int
+    prices: list[tuple[str, str]]
 
 
 class SeriesPages:
@@ -79,13 +87,8 @@ class SeriesPages:
         month = month_of(parameters(call.scope).get("month", ""), usual)
         first = datetime.strptime(month, "%Y-%m").replace(tzinfo=UTC).date()
         months = [each.starts[:7] for each in left]
-        by_day: dict[int, list[DateView]] = {}
-        for each in left:
-            view = await self._view(each) if each.starts.startswith(month) else None
-            if view is not None and view.event.status is not EventStatus.DRAFT:
-                shown = self._shown(call, view)
-                by_day.setdefault(shown.day, []).append(shown)
         sale = await self._sale(series)
+        course = await self.whole(await self.free(organizer, series_id)) if series.only_together else None
         address = f"{self._core.settings.base_url}/e/{organizer}/{series_id}/calendar.ics"
         following = [self._shown(call, each) for each in known[:_SHOWN]]
         answer = self._pages.page(
@@ -99,14 +102,15 @@ class SeriesPages:
             venue=shared([each.venue for each in following]),
             next=following if next_free else [],
             several=len(next_free) > 1 and takes_several(known[0].event.spec),
-            whole=await self._whole_state(organizer, series_id, series),
+            whole=await self._whole_state(series, course),
+            course=self._course(call, course) if course else None,
             sale="" if sale is None else sale.event.id,
             cards=[]
             if sale is None
             else event_view(self._pages.translated(call, sale.event), language, now_ms, sale.pools).on_sale,
             month=month_name(first, language),
             weeks=weeks_of(first),
-            by_day=by_day,
+            by_day=await self._by_day(call, [each for each in left if each.starts.startswith(month)]),
             weekdays=texts(language, "formats")["weekdays"],
             before=f"{first - timedelta(days=1):%Y-%m}" if min(months, default=month) < month else "",
             after=f"{first + timedelta(days=31):%Y-%m}"
@@ -162,18 +166,35 @@ class SeriesPages:
         found = [each for each in free if each.event.id in wanted]
         return found if len(found) == len(wanted) else []
 
-    async def _whole_state(self, organizer: str, series_id: str, series: Series) -> str:
+    async def _whole_state(self, series: Series, course: Sequence[EventView] | None) -> str:
         """Whether a course that is sold only as a whole is `free`, or `gone`, or can be booked `soon`, once
         all dates to come are open. Empty if each date is sold alone."""
         if not series.only_together:
             return ""
-        if await self.whole(await self.free(organizer, series_id)):
+        if course:
             return "free"
         for each in coming(series, self._core.ports.clock.now_ms()):
             view = await self._view(each)
             if not each.event or (view is not None and view.event.status is EventStatus.DRAFT):
                 return "soon"
         return "gone"
+
+    async def _by_day(self, call: Call, dates: Sequence[SeriesDate]) -> dict[int, list[DateView]]:
+        """The dates of a month that are no drafts, by their days."""
+        by_day: dict[int, list[DateView]] = {}
+        for each in dates:
+            view = await self._view(each)
+            if view is not None and view.event.status is not EventStatus.DRAFT:
+                shown = self._shown(call, view)
+                by_day.setdefault(shown.day, []).append(shown)
+        return by_day
+
+    def _course(self, call: Call, dates: Sequence[EventView]) -> CourseView:
+        """What a course with these dates costs."""
+        language, now_ms = self._pages.language(call), self._core.ports.clock.now_ms()
+        event = event_view(self._pages.translated(call, dates[0].event), language, now_ms, dates[0].pools)
+        prices = prices_together(event, dates, language)
+        return CourseView(len(dates), [(each.title, prices[each.key]) for each in event.on_sale])
 
     async def _next(self, dates: Sequence[SeriesDate]) -> list[EventView]:
         """The next dates that can be booked, and others if there are none."""
@@ -240,6 +261,23 @@ def weeks_of(month: date) -> Sequence[Sequence[int]]:
     cells = [0] * first + list(range(1, days + 1))
     cells += [0] * (-len(cells) % 7)
     return [cells[at : at + 7] for at in range(0, len(cells), 7)]
+
+
+def ticket_price_minor(date: EventView, ticket: CategoryView) -> int:
+    """What a ticket costs on a date. Dates may differ."""
+    found = date.event.spec.category(ticket.key)
+    return ticket.price_minor if found is None else found.price_minor
+
+
+def prices_together(event: EventPageView, dates: Sequence[EventView], language: str) -> dict[str, str]:
+    """What each ticket costs for these dates together."""
+    sums = {each.key: sum(ticket_price_minor(date, each) for date in dates) for each in event.on_sale}
+    return {
+        each.key: amount(sums[each.key], each.currency, language)
+        if sums[each.key] and len(dates) > 1
+        else each.price
+        for each in event.on_sale
+    }
 
 
 def takes_several(spec: EventSpec) -> bool:
