@@ -16,6 +16,7 @@ from benchmarks import (
     console,
     doors,
     growth,
+    invoices,
     machine,
     observed,
     processes,
@@ -34,6 +35,7 @@ PARTS = (
     "held",
     "doors",
     "console",
+    "invoices",
     "observed",
     "processes",
     "growth",
@@ -52,6 +54,7 @@ QUICK = {
     "doors": 2,
     "scans": 20.0,
     "stored": 30,
+    "invoices": 10,
     "full": 60,
 }
 Row = tuple[str, str, str]
@@ -88,6 +91,9 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--doors", type=int, default=20, help="phones that check people in")
     parser.add_argument("--scans", type=float, default=100, help="their scans, each second")
     parser.add_argument("--stored", type=int, default=100_000, help="people of the console's event")
+    parser.add_argument(
+        "--invoices", type=int, default=10_000, help="invoices of one event (default: 10,000)"
+    )
     parser.add_argument(
         "--full", type=int, default=1_000_000, help="registrations of the full server (part growth)"
     )
@@ -152,6 +158,9 @@ def measure(chosen: argparse.Namespace, say: Callable[[str], None]) -> Iterator[
         with servers.veltrix(chosen.data) as fresh:
             sizes_of = (chosen.stored, chosen.people, chosen.connections, chosen.rounds)
             yield "console", console.measure(fresh, *sizes_of)
+    if "invoices" in parts:
+        with servers.veltrix(chosen.data) as fresh:
+            yield "invoices", invoices.measure(fresh, chosen.invoices)
 
 
 def _beside_the_ceiling(

@@ -1,6 +1,7 @@
 """Events with many people, for parts that measure something else than registering."""
 
 import json
+from collections.abc import Mapping
 from typing import Any
 
 from veltrix.lab.load.client import HttpClient
@@ -17,8 +18,10 @@ async def asked(organizer: HttpClient, method: str, path: str, body: object = No
     return json.loads(answer.body)
 
 
-async def event_with(organizer: HttpClient, slug: str, people: int) -> str:
-    """Create an open event with so many people, and return its id."""
+async def event_with(
+    organizer: HttpClient, slug: str, people: int, changes: Mapping[str, object] = {}
+) -> str:
+    """Create an open event with so many people, and return its id. It is free, unless `changes` say more."""
     described = {
         "slug": slug,
         "title": slug.title(),
@@ -27,6 +30,7 @@ async def event_with(organizer: HttpClient, slug: str, people: int) -> str:
         "ends_at": "2031-05-01T18:00",
         "pools": [{"key": "all", "capacity": 1_000_000}],
         "categories": [{"key": "std", "pools": ["all"]}],
+        **changes,
     }
     event: str = (await asked(organizer, "POST", "/v1/events", described))["id"]
     await asked(organizer, "POST", f"/v1/events/{event}/open")

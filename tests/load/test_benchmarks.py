@@ -33,6 +33,7 @@ def test_a_quick_run_fills_the_table():
         "20 requests that wait for a decision",
         "2 phones, 20 scans a second",
         "registrations beside console work",
+        "10 invoices are written after",
         "registrations, everything observed",
         "ratio of throughput",
         "registrations, 1 HTTP processes",

@@ -1,0 +1,112 @@
+"""Measures invoices: many are written for one event and paid, and a month's archive is made of them while
+somebody registers for another event. The books must then have each invoice once."""
+
+import asyncio
+import json
+import time
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from itertools import count
+from statistics import median
+
+from benchmarks.events import asked, event_with
+from benchmarks.servers import Server
+from veltrix.lab.load.client import HttpClient, Target
+
+_AT_ONCE = 32
+_PRICE_MINOR = 11_900
+_TIMEOUT_S = 60.0
+_PAUSE_S = 0.5
+_CALM_REGISTRATIONS = 10
+_SELLER = {"name": "Acme", "street": "Quay 1", "postal_code": "20457", "city": "Hamburg", "country": "DE"}
+_PRICED = {
+    "payment": {"at_door": True},
+    "categories": [
+        {"key": "std", "price": {"amount_minor": _PRICE_MINOR, "currency": "EUR"}, "tax_percent": 19}
+    ],
+}
+_numbers = count()
+
+
+@dataclass
+class Invoiced:
+    """The results: how long each step took, and registrations before the archive and beside it."""
+
+    invoices: int
+    written_s: float
+    paid_s: float
+    archive_s: float
+    calm_ms: list[float]
+    beside_ms: list[float]
+
+    def rows(self) -> list[tuple[str, str, str]]:
+        """Return the table rows: what, value, remark."""
+        return [
+            (
+                f"{self.invoices:,} invoices are written after",
+                f"{self.written_s:.0f} s",
+                f"{_AT_ONCE} at a time",
+            ),
+            ("their payments are recorded after", f"{self.paid_s:.0f} s", ""),
+            ("the month's archive is ready after", f"{self.archive_s:.0f} s", "its sums are checked"),
+            (
+                "a registration meanwhile: median",
+                f"{median(self.beside_ms):.0f} ms",
+                f"before: {median(self.calm_ms):.0f} ms",
+            ),
+        ]
+
+
+async def measure(veltrix: Server, invoices: int) -> Invoiced:
+    """Sell the tickets, and go through the steps."""
+    assert veltrix.platform is not None
+    scopes = ("--scope", "write", "--scope", "admin")
+    made = veltrix.platform.ask("key", "create", "--organizer", "bench", *scopes, "--json")
+    key, target = json.loads(made.stdout)["key"], Target.of(veltrix.url)
+    admin, *clients = [HttpClient(target, key, _TIMEOUT_S) for _ in range(1 + _AT_ONCE)]
+    await asked(admin, "PUT", "/v1/invoice-details", _SELLER | {"vat_id": "DE123456788"})
+    event, other = await event_with(admin, "fair", invoices, _PRICED), await event_with(admin, "talk", 0)
+    exported = await admin.ask("GET", f"/v1/events/{event}/export")
+    paths = [f"/v1/registrations/{json.loads(line)['id']}" for line in exported.body.splitlines()]
+    written_s = await _for_all(clients, paths, lambda http, path: asked(http, "POST", f"{path}/invoices", {}))
+    price = {"amount_minor": _PRICE_MINOR}
+    paid_s = await _for_all(clients, paths, lambda http, path: asked(http, "POST", f"{path}/payments", price))
+    calm_ms = [await _registered_ms(admin, other) for _ in range(_CALM_REGISTRATIONS)]
+    began_s, beside_ms = time.perf_counter(), list[float]()
+    job = await asked(admin, "POST", "/v1/invoice-books", {"month": datetime.now(UTC).strftime("%Y-%m")})
+    while not beside_ms or job["status"] not in ("done", "failed"):
+        beside_ms.append(await _registered_ms(admin, other))
+        job = await asked(admin, "GET", f"/v1/jobs/{job['id']}")
+    archive_s = time.perf_counter() - began_s
+    for client in (admin, *clients):
+        await client.close()
+    invoiced_minor = sum(each["total_minor"] for each in job["taxes"] or ())
+    assert invoiced_minor == invoices * _PRICE_MINOR, f"the invoices add up to {invoiced_minor}"
+    return Invoiced(invoices, written_s, paid_s, archive_s, calm_ms, beside_ms)
+
+
+async def _for_all(
+    clients: Sequence[HttpClient], paths: Sequence[str], ask: Callable[[HttpClient, str], Awaitable[object]]
+) -> float:
+    """Return how many seconds the clients need to ask this for every path."""
+    began_s, left = time.perf_counter(), iter(paths)
+
+    async def work(client: HttpClient) -> None:
+        for path in left:
+            await ask(client, path)
+
+    await asyncio.gather(*map(work, clients))
+    return time.perf_counter() - began_s
+
+
+async def _registered_ms(organizer: HttpClient, event: str) -> float:
+    """Return how long one registration takes, after a pause."""
+    await asyncio.sleep(_PAUSE_S)
+    body = {
+        "contact": {"name": "Ada", "email": f"a{next(_numbers)}@example.org"},
+        "seats": [{"category": "std"}],
+    }
+    began_s = time.perf_counter()
+    await asked(organizer, "POST", f"/v1/events/{event}/registrations", body)
+    return (time.perf_counter() - began_s) * 1000
