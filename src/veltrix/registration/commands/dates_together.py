@@ -64,12 +64,10 @@ class DatesTogether:
             return own
         dates = dict[str, DateTogether]()
         for each in booking.value.registrations():
-            registration = found
-            if each.registration != found.id:
-                other = await self._now(event.organizer, each.registration)
-                if other is None or other.holder != 1:
-                    continue
-                registration = other
+            other = await self._now(event.organizer, each.registration)
+            if other is None or other.holder != 1:
+                continue
+            registration = found if other.id == found.id else other
             other_event = (await self._core.event_cache.find(registration.event)).event
             dates[registration.id] = DateTogether(registration, other_event)
         dates.setdefault(found.id, own[0])

@@ -110,7 +110,10 @@ class AllDates:
                 whole = by_registrant and not await self._core.is_alone(dates[0].event)
                 if whole and theirs and not may_give_back(theirs[0], now_ms):  # the course has begun
                     raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
-                state["parts"] = [(each.registration.id, 0) for each in theirs]
+                going = [each for each in theirs if not by_registrant or may_give_back(each, now_ms)]
+                if theirs and not going:
+                    raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
+                state["parts"] = [(each.registration.id, 0) for each in going]
             return 0
         if order["do"] == PAY:
             after = await self._pay(running, found, state["parts"])
