@@ -164,6 +164,6 @@ async def test_a_course_is_sold_and_given_back_only_as_a_whole():
         single = await house.public.post(f"/v1/registrations/{link}/cancel", json={})
         assert (single.status_code, single.json()["type"][-13:]) == (409, "only_together")
         gone = await house.public.post(f"/r/{link}/dates/cancel", data={"key": strong_key()})
-        assert "You have given these dates back." in (await house.public.get(gone.headers["location"])).text
+        assert "You have given the dates back." in (await house.public.get(gone.headers["location"])).text
         assert (await house.organizer.post(f"/v1/events/{events[0]}/registrations", json=person())).is_success
         assert (await house.public.get(f"/e/acme/{series}")).status_code == 200

@@ -13,6 +13,8 @@ from tests.registration.test_invoices import SELLER, invoiced, words
 from tests.registration.test_online_payment import begun, eventually
 from tests.registration.test_series import a_series
 from tests.registration.test_series import dates as dates_of
+from veltrix.domain import limits
+from veltrix.domain.event import instant_ms
 from veltrix.domain.notices import NoticeKind
 
 AT_DOOR = {"payment": {"at_door": True}, "pools": [{"key": "main", "capacity": 1}], "waitlist": None}
@@ -273,7 +275,8 @@ async def test_people_choose_their_dates_on_the_page_of_the_card():
         assert "The date is yours" in page
         assert f'value="{date}"' not in page
         ticket = re.search(r'<ul class="dates"><li><a href="/r/(r1\w+)', page)[1]
-        assert "Confirmed" in (await house.public.get(f"/r/{ticket}?lang=en")).text
+        shown = (await house.public.get(f"/r/{ticket}?lang=en")).text
+        assert ("Confirmed" in shown, "· paid by a visit of a card" in shown) == (True, True)
         refused = await house.public.post(f"/r/{link}/visits?lang=en", data=form | {"key": strong_key()})
         assert (refused.status_code, "Sold out" in refused.text) == (409, True)
 
@@ -283,6 +286,21 @@ async def test_a_card_is_named_in_the_language_of_its_reader():
     async with a_house() as house:
         _, sale = await a_sale(house, title="Hamlet")
         assert "Hamlet: Mehrfachkarte" in (await house.public.get(f"/e/{sale}?lang=de")).text
+
+
+async def test_a_card_promises_no_more_dates_than_there_are():
+    """Before people buy it, and on its page after the last date."""
+    async with a_house() as house:
+        series, sale = await a_sale(house)
+        link, page = await a_card(house, sale), f"/e/acme/{series}"
+        assert "Dates still planned" not in (await house.public.get(page)).text
+        now_ms = house.clock.now_ms
+        ahead_ms = instant_ms("2031-04-10T12:00", "UTC") - now_ms()
+        house.clock.now_ms = lambda: now_ms() + ahead_ms
+        assert "Dates still planned: 2." in (await house.public.get(page)).text
+        ahead_ms += 20 * limits.DAY_MS
+        shown = (await house.public.get(f"/r/{link}")).text
+        assert ("No further dates are planned" in shown, "Choose your dates" in shown) == (True, False)
 
 
 async def test_a_card_leads_to_all_dates():

@@ -12,7 +12,7 @@ from tests.registration.test_bookings import book, booking
 from tests.registration.test_online_payment import a_shop, begun, eventually, noticed
 from tests.registration.test_series import a_series, settled
 from tests.registration.test_series import dates as dates_of
-from tests.registration.test_series_dates import registration
+from tests.registration.test_series_dates import registration, take
 from veltrix.domain import limits
 from veltrix.domain.event import instant_ms
 from veltrix.registration.pages import series_page
@@ -323,3 +323,46 @@ async def test_the_page_of_a_course_says_what_it_costs():
             ("VIP", "€594.00"),
         ]
         assert "Price for all 6 dates" in page
+
+
+async def a_season(house):
+    """Six dates, of which Ada has booked the first three: all events, and her links."""
+    event = await house.open_event(**TIMES, **PRICED)
+    series = await a_series(house, event=event, changeable_until=24)
+    events = [each["event"] for each in await dates_of(house, series)]
+    made = (await book(house, booking(events[:3], payment="at_door"))).json()
+    return events, [each["link"] for each in made["dates"]]
+
+
+async def test_people_give_back_only_the_dates_that_the_page_names():
+    """Not one that has begun."""
+    async with a_house() as house:
+        _, links = await a_season(house)
+        now_ms = house.clock.now_ms
+        ahead_ms = instant_ms("2031-03-18T19:30", "Europe/Berlin") - now_ms()
+        house.clock.now_ms = lambda: now_ms() + ahead_ms
+        gone = await house.public.post(f"/r/{links[1]}/dates/cancel", data={"key": strong_key()})
+        assert gone.status_code == 303, gone.text
+        found = [(await registration(house, each))["status"] for each in links]
+        assert found == ["confirmed", "cancelled", "cancelled"]
+
+
+async def test_the_page_of_a_date_that_was_changed_counts_the_new_one():
+    """In the sum of all dates, and among those that are given back together."""
+    async with a_house() as house:
+        events, links = await a_season(house)
+        assert (await take(house, links[0], events[4])).status_code == 303
+        page = (await house.public.get(f"/r/{links[0]}")).text
+        assert "All dates together: €75.00" in page
+        assert "<li>Tuesday, 15\xa0April 2031, 19:00</li>" in page
+
+
+async def test_who_finds_no_free_date_is_led_to_the_series():
+    """They do not read that there is no such event."""
+    async with a_house() as house:
+        event = await house.open_event(**TIMES, **PRICED)
+        series = await a_series(house, event=event, rule="FREQ=WEEKLY;COUNT=2")
+        for each in await dates_of(house, series):
+            assert (await house.organizer.post(f"/v1/events/{each['event']}/close")).is_success
+        answer = await house.public.get(f"/e/acme/{series}/dates")
+        assert answer.headers["location"].startswith(f"/e/acme/{series}?")

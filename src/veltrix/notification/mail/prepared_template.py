@@ -223,7 +223,14 @@ class PreparedTemplate:
         self._locale = locale
         self._domain = sender.domain
         self._lines = SeatLines(  # only the contact sees prices
-            texts, event, locale, self.language, sender.domain, sender.base_url, priced=not variant.single
+            texts,
+            event,
+            locale,
+            self.language,
+            sender.domain,
+            sender.base_url,
+            priced=not variant.single,
+            by_card=variant.by_card,
         )
         method = layout.method
         if method == REQUEST and variant.status is not _CONFIRMED:

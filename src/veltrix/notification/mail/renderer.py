@@ -95,13 +95,13 @@ class Renderer:
         locale = self._locale(event, person.locale)
         custom = self._custom(notice, kind, person.locale[:_LOCALE_MAX_CHARS], event)
         variant = Variant(kind, registration.status, single, locale)
+        if registration.visit:
+            variant = variant._replace(by_card=True)
         addons = [seat for seat in registration.seats if seat.addon is not UNSET]
         if addons or single or data.giver or data.earlier or registration.payment is not UNSET:
             variant = variant._replace(details=_details(kind, data))
         if kind is NoticeKind.EVENT_CHANGED:
             variant = variant._replace(moved_from=_moved_from(data.fact))
-        elif kind is NoticeKind.EVENT_CANCELLED:
-            variant = variant._replace(by_card=bool(registration.visit))
         elif kind is NoticeKind.INVOICE:
             variant = variant._replace(for_dates=_is_for_dates(registration, files))
         seats = [

@@ -141,7 +141,8 @@ def _terms(registration: Registration, event: Event, language: str, now_ms: int)
 
 
 class SeatLines:
-    """Writes this part for the mails of one prepared template. Without `priced` it has no prices."""
+    """Writes this part for the mails of one prepared template. Without `priced` it has no prices.
+    `by_card`: a card has paid for the ticket, so it is not called free."""
 
     def __init__(
         self,
@@ -153,6 +154,7 @@ class SeatLines:
         base_url: str,
         *,
         priced: bool,
+        by_card: bool = False,
     ) -> None:
         self._texts = texts
         self._event = event
@@ -161,6 +163,7 @@ class SeatLines:
         self._domain = domain
         self._base_url = base_url
         self._priced = priced
+        self._by_card = by_card
         self._rows: dict[tuple[object, ...], MailText] = {}
         self._sums: dict[tuple[str, str], tuple[str, str]] = {}
         self._transfers: dict[tuple[bool, bool], MailText] = {}
@@ -350,6 +353,7 @@ class SeatLines:
             self._rows.clear()
         category = self._event.spec.category(key.category)
         priced = self._priced and key.mark != "given_away"  # its price is in no total
+        priced = priced and not (self._by_card and not key.addon)
         values: dict[str, object] = {
             "category": clean(category.title.best(self._locale)) if category is not None else key.category,
             "price": money(key.price_minor, key.currency, self._language) if priced else "",

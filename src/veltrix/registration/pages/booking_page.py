@@ -9,6 +9,7 @@ import asyncio
 from collections import Counter
 from collections.abc import Sequence
 from typing import Final, NamedTuple
+from urllib.parse import quote
 
 from msgspec import UNSET
 
@@ -243,7 +244,9 @@ class BookingPages:
     @html_page("GET", "/e/{organizer}/{slug}/dates", "datesPage", Who.EVERYBODY)
     async def show(self, call: Call) -> Answer:
         """Choose dates and tickets; then see what they cost together, and order."""
-        given = parameters(call.scope)
+        given, organizer, series = parameters(call.scope), call.params["organizer"], call.params["slug"]
+        if series.startswith(SERIES) and not await self._series.free(organizer, series):
+            return self._pages.redirect(call, f"/e/{quote(organizer)}/{quote(series)}")  # it says why
         return await self._page(
             call, given, orders=any(name == "ticket" or name.startswith(COUNT) for name in given)
         )

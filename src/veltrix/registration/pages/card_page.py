@@ -71,7 +71,7 @@ class CardView:
     can withdraw from the contract; empty once it is too late. `paid`: whether dates can be booked.
 
     `ticket` is the kind that each visit takes, if there are several. `later`: there are dates after this
-    time."""
+    time. `goes_on`: the series has dates to come that were not booked with the card."""
 
     left: int
     visits: int
@@ -85,6 +85,7 @@ class CardView:
     paid: bool
     ticket: str
     later: str
+    goes_on: bool
 
 
 class CardPages:
@@ -160,6 +161,7 @@ class CardPages:
             paid,
             "" if name is None else name.best(language),
             dates[-1].event.spec.starts_local if len(offers) > _OFFERED else "",
+            bool(series and any(each.event not in taken for each in coming(series, now_ms))),
         )
 
     async def _dates(

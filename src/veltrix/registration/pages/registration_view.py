@@ -427,7 +427,9 @@ class RegistrationViewer:
             seat.number,
             registration.place_of(seat.number),
             self._title(seat),
-            money(seat.price_minor, seat.currency, self._language),
+            self._text["card_pays"]
+            if registration.visit
+            else money(seat.price_minor, seat.currency, self._language),
             seat.active,
             "" if seat.active else self._text["seat_passed_on" if passed_on else "seat_cancelled"],
             name,

@@ -27,6 +27,7 @@ from veltrix.registration.pages.ticket_types import CategoryView
 from veltrix.registration.series.maker import coming, public_dates
 from veltrix.registration.series.places import places_of
 from veltrix.registration.series.records import Series, SeriesDate, SeriesStore
+from veltrix.registration.series.rules import ends
 from veltrix.registration.series.words import as_moved, calendar_text
 from veltrix.texts import texts
 
@@ -108,6 +109,7 @@ class SeriesPages:
             cards=[]
             if sale is None
             else event_view(self._pages.translated(call, sale.event), language, now_ms, sale.pools).on_sale,
+            few=len(left) if sale is not None and _outlasts(sale.event.spec, series, len(left)) else None,
             month=month_name(first, language),
             weeks=weeks_of(first),
             by_day=await self._by_day(call, [each for each in left if each.starts.startswith(month)]),
@@ -243,6 +245,12 @@ class SeriesPages:
         venue = spec.read_by(self._pages.preferred_languages(call)).venue
         place = "" if venue is None else venue.best(language)
         return DateView(view.event.id, starts.day, f"{starts:%H:%M}", when, note, free, place)
+
+
+def _outlasts(sale: EventSpec, series: Series, dates: int) -> bool:
+    """Whether a card has more visits than there are dates until the series ends."""
+    most = max((each.card.visits for each in sale.categories if each.card is not None), default=0)
+    return dates < most and ends(series.calendar, series.zone)
 
 
 def shared(values: Sequence[str]) -> str:
