@@ -12,6 +12,7 @@ from veltrix.domain import commands as ask
 from veltrix.domain.notices import NoticeKind, addressees
 from veltrix.domain.rules.version_7 import VERSION_7
 from veltrix.domain.rules.version_8 import VERSION_8
+from veltrix.domain.rules.version_9 import VERSION_9
 
 
 @pytest.mark.parametrize(
@@ -58,7 +59,7 @@ def test_a_friend_s_ticket_outlives_a_corrected_address(version, friends):
     assert (left.status == "cancelled") is not kept
 
 
-@pytest.mark.parametrize(("version", "holder"), [(VERSION_7, 1), (VERSION_8, 2)])
+@pytest.mark.parametrize(("version", "holder"), [(VERSION_7, 1), (VERSION_8, 2), (VERSION_9, 2)])
 def test_friends_get_new_codes_with_a_corrected_address(version, holder):
     """The contact's mail had theirs too. Their links count until the ticket changes hands."""
     partition = under_rules(version)
@@ -72,7 +73,7 @@ def test_friends_get_new_codes_with_a_corrected_address(version, holder):
     assert [(each.kind, each.recipient) for each in addressees(fact)] == told[:holder]
     change = ask.ChangeAnswers(party.id, "benjamin", sealed("cmd_" + "2" * 32), 1)
     changed = of_decision(by_ticket(partition, corrected, seat, change))
-    assert changed.seats[1].link_holders() == [3 if version == VERSION_8 else 1]
+    assert changed.seats[1].link_holders() == [1 if version == VERSION_7 else 3]
     given = ask.Transfer(party.id, "eve", sealed("cmd_" + "3" * 32), seat.number)
     received = by_contact(partition, changed, given).facts[-1].registration
     assert (received.person, received.seats[0].renewed) == ("eve", UNSET)

@@ -15,6 +15,7 @@ from veltrix.domain.event import FullRefund
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.rules.version_7 import VERSION_7
 from veltrix.domain.rules.version_8 import VERSION_8
+from veltrix.domain.rules.version_9 import VERSION_9
 
 
 @pytest.mark.parametrize(("version", "back_minor"), [(VERSION_7, 0), (VERSION_8, 30_000)])
@@ -63,6 +64,17 @@ def test_whose_money_comes_after_a_registration_was_passed_on(version, of_giver)
     given = of_decision(partition.ask(ask.Transfer(held.id, "bo", BOX), event))
     paid = recorded(partition, given, 30_000, question=PAY)
     assert [each.of_giver for each in paid.payment.money] == [of_giver]
+
+
+@pytest.mark.parametrize(("version", "of_giver"), [(VERSION_8, True), (VERSION_9, UNSET)])
+def test_a_corrected_address_passes_nothing_on(version, of_giver):
+    """The payment that somebody has begun stays theirs. Old logs still replay as they were decided."""
+    partition = under_rules(version)
+    event = paid_conference(partition)
+    held = of_decision(partition.register(event, "std"))
+    partition.ask(ask.OpenPayment(held.id, PAY), event, actor=Actor.SYSTEM)
+    corrected = of_decision(partition.ask(ask.Transfer(held.id, "right", BOX, corrects=True), event))
+    assert (corrected.payment.opened.of_giver, corrected.is_passed_on) == (of_giver, version == VERSION_8)
 
 
 @pytest.mark.parametrize(

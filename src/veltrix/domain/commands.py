@@ -174,7 +174,8 @@ class Transfer:
     """Transfer a registration or one seat to another person. The old link and ticket codes become invalid.
 
     `corrects`: it is the same person, whose address was wrong. Then `friends` are the tickets whose attendees
-    have a link to enter their own data. It stays valid.
+    have a link to enter their own data. It stays valid. `follows`: the address was corrected for something
+    that was booked with this registration (since rules version 9).
     """
 
     registration: str
@@ -183,6 +184,7 @@ class Transfer:
     seat: int | None = None
     corrects: bool | UnsetType = UNSET
     friends: tuple[int, ...] | UnsetType = UNSET
+    follows: bool | UnsetType = UNSET
 
 
 @dataclass(frozen=True, slots=True)

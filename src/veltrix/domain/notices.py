@@ -231,8 +231,7 @@ def _concerned(fact: Fact, registration: Registration) -> list[Addressee]:
     if fact.reason == DATE_CHANGED:
         return _once(_attendees(fact, registration))
     if fact.reason in _AS_NEW:
-        friends = [_attendee(NoticeKind.TICKET, registration, seat) for seat in with_new_codes(fact)]
-        return _once([_contact(_STANDING[registration.status], registration), *friends])
+        return _as_new(fact, registration)
     if fact.kind is FactKind.REGISTRATION_CHANGED and fact.seat is not None:  # by the link of that ticket
         kind = NoticeKind.TICKET if fact.reason == TICKET_CLAIMED else kind
         return [
@@ -249,6 +248,13 @@ def _concerned(fact: Fact, registration: Registration) -> list[Addressee]:
         told.extend(_attendees(fact, registration))
         return _once(told)
     return told
+
+
+def _as_new(fact: Fact, registration: Registration) -> list[Addressee]:
+    if registration.status not in ACTIVE:
+        return []  # its address only followed that of another date
+    friends = [_attendee(NoticeKind.TICKET, registration, seat) for seat in with_new_codes(fact)]
+    return _once([_contact(_STANDING[registration.status], registration), *friends])
 
 
 def with_new_codes(fact: Fact) -> list[Seat]:
@@ -384,7 +390,7 @@ def _transferred(fact: Fact, after: Registration) -> Iterator[Addressee]:
 def _wrote_invoice(registration: Registration) -> bool:
     """Whether an invoice of the present contact was written or cancelled by the last change."""
     return any(
-        each.version == registration.version and each.holder == registration.holder and not each.received
+        each.version == registration.version and registration.is_theirs(each.holder) and not each.received
         for each in registration.invoices or ()
     )
 

@@ -413,7 +413,9 @@ class Registration:
     `hold_deadline_ms` is log time. A confirmed registration has a deadline while add-ons are held: when the
     first of them is released. `invoices` has all documents about it, the oldest first. `invoice_wish` is
     there until the first of them is written. `booking` is the same for all dates that were booked together.
-    `card` is set once something became of its cards, and `visit` if it was booked with one.
+    `card` is set once something became of its cards, and `visit` if it was booked with one. `holder` rises
+    with each transfer; `corrected` are its versions that only gave the same person another address, since
+    rules version 9.
     """
 
     id: str
@@ -438,6 +440,22 @@ class Registration:
     booking: str | UnsetType = UNSET
     card: Card | UnsetType = UNSET
     visit: CardVisit | UnsetType = UNSET
+    corrected: tuple[int, ...] | UnsetType = UNSET
+
+    def held_since(self, holder: int) -> int:
+        """The first holder version of the person who had this one: 1 for the buyer."""
+        while holder in (self.corrected or ()):
+            holder -= 1
+        return holder
+
+    def is_theirs(self, holder: int) -> bool:
+        """Whether a holder version is one of the person who has the registration now."""
+        return self.held_since(holder) == self.held_since(self.holder)
+
+    @property
+    def is_passed_on(self) -> bool:
+        """Whether somebody else than its buyer has it."""
+        return not self.is_theirs(1)
 
     def set_seats(self, seats: tuple[Seat, ...]) -> None:
         """Replace the seats. If it is confirmed, its deadline follows from the add-ons that are held."""
@@ -552,4 +570,5 @@ class Registration:
             self.booking,
             self.card,
             self.visit,
+            self.corrected,
         )

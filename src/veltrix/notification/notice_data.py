@@ -12,7 +12,7 @@ from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.event import Event, EventStatus
-from veltrix.domain.facts import Fact, FactKind, NumberedFact
+from veltrix.domain.facts import ADDRESS_CORRECTED, Fact, FactKind, NumberedFact
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.notices import NoticeKind, awaits_transfer
 from veltrix.domain.registration import ACTIVE, EncryptedPayload, Registration, RegistrationStatus, Seat
@@ -350,7 +350,7 @@ def _decrypted(notice: Notice, data: _Encrypted, keys: dict[str, bytes]) -> Noti
         return NoMessage(NoticeStatus.SUPPRESSED, "the person was erased")
     numbered = data.numbered
     first = numbered.fact.registration
-    if person.listed and notice.kind == NoticeKind.CONFIRMED:
+    if person.listed and (notice.kind == NoticeKind.CONFIRMED or _is_new_link(notice.kind, numbered.fact)):
         return NoMessage(NoticeStatus.SUPPRESSED, BOOKED_TOGETHER)
     if person.quiet and first is not None and _is_quiet(notice.kind, first):
         return NoMessage(NoticeStatus.SUPPRESSED, "the organizer registered them without a mail")
@@ -361,6 +361,11 @@ def _decrypted(notice: Notice, data: _Encrypted, keys: dict[str, bytes]) -> Noti
         made.names = dict(_names(data.others, notice.event, keys))
         made.giver = data.contact if data.contact and person.of_contact else data.giver
     return made
+
+
+def _is_new_link(kind: str, fact: Fact) -> bool:
+    """Whether this notice is only about the link to a held date, after the address was corrected."""
+    return kind == NoticeKind.HELD and fact.reason == ADDRESS_CORRECTED
 
 
 def _is_quiet(kind: str, first: Registration) -> bool:

@@ -56,6 +56,7 @@ from veltrix.registration.online_payment.books import Books
 from veltrix.registration.online_payment.comparison import Comparison
 from veltrix.registration.online_payment.operations import OnlinePaymentOperations
 from veltrix.registration.online_payment.payments import OnlinePayments
+from veltrix.registration.organizer.address_following import AddressFollowing
 from veltrix.registration.organizer.all_dates import AllDates
 from veltrix.registration.organizer.answer_deletion import AnswerDeletion
 from veltrix.registration.organizer.api_keys import ApiKeys
@@ -234,7 +235,7 @@ class RegistrationService:
     ) -> list[object]:
         """Handlers of events, registrations, pages and probes, in the order of the API's description."""
         core, register = self.core, RegisterHandler(self.core, self.invoices.wish)
-        corrections = Corrections(core, registrations)
+        corrections = Corrections(core, registrations, self.following)
         own_page = self._own_page = RegistrationPages(core, pages, registrations)
         images, websites, reports = Images(core, isolation), Websites(core), Reports(core, people)
         lists = EventLists(core, pages, websites, SeriesPages(core, pages, self.series.store))
@@ -308,7 +309,10 @@ class RegistrationService:
             PersonalDataReports(core, ports, hashes, registrations, self.invoices.of_person),
         ]
         if ports.previews is not None:
-            letters, corrections = Letters(core, ports, pages), Corrections(core, registrations)
+            letters, corrections = (
+                Letters(core, ports, pages),
+                Corrections(core, registrations, self.following),
+            )
             handlers += [
                 TemplateHandlers(core, ports, ports.previews),
                 AddressChanges(core, pages, registrations, corrections, letters, ports.secret_key),
@@ -331,6 +335,11 @@ class RegistrationService:
         """Follows the dates that are booked with cards."""
         return CardVisits(self.core, RegisterHandler(self.core))
 
+    @cached_property
+    def following(self) -> AddressFollowing:
+        """Gives a corrected address to all dates of a person."""
+        return AddressFollowing(self.core, self.jobs, self.card_visits.places_of)
+
     def _event_handlers(
         self, registrations: Registrations, pages: Pages, ports: NotificationPorts | None
     ) -> list[object]:
@@ -345,6 +354,7 @@ class RegistrationService:
             operations.changes.tell = SeriesMails(core, letters).tell
             mails = BookingMails(core, letters)
             self._bookings.tell, self.all_dates.tell = mails.tell, mails.tell_done
+            self.following.tell = mails.tell_address
             self._online_payments.purchases.tell = mails.tell_done
             self._online_payments.refunds.tell = PayerMails(core, letters).tell
         dates, register = (

@@ -12,7 +12,7 @@ from veltrix.domain.codes import price_with
 from veltrix.domain.commands import AddTicket, RemoveAttendee, Transfer
 from veltrix.domain.facts import ADDRESS_CORRECTED, ERASURE, TICKET_ADDED, FactKind
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import ACTIVE, SEATED, Seat
+from veltrix.domain.registration import ACTIVE, SEATED, Registration, Seat
 from veltrix.domain.rules import passing_on, until_3
 from veltrix.domain.rules.admission import person_refused
 from veltrix.domain.rules.common import after_change, find_registration
@@ -42,6 +42,11 @@ def transfer(context: Context, body: Transfer) -> Decided:
         over_limit = person_refused(context, body.person, len(found.tickets()))
         if over_limit is not None:
             return over_limit
+    return with_address(context, body, found)
+
+
+def with_address(context: Context, body: Transfer, found: Registration) -> Decided:
+    """Give a registration the corrected address, and the contact a new link and new tickets."""
     after = after_change(context, found, person=body.person, box=body.box, holder=found.holder + 1)
     friends = body.friends or ()
     after.seats = tuple(

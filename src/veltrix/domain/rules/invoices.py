@@ -138,7 +138,7 @@ def _write_wished(event: EventState, after: Registration, now_ms: int, rules_ver
     wish, payment = after.invoice_wish, after.payment
     if wish is UNSET or wish.together:
         return
-    if after.holder > 1:
+    if after.is_passed_on:
         after.invoice_wish = UNSET
         return
     if wish.receipt is True and after.payment_state() is PaymentState.DUE:

@@ -1,17 +1,53 @@
 """Rules version 9: an invoice says “kept” only of what somebody decided to keep (`domain/invoicing.py`). It
 has a ticket once, also from an event's thousandth on. One for several dates is corrected only on request, and
-a correction stays with the buyer (`invoices.py`)."""
+a correction stays with the buyer (`invoices.py`). Somebody whose address is corrected stays the same
+holder."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from typing import Final
 
-from veltrix.domain.commands import Command
+from veltrix.domain.commands import Command, Transfer
+from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.outcomes import Decided
+from veltrix.domain.rules import by_organizer, givers, guests
+from veltrix.domain.rules.common import find_any_registration
 from veltrix.domain.rules.context import Context
 from veltrix.domain.rules.version_8 import STEPS_8
 
 VERSION_9: Final = 9
 
-STEPS_9: dict[type[Command], Callable[[Context, Command], Decided]] = {**STEPS_8}
+
+def transfer(context: Context, body: Transfer) -> Decided:
+    """Pass on as before. After a corrected address, the registration knows that the same person has it, and a
+    payment that they have begun stays theirs."""
+    if not body.corrects:
+        return givers.transfer(context, body)
+    decided = _following(context, body) if body.follows else by_organizer.transfer(context, body)
+    is_over = has_passed(context.event.event, context.now_ms)
+    for fact in decided.facts:
+        before, after = fact.previous, fact.registration
+        assert before is not None and after is not None, "it had another address"
+        after.corrected = (*(before.corrected or ()), after.holder)
+        if not (body.follows and is_over):  # else friends would get a ticket for nothing
+            guests.renew_codes(before, after)
+    return decided
+
+
+def has_passed(event: Event, now_ms: int) -> bool:
+    """Whether an event is over or cancelled, so that nobody needs a ticket for it."""
+    return event.status is EventStatus.CANCELLED or event.spec.ends_ms() <= now_ms
+
+
+def _following(context: Context, body: Transfer) -> Decided:
+    """Correct the address whatever became of the registration and its event, and however many tickets the
+    right address has: no link that went to the wrong one may stay."""
+    found = find_any_registration(context, body.registration)
+    return found if isinstance(found, Decided) else by_organizer.with_address(context, body, found)
+
+
+STEPS_9: dict[type[Command], Callable[[Context, Command], Decided]] = {
+    **STEPS_8,
+    Transfer: transfer,  # type: ignore[dict-item] # each step takes the command it is filed under
+}

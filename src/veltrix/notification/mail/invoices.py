@@ -25,7 +25,7 @@ def mailed_invoices(data: NoticeData, *, shows_balance: bool = False) -> list[In
     if not registration.invoices or data.payload is not registration.box:
         return []
     theirs = [
-        each for each in registration.invoices if each.holder == registration.holder and not each.received
+        each for each in registration.invoices if registration.is_theirs(each.holder) and not each.received
     ]
     kind = NoticeKind(data.notice.kind)
     found = [each for each in theirs if each.version == registration.version and kind not in PRESENT]

@@ -439,6 +439,12 @@ def show_seat_only(view: RegistrationView, number: int, opened: RegistrationData
     view.consents = []
 
 
+def unknown_friends(registration: Registration, person: Person, spec: EventSpec) -> tuple[int, ...]:
+    """The numbers of the tickets for which `is_unknown` holds."""
+    seats = enumerate(registration.seats)
+    return tuple(seat.number for index, seat in seats if is_unknown(registration, index, person, spec))
+
+
 def is_unknown(registration: Registration, index: int, person: Person, spec: EventSpec) -> bool:
     """Whether a friend's name or answers are missing that the organizer needs."""
     seat, tickets = registration.seats[index], registration.tickets()

@@ -246,7 +246,7 @@ class BookingOperations:
             if found is None:
                 dates.append(DateOut(date.event, None, None, None))
                 continue
-            link = core.signer.link(found.id, found.holder)
+            link = core.signer.link(found.id, 1)  # a repeated request does not get that of a later holder
             dates.append(DateOut(date.event, found.status, link, core.links.page(link)))
             amount_minor, currency = amount_minor + found.total_minor(), found.seats[0].currency
         return BookingOut(record.id, record.value.stage, amount_minor, currency, dates)

@@ -20,7 +20,7 @@ from veltrix.domain.cards import (
 from veltrix.domain.commands import CorrectCard, Withdraw
 from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import RegistrationStatus
+from veltrix.domain.registration import Registration, RegistrationStatus
 from veltrix.domain.rules.cards import CARDS
 from veltrix.domain.rules.version_8 import VERSION_8
 from veltrix.ports.access import Scope
@@ -31,6 +31,7 @@ from veltrix.registration.bodies.responses import Changed, time_of
 from veltrix.registration.cards.visits import ROUTE, Visit, VisitStage
 from veltrix.registration.cards.visits import CardVisits as Visits
 from veltrix.registration.commands.core import Core, Request
+from veltrix.registration.commands.dates_together import is_same_person
 from veltrix.registration.commands.event_cache import CachedEvent
 from veltrix.registration.http.operations import BY_REF, BY_REF_CHANGING, PUBLIC, Operation, Shape
 from veltrix.registration.http.problems import FaultAt, Problem, invalid_body
@@ -151,7 +152,9 @@ class CardOperations:
         body = await call.json(_use, self._core.settings.body_max_bytes)
         subject = await self._single.subject(call)
         request = self._core.request(call, ROUTE, subject.link)
-        return json_answer(await self._out(await self.used(subject, request, body.event)))
+        return json_answer(
+            await self._out(await self.used(subject, request, body.event), subject.registration)
+        )
 
     async def used(self, subject: Subject, request: Request, event: str) -> Record[Visit]:
         """Book a date for the holder of a card. Raises `Problem`."""
@@ -264,14 +267,15 @@ class CardOperations:
             time_of(valid_until_ms(spec, card)),
             time_of(begins_ms) if begins_ms else None,
             time_of(withdrawal_ends_ms(spec, card)) if may_withdraw(spec, card, now_ms) else None,
-            [await self._out(each) for each in found if each.id in used],
+            [await self._out(each, card) for each in found if each.id in used],
         )
 
-    async def _out(self, record: Record[Visit]) -> VisitOut:
+    async def _out(self, record: Record[Visit], card: Registration) -> VisitOut:
         value, core = record.value, self._core
         queries = core.ports.queries
         found = await queries.registration(value.registration) if value.registration else None
-        link = None if found is None or found.holder != 1 else core.signer.link(found.id, found.holder)
+        own = found is not None and await is_same_person(core, card, found)
+        link = core.signer.link(found.id, found.holder) if found is not None and own else None
         url = None if link is None else core.links.page(link)
         return VisitOut(record.id, value.date, value.stage, link, url)
 

@@ -31,6 +31,7 @@ from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
 from veltrix.registration.bodies.registrations import Contact, RegisterBody, SeatIn
 from veltrix.registration.commands.core import Core, Request
+from veltrix.registration.commands.dates_together import is_same_person
 from veltrix.registration.commands.event_cache import CachedEvent
 from veltrix.registration.http.problems import Problem
 from veltrix.registration.organizer.system_commands import SystemCommands
@@ -128,6 +129,11 @@ class CardVisits:
     async def of_card(self, organizer: str, card: str) -> list[Record[Visit]]:
         """The latest visits of a card, the newest first."""
         return await self.records.page(organizer, _PAGE, about=card)
+
+    async def places_of(self, organizer: str, card: str) -> list[str]:
+        """The ids of all registrations that were made with a card."""
+        found = await self._all(organizer, {"about": card})
+        return [each.value.registration for each in found if each.value.registration]
 
     async def admitted(self, organizer: str, card: str) -> tuple[str, ...]:
         """The visits of a card for which somebody has come in, although their dates have not begun."""
@@ -271,7 +277,7 @@ class CardVisits:
         counted = card is not None and any(each.id == record.id for each in state_of(card).uses)
         if gone and found.status in ACTIVE and not (counted and _has_come(found)):
             # The mail about the end of the card says it, unless somebody else has the date by now.
-            told = card is not None and card.holder == found.holder == 1
+            told = card is not None and await is_same_person(core, card, found)
             command = Cancel(found.id, moved=told or UNSET)
             if await self._commands.settled(date, command, "card", f"{record.id}/cancel") is None:
                 return now_ms + _SOON_MS

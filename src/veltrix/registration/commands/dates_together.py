@@ -7,12 +7,16 @@ from typing import Final, NamedTuple
 
 from msgspec import UNSET
 
+from veltrix.addresses import same_email
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.refunds import back_minor, may_return, undecided_minor
 from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.domain.transfers_back import may_owe_transfer
+from veltrix.registration.bodies.personal_data import decrypt_payloads
 from veltrix.registration.commands.core import Core
-from veltrix.registration.records.bookings import booking_records, taken_dates
+from veltrix.registration.records.bookings import Booking, booking_records, taken_dates
+from veltrix.registration.records.records import Record
+from veltrix.sealing import Person
 
 _FOLLOWED: Final = 20
 
@@ -55,17 +59,15 @@ class DatesTogether:
         date from its first holder has only that one."""
         event = (await self._core.event_cache.find(found.event)).event
         own = [DateTogether(found, event)]
-        if found.booking is UNSET or found.holder != 1:
+        if found.booking is UNSET or found.is_passed_on:
             return own
-        booking = await self._bookings.get(event.organizer, found.booking)
-        if booking is not None and booking.value.instead_of:
-            booking = await self._bookings.get(event.organizer, booking.value.instead_of)
+        booking = await self._booking(event.organizer, found.booking)
         if booking is None or len(booking.value.dates) == 1:
             return own
         dates = dict[str, DateTogether]()
         for each in booking.value.registrations():
             other = await self._now(event.organizer, each.registration)
-            if other is None or other.holder != 1:
+            if other is None or other.is_passed_on or not await is_same_person(self._core, found, other):
                 continue
             registration = found if other.id == found.id else other
             other_event = (await self._core.event_cache.find(registration.event)).event
@@ -85,6 +87,24 @@ class DatesTogether:
             and each.registration.seats[0].currency == found.seats[0].currency
             and bool(undecided_minor(each.registration)) == bool(undecided_minor(found))
         ]
+
+    async def ever_with(self, organizer: str, found: Registration) -> list[str]:
+        """The ids of a registration, of those that were booked with it, and of all taken instead."""
+        booking = None if found.booking is UNSET else await self._booking(organizer, found.booking)
+        booked = [] if booking is None else booking.value.registrations()
+        ids = list(dict.fromkeys([found.id, *(each.registration for each in booked)]))
+        for each in ids:
+            taken = await self._taken.get(organizer, each)
+            if taken is not None and taken.value.registration and taken.value.registration not in ids:
+                ids.append(taken.value.registration)  # that one may be given up, too
+        return ids
+
+    async def _booking(self, organizer: str, booking: str) -> Record[Booking] | None:
+        """A booking, or the first one if it is of a date that was taken instead."""
+        found = await self._bookings.get(organizer, booking)
+        if found is not None and found.value.instead_of:
+            return await self._bookings.get(organizer, found.value.instead_of)
+        return found
 
     async def look_again(self, found: Registration) -> None:
         """Have the dates of a booking confirmed soon, if all are paid."""
@@ -119,6 +139,21 @@ def _has_refund(found: Registration) -> bool:
     if found.status is not RegistrationStatus.CANCELLED or payment is UNSET or may_owe_transfer(found):
         return False
     return bool(payment.paid_minor or payment.returned)
+
+
+async def contact_of(core: Core, found: Registration) -> Person | None:
+    """The personal data of whoever has a registration; None if they were erased."""
+    (person,) = await decrypt_payloads(core.ports.vault, found.event, [found.box])
+    return person
+
+
+async def is_same_person(core: Core, one: Registration, other: Registration) -> bool:
+    """Whether two registrations that were booked together still have the same address, so that the link of
+    one may lead to the other. Addresses are corrected one after the other."""
+    if one.id == other.id or one.holder == other.holder == 1:
+        return True
+    first, second = await contact_of(core, one), await contact_of(core, other)
+    return first is not None and second is not None and same_email(first.email, second.email)
 
 
 def may_give_back(date: DateTogether, now_ms: int) -> bool:

@@ -161,7 +161,7 @@ class Invoices:
 
     async def wished_for(self, registration: Registration) -> Party | None:
         """Whom the invoice will name that its holder asked for with their order, until it is written."""
-        wished = await read_wish(self._core.ports.vault, registration) if registration.holder == 1 else None
+        wished = None if registration.is_passed_on else await read_wish(self._core.ports.vault, registration)
         return None if wished is None else wished.buyer
 
     async def buyer(self, registration: Registration) -> Buyer | None:
@@ -189,6 +189,7 @@ class Invoices:
                 None if invoice is None else invoice.kept_until(years),
             )
 
+        holders = {one for each in holders for one in range(registration.held_since(each), each + 1)}
         found = [
             shown(invoice, texts)
             for invoice, texts in await self.read(registration)

@@ -256,7 +256,7 @@ class InvoiceOperations:
 
 def _is_theirs(subject: Subject, invoice: Invoice) -> bool:
     """Whether somebody may see an invoice: the organizer, and the holder for whom it was written."""
-    return subject.link is None or invoice.holder == subject.registration.holder
+    return subject.link is None or subject.registration.is_theirs(invoice.holder)
 
 
 def _shown(

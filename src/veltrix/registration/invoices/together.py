@@ -38,6 +38,7 @@ from veltrix.ports.access import ApiKey
 from veltrix.registration.bodies.personal_data import decrypt_registrations
 from veltrix.registration.bodies.responses import attendee_of
 from veltrix.registration.commands.core import Core
+from veltrix.registration.commands.dates_together import is_same_person
 from veltrix.registration.http.problems import Problem
 from veltrix.registration.organizer.system_commands import SystemCommands
 from veltrix.registration.records.bookings import Booking, BookingStage, booking_records
@@ -139,6 +140,8 @@ class Together:
             return subject
         if subject.link is None and (key is None or not key.sees(first.event)):
             return subject
+        if subject.link is not None and not await is_same_person(core, subject.registration, first):
+            return subject
         entry = await core.event_cache.latest(first.event)
         if subject.link is None:
             return Subject(first, entry)
@@ -148,10 +151,10 @@ class Together:
         """The registration that has the invoice: that for the first date, unless somebody else has one of
         them now."""
         booking = await self._booking(found)
-        if booking is None or found.holder != 1:
+        if booking is None or found.is_passed_on:
             return found
         first = await self._core.ports.queries.registration(booking.dates[0].registration)
-        return found if first is None or first.holder != 1 or first.id == found.id else first
+        return found if first is None or first.is_passed_on or first.id == found.id else first
 
     async def others(self, first: Registration) -> Dates:
         """The dates that belong on an invoice of this first one; none for another one, nor for somebody who
@@ -159,16 +162,19 @@ class Together:
         booking = await self._booking(first)
         if booking is None or booking.dates[0].registration != first.id:
             return []
-        return await self._others(booking, first) if first.holder == 1 or is_shared(first) else []
+        return await self._others(booking, first) if not first.is_passed_on or is_shared(first) else []
 
     async def is_on_buyers_invoice(self, found: Registration) -> bool:
-        """Whether somebody got a date from its buyer, whose invoice for several dates has it."""
-        booking = None if found.holder == 1 else await self._booking(found)
+        """Whether somebody got a date from its buyer, whose invoice for several dates has it. So it is with
+        a date that still has the buyer's wrong address."""
+        booking = await self._booking(found)
         if booking is None:
             return False
         first = await self._core.ports.queries.registration(booking.dates[0].registration)
         holds = None if first is None else open_invoice(first)
-        if first is None or holds is None or holds.holder != 1:
+        if first is None or holds is None or first.held_since(holds.holder) != 1:
+            return False
+        if not found.is_passed_on and (first.is_passed_on or await is_same_person(self._core, found, first)):
             return False
         if first.id == found.id:
             return is_shared(first)
@@ -219,7 +225,7 @@ class Together:
         if first is None or len(booking.dates) == 1:
             return False
         wish, holds = first.invoice_wish, open_invoice(first)
-        if holds is not None and (holds.holder == 1 or is_shared(first)):
+        if holds is not None and (first.held_since(holds.holder) == 1 or is_shared(first)):
             prefix, language, box = holds.prefix, holds.language, box_of(first)
         elif wish is UNSET or booking.stage is BookingStage.RELEASED:
             return False

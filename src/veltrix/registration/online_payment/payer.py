@@ -14,7 +14,7 @@ async def payer_of(core: Core, value: PaymentRecord) -> Person | None:
     found = await core.ports.queries.registration(value.registration)
     if value.at_door or found is None:
         return None
-    same = found.person == value.person if value.person else found.holder == 1
+    same = found.person == value.person or not found.is_passed_on
     box = found.box if same else value.payer
     (person,) = await decrypt_payloads(core.ports.vault, found.event, [box])
     return person

@@ -211,6 +211,14 @@ class Jobs:
             record = await self.records.get(record.document.organizer, record.id) or record
         return record
 
+    async def hurry(self, record: Record[Job], wait_s: float) -> Record[Job]:
+        """Begin a job that was to begin later, and return it as `rested` does."""
+        if record.value.status is JobStatus.WAITING:
+            now_ms = self._core.ports.clock.now_ms()
+            record = await self.records.change(record, record.value, due_ms=now_ms) or record
+            self._wake.set()
+        return await self.rested(record, wait_s)
+
     async def find(self, key: ApiKey, job_id: str) -> Record[Job]:
         """The job, if whoever has the key may see it. Raises `Problem` unknown_job."""
         found = await self.records.get(key.organizer, job_id)

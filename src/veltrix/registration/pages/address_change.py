@@ -297,15 +297,20 @@ class AddressChanges:
             command = await self._corrections.command(body, subject, request)
         envelope = core.envelope(request, entry, command, content_of((request.route, registration.id), body))
         subject.prove(envelope)
-        outcome = await core.gateway.append_and_wait(
-            envelope, entry.partition, core.settings.wait_default_s, call.trace
-        )
+        async with self._corrections.following.after(None, registration, command):
+            outcome = await core.gateway.append_and_wait(
+                envelope, entry.partition, core.settings.wait_default_s, call.trace
+            )
         if isinstance(outcome, Settled) and outcome.decision.outcome is not Outcome.ACCEPTED:
             raise core.refused(call, outcome)
-        await self._tell(entry.event, before)
+        await self._tell(entry.event, before, for_all=await self._is_for_all(registration, wanted.seat))
         return self._link(wanted, wanted.holder + 1)
 
-    async def _tell(self, event: Event, before: Person) -> None:
+    async def _is_for_all(self, registration: Registration, seat: int | None) -> bool:
+        """Whether the new address is for other dates, too."""
+        return not seat and await self._corrections.following.has_others(registration)
+
+    async def _tell(self, event: Event, before: Person, *, for_all: bool) -> None:
         """Tell the old address, which may be a stranger's."""
         language, branding = (
             language_of(before.locale),
@@ -314,6 +319,7 @@ class AddressChanges:
         words, title = texts(language, "pages"), event.spec.title.best(before.locale)
         note = words["address_told_ask"].format(contact=branding.contact or branding.name or event.organizer)
         lead = words["address_told_lead"].format(title=title)
+        lead += f" {words['address_told_all']}" if for_all else ""
         text = LetterText(language, words["address_told_subject"], lead, note)
         await self._letters.send(event.organizer, before.email, "", text)
 
@@ -342,6 +348,7 @@ class AddressChanges:
             link=subject.link,
             redraws=f"/r/{subject.link}/address",
             present=person.email,
+            for_all=await self._is_for_all(subject.registration, subject.seat),
             sent=sent,
             under_way=status in OPEN,
             failed=status in FAILED,
@@ -360,6 +367,7 @@ class AddressChanges:
             event=event_view(pages.translated(call, event), language, self._core.ports.clock.now_ms()),
             path=f"/a/{call.params['proof']}?lang={language}",
             email=wanted.email,
+            for_all=await self._is_for_all(registration, wanted.seat),
             friends=not wanted.seat and any(seat.box for seat in registration.mailed_tickets()),
             problem=None if problem is None else problem.body(language, call.trace_id),
         )

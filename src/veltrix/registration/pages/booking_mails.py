@@ -8,14 +8,15 @@ from typing import Final
 
 from msgspec import UNSET
 
+from veltrix.domain.cards import cards_of
 from veltrix.domain.event import EventSpec
 from veltrix.domain.refunds import undecided_minor
-from veltrix.domain.registration import ACTIVE, PaymentMethod, Registration
+from veltrix.domain.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus
 from veltrix.domain.rules.bookings import awaits_payment
 from veltrix.formats import amount, day_and_time, language_of, minute, span
 from veltrix.registration.bodies.personal_data import decrypt_registrations
 from veltrix.registration.commands.core import Core
-from veltrix.registration.commands.dates_together import DateTogether
+from veltrix.registration.commands.dates_together import DateTogether, is_same_person
 from veltrix.registration.organizer.mail_trouble import MailTrouble, mail_trouble
 from veltrix.registration.pages.course_terms import BookedSpec, date_terms
 from veltrix.registration.pages.letters import LetterLink, Letters, LetterText
@@ -40,7 +41,10 @@ class BookingMails:
         that is confirmed has a mail of its own."""
         core = self._core
         found = [await core.ports.queries.registration(each.registration) for each in value.dates]
-        dates = [each for each in found if each is not None and each.status in ACTIVE and each.holder == 1]
+        dates = [
+            each for each in found if each is not None and each.status in ACTIVE and not each.is_passed_on
+        ]
+        dates = [each for each in dates if await is_same_person(core, dates[0], each)]
         unpaid = [each for each in dates if awaits_payment(each)]
         if not dates or (not unpaid and len(value.dates) <= _SINGLE):
             return
@@ -57,6 +61,16 @@ class BookingMails:
         booked = [(each.registration, each.event.spec) for each in dates]
         write = partial(self._paid, paid_minor=paid_minor) if paid_minor else self._given_back
         await self._send(organizer, booked, write, job)
+
+    async def tell_address(self, organizer: str, once: str, dates: Sequence[DateTogether]) -> None:
+        """Mail somebody whose address was corrected the new links to their card and their dates to come."""
+        now_ms = self._core.ports.clock.now_ms()
+        booked = [(each.registration, each.event.spec) for each in dates if each.stands]
+        cards = [(each, spec) for each, spec in booked if cards_of(spec, each)]
+        coming = [pair for pair in booked if pair not in cards and pair[1].ends_ms() > now_ms]
+        if cards or coming:
+            coming.sort(key=lambda pair: pair[1].starts_ms())
+            await self._send(organizer, [*cards, *coming], self._new_links, once)
 
     async def _send(
         self, organizer: str, booked: Booked, write: Callable[[Booked, str], LetterText], once: str
@@ -176,6 +190,23 @@ class BookingMails:
             else words["booking_mail_note"],
             links,
         )
+
+    def _new_links(self, booked: Booked, language: str) -> LetterText:
+        """The links that replace those which went to another address."""
+        words = texts(language, "pages")
+        links = [
+            LetterLink(self._page(each), words["booking_page"], spec.title.best(language))
+            if cards_of(spec, each)
+            else LetterLink(
+                self._page(each),
+                words["your_ticket" if each.status is RegistrationStatus.CONFIRMED else "booking_page"],
+                span(spec.starts_ms(), spec.ends_ms(), spec.time_zone, language),
+                spec.title.best(language),
+            )
+            for each, spec in booked
+        ]
+        subject = words["address_links"].format(title=_titles(booked[-1:], language))
+        return LetterText(language, subject, words["address_links_lead"], words["booking_mail_note"], links)
 
     def _page(self, registration: Registration) -> str:
         core = self._core

@@ -283,9 +283,7 @@ class BookingPages:
             return await self._page(call, values, orders=True, problem=problem)
         first = await self._core.ports.queries.registration(booking.value.dates[0].registration)
         assert first is not None, "its date was taken"
-        return self._pages.redirect(
-            call, f"/r/{self._core.signer.link(first.id, first.holder)}", "&done=register"
-        )
+        return self._pages.redirect(call, f"/r/{self._core.signer.link(first.id, 1)}", "&done=register")
 
     async def _body(self, call: Call, values: dict[str, str]) -> BookingBody:
         """What the form asks for: the same tickets and answers for every date. Raises `Problem`."""

@@ -23,7 +23,7 @@ from veltrix.domain.cards import (
     withdrawal_ends_ms,
 )
 from veltrix.domain.event import EventStatus
-from veltrix.domain.registration import PaymentState, RegistrationStatus
+from veltrix.domain.registration import PaymentState, Registration, RegistrationStatus
 from veltrix.formats import amount, day_and_time, language_of, local_time, long_day, minute
 from veltrix.ports.queries import EventView
 from veltrix.registration.bodies.personal_data import decrypt_registrations
@@ -31,6 +31,7 @@ from veltrix.registration.bodies.registrations import Contact, check_contact
 from veltrix.registration.cards.operations import BEGIN, CardOperations
 from veltrix.registration.cards.visits import Visit, VisitStage
 from veltrix.registration.commands.core import Core
+from veltrix.registration.commands.dates_together import is_same_person
 from veltrix.registration.http.operations import html_page
 from veltrix.registration.http.problems import Problem, invalid_body
 from veltrix.registration.http.requests import Answer, Call
@@ -152,8 +153,8 @@ class CardPages:
                 )
                 for each in dates
             ],
-            [await self._visit(each, language) for each in reversed(booked)],
-            [await self._visit(each, language) for each in found if each not in booked],
+            [await self._visit(each, card, language) for each in reversed(booked)],
+            [await self._visit(each, card, language) for each in found if each not in booked],
             _day(begins_ms, zone, language) if begins_ms and left else "",
             _day(withdrawal_ends_ms(spec, card) - 1, zone, language)
             if may_withdraw(spec, card, now_ms)
@@ -185,11 +186,11 @@ class CardPages:
                 break
         return found
 
-    async def _visit(self, record: Record[Visit], language: str) -> BookedVisit:
+    async def _visit(self, record: Record[Visit], card: Registration, language: str) -> BookedVisit:
         value, core = record.value, self._core
         found = await core.ports.queries.registration(value.registration) if value.registration else None
         spec = (await core.event_cache.find(value.date)).event.spec
-        own = found is not None and found.holder == 1
+        own = found is not None and await is_same_person(core, card, found)
         link = core.signer.link(found.id, found.holder) if found is not None and own else ""
         return BookedVisit(day_and_time(spec.starts_local, language), link)
 

@@ -8,6 +8,7 @@ from msgspec import UNSET
 
 from veltrix.formats import amount, day_and_time, short_day_and_time
 from veltrix.registration.commands.core import Core
+from veltrix.registration.commands.dates_together import is_same_person
 from veltrix.registration.http.operations import html_page
 from veltrix.registration.http.problems import Problem
 from veltrix.registration.http.requests import Answer, Call
@@ -77,7 +78,7 @@ class DatePages:
     async def _instead(self, call: Call, subject: Subject) -> tuple[str, str] | None:
         """When the new date is, and its link."""
         found = await self._changes.instead(subject.entry.event.organizer, subject.registration)
-        if found is None or found.holder != 1 or subject.registration.holder != 1:
+        if found is None or not await is_same_person(self._core, subject.registration, found):
             return None
         spec = (await self._core.event_cache.find(found.event)).event.spec
         when = day_and_time(spec.starts_local, self._pages.language(call))

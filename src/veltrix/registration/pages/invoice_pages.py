@@ -79,7 +79,7 @@ class InvoicePages:
         written = [
             (invoice, said)
             for invoice, said in await self._invoices.read(found)
-            if said is not None and invoice.holder == found.holder
+            if said is not None and found.is_theirs(invoice.holder)
         ]
         known = written[-1][1].buyer if written else await self._invoices.wished_for(found)
         return {

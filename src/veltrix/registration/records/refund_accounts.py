@@ -41,6 +41,11 @@ class SealedAccount(msgspec.Struct, frozen=True):
     holder: int
     entered: bool = False
 
+    def is_of(self, owner: Registration) -> bool:
+        """Whether it is that of whoever has the registration. One that was entered before the address was
+        corrected may be a stranger's, who got the link."""
+        return self.holder == owner.holder if self.entered else owner.is_theirs(self.holder)
+
 
 class RefundAccounts:
     """The accounts of registrations."""
@@ -61,9 +66,9 @@ class RefundAccounts:
 
     async def sealed(self, organizer: str, owed: Sequence[Registration]) -> dict[str, SealedAccount]:
         """The accounts of these registrations, by their ids, as far as they are known."""
-        holders = {each.id: each.holder for each in owed}
-        found = await self._records.latest(organizer, list(holders))
-        return {each.id: each.value for each in found if each.value.holder == holders[each.id]}
+        owners = {each.id: each for each in owed}
+        found = await self._records.latest(organizer, list(owners))
+        return {each.id: each.value for each in found if each.value.is_of(owners[each.id])}
 
     async def opened(self, event: str, sealed: dict[str, SealedAccount]) -> dict[str, BankAccount]:
         """These accounts, without those of people who were erased."""

@@ -3,22 +3,23 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from contextlib import AbstractAsyncContextManager
 from dataclasses import replace
-from typing import Annotated, Final, TypeVar
+from typing import Annotated, Final, Protocol, TypeVar
 
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.addresses import canonical_email, cleaned_email, same_email
 from veltrix.domain import limits
-from veltrix.domain.commands import ChangeAnswers, Transfer
+from veltrix.domain.commands import ChangeAnswers, Command, Transfer
 from veltrix.domain.event import Form, QuestionScope
 from veltrix.domain.languages import tag_of
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import Registration
 from veltrix.domain.rules.version_7 import VERSION_7
 from veltrix.domain.rules.version_8 import VERSION_8
-from veltrix.ports.access import Scope
+from veltrix.ports.access import ApiKey, Scope
 from veltrix.registration.bodies.personal_data import decrypt_registrations
 from veltrix.registration.bodies.registrations import (
     UNANSWERED,
@@ -41,7 +42,7 @@ from veltrix.registration.bodies.registrations import (
     check_texts,
     consents_of,
 )
-from veltrix.registration.bodies.responses import Changed, is_unknown, time_of
+from veltrix.registration.bodies.responses import Changed, time_of, unknown_friends
 from veltrix.registration.commands.core import Core, Request
 from veltrix.registration.http.operations import BY_REF_CHANGING, PUBLIC, Operation, Shape
 from veltrix.registration.http.problems import FaultAt, Problem, invalid_body
@@ -102,12 +103,25 @@ _decoder = msgspec.json.Decoder(ChangeBody)
 _EXAMPLE: Final = {"contact": {"name": "Ada King"}}
 
 
+class Following(Protocol):
+    """Gives a corrected address to what was booked with a registration."""
+
+    async def has_others(self, found: Registration) -> bool:
+        """Whether there is anything."""
+
+    def after(
+        self, key: ApiKey | None, found: Registration, command: Command
+    ) -> AbstractAsyncContextManager[None]:
+        """The block in which to send a command that may correct an address."""
+
+
 class Corrections:
     """The handler for changes to personal data."""
 
-    def __init__(self, core: Core, registrations: Registrations) -> None:
+    def __init__(self, core: Core, registrations: Registrations, following: Following) -> None:
         self._core = core
         self._registrations = registrations
+        self.following = following
 
     @Operation(
         "PATCH",
@@ -116,7 +130,8 @@ class Corrections:
         "Change names and answers",
         PUBLIC,
         "Omitted fields stay as they are. Organizers can correct the contact's e-mail address: the link and"
-        " the tickets that went to the wrong one stop working, and the right one gets new ones.",
+        " the tickets that went to the wrong one stop working, and the right one gets new ones. That holds"
+        " for all dates that were booked together, and for a card with its visits.",
         scope=Scope.WRITE,
         open_to=Who.HOLDER,
         keyed=True,
@@ -143,7 +158,8 @@ class Corrections:
         subject = await self._registrations.subject(call)
         request = self._registrations.request(call, "PATCH", "", subject)
         command = await self.command(body, subject, request)
-        return await self._registrations.ask(call, request, subject, command, body)
+        async with self.following.after(call.key, subject.registration, command):
+            return await self._registrations.ask(call, request, subject, command, body)
 
     async def command(self, body: ChangeBody, subject: Subject, request: Request) -> ChangeAnswers | Transfer:
         """The command for the changes. Raises `Problem`."""
@@ -167,11 +183,7 @@ class Corrections:
         if not same_email(person.email, before.email):
             await core.rules.require(subject.entry.partition, VERSION_7)
             theirs = subject.entry.hashes.person(canonical_email(person.email) or "")
-            friends = tuple(
-                seat.number
-                for index, seat in enumerate(subject.registration.seats)
-                if is_unknown(subject.registration, index, before, event.spec)
-            )
+            friends = unknown_friends(subject.registration, before, event.spec)
             known = friends and await core.rules.adopted(subject.entry.partition, VERSION_8)
             return Transfer(
                 subject.registration.id, theirs, box, corrects=True, friends=friends if known else UNSET
