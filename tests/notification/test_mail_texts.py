@@ -631,3 +631,10 @@ def test_a_ticket_can_be_kept_in_a_wallet():
     assert offered == {NoticeKind.CONFIRMED}
     assert "/wallet" in rendered(notice_data(NoticeKind.CONFIRMED), able).html
     assert "/wallet" not in rendered(notice_data(NoticeKind.CONFIRMED)).text
+
+
+@pytest.mark.parametrize("kind", sorted(TEMPLATED))
+def test_a_german_mail_goes_on_in_small_letters_after_the_greeting(kind):
+    """Unless it begins with a noun, a name, or the polite address."""
+    first = rendered(notice_data(kind, ANNA)).text.splitlines()[2].split()[0].rstrip(",")
+    assert first.islower() or first in {"Sie", "Ihr", "Ihre", "Geld", "Ada", "Anna"}
