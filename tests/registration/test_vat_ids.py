@@ -2,7 +2,8 @@
 
 import pytest
 
-from veltrix.registration.bodies.vat_ids import read_vat_id
+from veltrix.registration.bodies.registrations import Buyer, check_lines
+from veltrix.registration.bodies.vat_ids import EXAMPLES, read_vat_id
 
 
 @pytest.mark.parametrize(
@@ -38,3 +39,19 @@ def test_what_people_type(text, country, written):
 def test_what_is_no_vat_id(text, country):
     """It has no digit, or not those that IDs of its country have."""
     assert read_vat_id(text, country) is None
+
+
+@pytest.mark.parametrize(
+    ("text", "country", "begins"),
+    [("123", "AT", "ATU"), ("1", "GR", "EL"), ("FR1", "DE", "FR"), ("none", "CH", "CHE"), ("none", "US", "")],
+)
+def test_the_example_is_of_the_country(text, country, begins):
+    """That of the ID if it names one, else that of the address. An unknown one has no example."""
+    [fault] = check_lines("", Buyer(vat_id=text, country=country))
+    example = fault.params["example"]
+    assert example.startswith(begins) and bool(example) == bool(begins)
+
+
+def test_the_examples_are_valid():
+    """So that nobody copies a wrong form."""
+    assert {country: read_vat_id(each, country) for country, each in EXAMPLES.items()} == EXAMPLES

@@ -23,7 +23,7 @@ from veltrix.domain.countries import COUNTRIES
 from veltrix.domain.event import Form, Question, QuestionKind, QuestionScope
 from veltrix.domain.languages import tag_of
 from veltrix.domain.registration import PaymentMethod
-from veltrix.registration.bodies.vat_ids import read_vat_id
+from veltrix.registration.bodies.vat_ids import example_for, read_vat_id
 from veltrix.registration.http.problems import FaultAt, Problem
 from veltrix.sealing import Answer, Attendee, Consent, Person
 from veltrix.text import is_broken, shows
@@ -211,7 +211,9 @@ def check_lines(pointer: str, body: msgspec.Struct) -> Iterator[FaultAt]:
         yield FaultAt(f"{pointer}/country", "no_choice")
     vat_id = getattr(body, "vat_id", "").strip()
     if vat_id and read_vat_id(vat_id, country) is None:
-        yield FaultAt(f"{pointer}/vat_id", "no_vat_id")
+        example = example_for(vat_id, country)
+        code = "no_vat_id_like" if example else "no_vat_id"
+        yield FaultAt(f"{pointer}/vat_id", code, {"example": example})
 
 
 def check_line(pointer: str, text: str) -> Iterator[FaultAt]:

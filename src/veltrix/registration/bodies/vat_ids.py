@@ -25,6 +25,28 @@ _OTHERS: Final[dict[str, tuple[str, Callable[[str], str]]]] = {
     "NO": ("^NO|MVA$", norwegian.validate),
 }
 """What does not belong to the number, and what checks it."""
+EXAMPLES: Final = {
+    each[:2]: each
+    for each in (
+        "ATU12345675", "BE0123456749", "BG123456786", "CY10345678D", "CZ12345679",
+        "DE123456788", "DK12345674", "EE103456784", "EL123456783", "ESB12345674",
+        "FI12345671", "FR11123456782", "HR12345678903", "HU12345676", "IE1234567T",
+        "IT12345670017", "LT123456715", "LU12345613", "LV40123456783", "MT12345634",
+        "NL123456782B01", "PL1234567819", "PT503456780", "RO12345674", "SE123456789701",
+        "SI12345679", "SK2023456710", "GB123456727", "CHE-123.456.788", "NO123456785MVA",
+    )
+}  # fmt: skip
+"""Made-up IDs with the right check digits, by what they begin with."""
+
+
+def example_for(text: str, country: str) -> str:
+    """How the VAT ID looks that somebody tried to type, with an address in `country`; empty if unknown."""
+    typed = text.strip()[:2].upper() if any(each.isdigit() for each in text) else ""
+    return EXAMPLES.get(typed) or EXAMPLES.get(_prefix_of(country), "")
+
+
+def _prefix_of(country: str) -> str:
+    return "EL" if country == _GREECE else country
 
 
 def read_vat_id(text: str, country: str) -> str | None:
@@ -33,7 +55,7 @@ def read_vat_id(text: str, country: str) -> str | None:
     number = _SEPARATORS.sub("", text).upper()
     if not any(each.isdigit() for each in number):
         return None
-    home = "EL" if country == _GREECE else country
+    home = _prefix_of(country)
     prefix = number[:2]
     known = {*_EUROPEAN, *_OTHERS, _BRITISH}
     if prefix in known:
