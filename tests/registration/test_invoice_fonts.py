@@ -11,10 +11,10 @@ from msgspec import structs
 from tests.engines import unavailable
 from tests.registration.test_electronic_invoices import SELLER, any_invoice
 from tests.registration.test_invoices import words
-from veltrix.ports.branding import NO_BRANDING
 from veltrix.registration.invoices.content import Party
 from veltrix.registration.invoices.drawing import draw_one, template
-from veltrix.registration.invoices.sheet import look_of, sheet_of
+from veltrix.registration.invoices.looks import shown_of
+from veltrix.registration.invoices.sheet import sheet_of
 
 NAMES = {
     "Chinese": "王小明",
@@ -34,7 +34,7 @@ def drawn(buyer, *, fonts=True):
     invoice, texts = any_invoice(Random(3))
     texts = structs.replace(texts, seller=SELLER, buyer=Party(buyer, city="X", country="DE"))
     compiler = typst.Compiler(ignore_system_fonts=not fonts)
-    return draw_one(compiler, template(), look_of(NO_BRANDING, None), sheet_of(invoice, texts))
+    return draw_one(compiler, template(), shown_of(), sheet_of(invoice, texts))
 
 
 @pytest.mark.parametrize("script", NAMES)

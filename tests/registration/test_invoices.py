@@ -234,6 +234,8 @@ async def test_an_erased_person_keeps_invoices_until_the_law_allows(monkeypatch)
         assert erased.json()["not_returned"] == [owed]
         path = f"/v1/registrations/{registration}/invoices"
         assert (await house.organizer.get(f"{path}/1/pdf")).status_code == 200
+        _, [payment], *_ = await sheets_of_month(house)
+        assert payment[2] == "Erased person"
         now_ms = SystemClock().now_ms()
         monkeypatch.setattr(SystemClock, "now_ms", lambda _: now_ms + 9 * 366 * 86_400_000)
         assert await house.service.invoices.keys.sweep() == 1
@@ -499,6 +501,7 @@ async def test_the_form_has_the_company_of_the_order():
         link = (await house.register(event, person("Ada") | {"invoice": COMPANY})).json()["link"]
         page = (await house.public.get(f"/r/{link}")).text
         assert f'value="{COMPANY["name"]}"' in page
+        assert "comes with the confirmation" in page and "Get it now" in page and "Get an invoice" not in page
 
 
 async def test_practice_makes_no_invoice_and_no_money_for_the_books():
@@ -875,3 +878,15 @@ async def test_the_organizer_corrects_a_wrong_tax_rate():
             False,
         ]
         assert len((await invoiced(house, registration))["items"]) == 3
+
+
+async def test_people_ask_until_six_months_after_the_event(monkeypatch):
+    """To the end of that day where it took place. Then the page says whom to ask."""
+    async with a_business() as (house, event):
+        _, link = await registered(house, event)
+        ends = datetime(2031, 11, 2, tzinfo=ZoneInfo("Europe/Berlin"))
+        for seconds, is_over in ((-1, False), (1, True)):
+            now_ms = round(ends.timestamp() + seconds) * 1000
+            monkeypatch.setattr(SystemClock, "now_ms", lambda _, now_ms=now_ms: now_ms)
+            page = (await house.public.get(f"/r/{link}")).text
+            assert ("Get an invoice" not in page, "please ask the organizer" in page) == (is_over, is_over)

@@ -15,10 +15,10 @@ from tests.engines import unavailable
 from tests.registration.test_electronic_invoices import any_invoice
 from tests.registration.test_invoice_fonts import NAMES
 from veltrix.formats import LANGUAGES
-from veltrix.ports.branding import NO_BRANDING
 from veltrix.registration.invoices.content import Party
 from veltrix.registration.invoices.drawing import draw_one, template
-from veltrix.registration.invoices.sheet import look_of, sheet_of
+from veltrix.registration.invoices.looks import shown_of
+from veltrix.registration.invoices.sheet import sheet_of
 
 HERE = Path(__file__).parent / "verapdf"
 ENGINES = Path(__file__).parents[2] / ".engines"
@@ -59,7 +59,7 @@ def test_verapdf_finds_nothing(tmp_path):
             texts = structs.replace(texts, buyer=Party(name, city="Wien", country="AT"))
             sheet = sheet_of(replace(invoice, language=language), texts)
             files.append(tmp_path / f"{language}-{len(files)}.pdf")
-            files[-1].write_bytes(draw_one(compiler, template(), look_of(NO_BRANDING, None), sheet))
+            files[-1].write_bytes(draw_one(compiler, template(), shown_of(), sheet))
     wrong = tmp_path / "wrong.pdf"
     wrong.write_bytes(files[0].read_bytes().replace(b"fx:ConformanceLevel", b"fx:ConformanceLevle"))
     found = broken_rules([*files, wrong])

@@ -14,7 +14,7 @@ from typing import Protocol
 class Document:
     """An encrypted record. `organizer`, `kind` and `id` identify it.
 
-    `about` is the id of the event, registration or member that it belongs to. From `due_ms` on, somebody
+    `about` is the event, registration, member or image that it belongs to. From `due_ms` on, somebody
     should work on it, and from `expires_ms` on it is deleted; 0 is never. `version` counts changes from 1.
     """
 

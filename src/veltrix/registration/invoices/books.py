@@ -9,6 +9,7 @@ import asyncio
 import io
 import zipfile
 from collections.abc import AsyncIterator, Iterator, Sequence
+from itertools import chain
 from typing import Annotated, Any, Final
 
 import msgspec
@@ -157,17 +158,14 @@ class InvoiceBooks:
     ) -> AsyncIterator[bytes]:
         """The workbook, and the files of all documents. Two processes draw at the same time."""
         sink = _Sink()
-        looks: dict[str, dict[str, Any]] = {}
         with zipfile.ZipFile(sink, "w") as archive:
             archive.writestr(f"{name}.xlsx", workbook)
             for some in _portions(month.documents):
                 await running.give_way()
-                event = some[0][0].event
-                if event.id not in looks:
-                    looks = {event.id: await self._operations.look(event)}
                 drawings = [await _sheets(part) for part in some]
+                looks = await self._operations.looks(some[0][0].event, chain(*drawings))
                 drawn = await asyncio.gather(
-                    *(draw(self._isolation, looks[event.id], part, background=True) for part in drawings)
+                    *(draw(self._isolation, looks, part, background=True) for part in drawings)
                 )
                 for part, sheets, pdfs in zip(some, drawings, drawn, strict=True):
                     kept = [each.invoice for each in part if each.texts is not None]

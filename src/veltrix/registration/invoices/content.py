@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+from calendar import monthrange
 from collections.abc import Sequence
-from datetime import date
+from datetime import date, timedelta
 from typing import Final
 
 import msgspec
 from msgspec import UNSET
 
+from veltrix.domain import limits
 from veltrix.domain.countries import WITHOUT_POSTCODES
+from veltrix.domain.event import EventSpec, instant_ms
 from veltrix.domain.invoicing import needs_address
 from veltrix.domain.payment_reference import payment_reference
 from veltrix.domain.registration import EncryptedPayload, Invoice, InvoiceLine, PaymentMethod, Registration
@@ -56,6 +59,13 @@ class Account(msgspec.Struct, omit_defaults=True):
     reference: str = ""
 
 
+class Look(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The organizer's colour, and the path of their logo if they have one."""
+
+    colour: str
+    logo: str = ""
+
+
 class InvoiceTexts(msgspec.Struct, omit_defaults=True):
     """What is sealed with an invoice.
 
@@ -63,6 +73,8 @@ class InvoiceTexts(msgspec.Struct, omit_defaults=True):
     For an invoice that came with the order, `places` has them in the order of the tickets instead.
     `deductible`: a receipt says which part of the price is a gift. `at_door`: it is paid there.
     `paid_on` is the day of the last payment for a receipt; with `WITH_IT`, that of the first document.
+    `both_countries`: a buyer abroad reads the seller's country too. Documents of version 0.5 and before have
+    neither that nor a `look`.
     """
 
     seller: Party
@@ -76,6 +88,8 @@ class InvoiceTexts(msgspec.Struct, omit_defaults=True):
     places: list[str] = []
     at_door: bool = False
     paid_on: str = ""
+    both_countries: bool = False
+    look: Look | None = None
 
 
 _decoder = msgspec.json.Decoder(InvoiceTexts)
@@ -143,6 +157,16 @@ def _open(box: EncryptedPayload, event: str, key: bytes | None) -> InvoiceTexts 
     except (PayloadBroken, msgspec.DecodeError) as error:
         _log.error("invoice_broken", key=box.key_id, error=str(error))
         return None
+
+
+def asking_ends_ms(spec: EventSpec) -> int:
+    """Until when people get an invoice themselves: the end of the same day, some months after the event."""
+    if spec.ends_ms() > limits.CLOCK_MAX_MS:  # there may be no such day
+        return spec.ends_ms()
+    last = date.fromisoformat(spec.ends_local.partition("T")[0])
+    year, month = divmod(last.year * 12 + last.month - 1 + limits.INVOICE_MONTHS, 12)
+    day = date(year, month + 1, min(last.day, monthrange(year, month + 1)[1]))
+    return instant_ms(f"{day + timedelta(days=1)}T00:00", spec.time_zone)
 
 
 def owed_minor(invoice: Invoice) -> int:

@@ -26,6 +26,7 @@ _ID: Final = "details"
 
 class InvoiceDetails(msgspec.Struct, forbid_unknown_fields=True):
     """Who writes your invoices. With `receipts`, people get receipts, which are no tax invoices.
+    They show VAT all the same for tickets that have a `tax_percent`.
 
     `exempt` is why no tax is due for tickets without one, and `note` stands below every invoice. With
     `deductible`, receipts say which part of the price is a gift.

@@ -1,13 +1,13 @@
 """Draws invoices as PDF/A-3 with the electronic invoice inside, in a process of their own.
 
-An invoice is drawn from what is frozen, so it always looks the same, but for the organizer's logo and colour.
+An invoice is drawn from what is frozen, so it always looks the same.
 """
 
 from __future__ import annotations
 
 import re
 import unicodedata
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from importlib.resources import files
@@ -18,6 +18,7 @@ import msgspec
 from veltrix.domain import limits
 from veltrix.ports.isolation import Isolation, TaskFailed
 from veltrix.registration.http.problems import Problem
+from veltrix.registration.invoices.content import Look
 from veltrix.registration.invoices.electronic import FILE_NAME
 from veltrix.registration.printing.typesetting import PDF_LIMITS
 
@@ -49,27 +50,32 @@ _PROPERTIES: Final = {
 
 
 class Drawing(msgspec.Struct):
-    """An invoice to draw: what the template shows, its date, and the electronic invoice, if it has one."""
+    """An invoice to draw: what the template shows, its date, its electronic form if any, and its look."""
 
     data: dict[str, Any]
     date: str
     xml: str = ""
+    look: Look | None = None
+
+
+Looks = Mapping[Look | None, dict[str, Any]]
+"""What the template shows for each look. Many invoices share one, and a logo is long."""
 
 
 class _Order(msgspec.Struct):
-    """Invoices of one organizer, and what all of them show."""
+    """Invoices of one organizer, and their `Looks`."""
 
-    shared: dict[str, Any]
+    looks: list[tuple[Look | None, dict[str, Any]]]
     drawings: list[Drawing]
 
 
 async def draw(
-    isolation: Isolation, shared: dict[str, Any], drawings: Sequence[Drawing], *, background: bool = False
+    isolation: Isolation, looks: Looks, drawings: Sequence[Drawing], *, background: bool = False
 ) -> list[bytes]:
     """The PDF of each invoice. In the `background`, everything else comes first. Raises `Problem`."""
 
     async def content() -> AsyncIterator[bytes]:
-        yield msgspec.json.encode(_Order(shared, list(drawings)))
+        yield msgspec.json.encode(_Order(list(looks.items()), list(drawings)))
 
     try:
         with await isolation.run(
@@ -87,7 +93,8 @@ def write_invoices(source: BinaryIO, target: BinaryIO, _folder: str) -> None:
 
     order = msgspec.json.decode(source.read(), type=_Order)
     compiler, source_text = typst.Compiler(), template()  # it reads the fonts once
-    drawn = [draw_one(compiler, source_text, order.shared, each) for each in order.drawings]
+    looks = dict(order.looks)
+    drawn = [draw_one(compiler, source_text, looks[each.look], each) for each in order.drawings]
     target.write(msgspec.json.encode([len(each) for each in drawn]) + b"\n")
     target.writelines(drawn)
 

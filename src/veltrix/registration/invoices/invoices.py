@@ -39,12 +39,14 @@ from veltrix.registration.invoices.content import (
     Account,
     InvoiceTexts,
     Party,
+    asking_ends_ms,
     buyer_of,
     read_texts,
     read_wish,
 )
 from veltrix.registration.invoices.details import DetailsOperations, InvoiceDetails
 from veltrix.registration.invoices.keeping import InvoiceKeys
+from veltrix.registration.invoices.looks import present_look
 from veltrix.registration.invoices.reviews import Reviews
 from veltrix.registration.invoices.series import SeriesOperations
 from veltrix.registration.invoices.together import Together, has_present_days
@@ -113,7 +115,8 @@ class Invoices:
                 return  # it was neither moved nor cancelled since
         prefix = await self.series.of(entry.event)
         key_id, key = core.reserve.take_now() or await core.reserve.take()
-        await self.keys.keep(entry.event.organizer, found, key_id)
+        texts.look = await present_look(core.brandings, entry.event)
+        await self.keys.keep(entry.event.organizer, found, key_id, texts.look.logo)
         nonce, plain = core.random_bytes.token(NONCE_BYTES), msgspec.json.encode(texts)
         box = seal_content(plain, key, nonce, entry.event.id, found.id, key_id)
         lines, paid_minor = others.lines or UNSET, others.paid_minor or UNSET
@@ -147,7 +150,8 @@ class Invoices:
             texts.places.append((seat.attendee or body.contact).name.strip())
         prefix = await self.series.of(event)
         key_id, key = core.reserve.take_now() or await core.reserve.take()
-        await self.keys.keep_wish(event, command, key_id)
+        texts.look = await present_look(core.brandings, event)
+        await self.keys.keep_wish(event, command, key_id, texts.look.logo)
         nonce, plain = core.random_bytes.token(NONCE_BYTES), msgspec.json.encode(texts)
         box = seal_content(plain, key, nonce, event.id, command, key_id)
         return InvoiceWish(
@@ -233,12 +237,14 @@ class Invoices:
             return False
         if await self.together.is_on_buyers_invoice(subject.registration):
             return False
+        return not await self.is_too_late(subject)
+
+    async def is_too_late(self, subject: Subject) -> bool:
+        """Whether the event, or the last of several dates, was so long ago that only the organizer writes
+        invoices."""
         others = await self.together.others(subject.registration)
         entries = [subject.entry, *[await self._core.event_cache.find(each.event) for _, each in others]]
-        ends_ms = (
-            max(each.event.spec.ends_ms() for each in entries) + limits.INVOICE_MONTHS * 30 * limits.DAY_MS
-        )
-        return self._core.ports.clock.now_ms() < ends_ms
+        return self._core.ports.clock.now_ms() >= max(asking_ends_ms(each.event.spec) for each in entries)
 
 
 def _is_right(
@@ -304,4 +310,5 @@ def _texts(details: InvoiceDetails, buyer: Buyer, contact: str) -> InvoiceTexts:
         details.deductible,
         details.exempt,
         details.note,
+        both_countries=True,
     )

@@ -9,7 +9,6 @@ import asyncio
 from collections.abc import Iterable
 from datetime import UTC, datetime
 
-import msgspec
 from msgspec import UNSET
 
 from veltrix.domain import limits
@@ -21,18 +20,12 @@ from veltrix.ports.errors import PortError
 from veltrix.registration.commands.core import Core
 from veltrix.registration.commands.event_cache import CachedEvent
 from veltrix.registration.http.problems import Problem
+from veltrix.registration.invoices.content import asking_ends_ms
 from veltrix.registration.organizer.system_commands import SystemCommands
-from veltrix.registration.records.records import Record, Records
+from veltrix.registration.records.invoice_keys import KeptKey, invoice_key_records
+from veltrix.registration.records.records import Record
 
 _log = get_logger("registration")
-
-
-class KeptKey(msgspec.Struct):
-    """The registration whose invoices a key protects, or the command that makes it. The record's id is that
-    of the key."""
-
-    registration: str = ""
-    command: str = ""
 
 
 class InvoiceKeys:
@@ -41,11 +34,11 @@ class InvoiceKeys:
     def __init__(self, core: Core) -> None:
         self._core = core
         ports = core.ports
-        self._records = Records(ports.documents, core.signer, ports.entropy, "invoice_key", KeptKey)
+        self._records = invoice_key_records(ports.documents, core.signer, ports.entropy)
         self._commands = SystemCommands(core)
 
-    async def keep(self, organizer: str, registration: Registration, key_id: str) -> None:
-        """Remember when the key of a new invoice ends."""
+    async def keep(self, organizer: str, registration: Registration, key_id: str, logo: str) -> None:
+        """Remember when the key of a new invoice ends, and the path of its logo."""
         now_ms = self._core.ports.clock.now_ms()
         year = datetime.fromtimestamp(now_ms / 1000, UTC).year
         record = self._records.new(
@@ -54,16 +47,19 @@ class InvoiceKeys:
             KeptKey(registration.id),
             now_ms,
             event=registration.event,
+            about=logo,
             due_ms=_end_ms(year + self._core.settings.invoice_years),
         )
         await self._records.add(record)
 
-    async def keep_wish(self, event: Event, command: str, key_id: str) -> None:
+    async def keep_wish(self, event: Event, command: str, key_id: str, logo: str) -> None:
         """Remember the key of an invoice that is only written when there is something to pay for."""
-        ends_ms = event.spec.ends_ms() + limits.INVOICE_MONTHS * 30 * limits.DAY_MS
+        ends_ms = asking_ends_ms(event.spec)
         value, now_ms = KeptKey(command=command), self._core.ports.clock.now_ms()
         await self._records.add(
-            self._records.new(event.organizer, key_id, value, now_ms, event=event.id, due_ms=ends_ms)
+            self._records.new(
+                event.organizer, key_id, value, now_ms, event=event.id, about=logo, due_ms=ends_ms
+            )
         )
 
     async def forget_wish(self, registration: Registration) -> None:

@@ -11,7 +11,8 @@ from collections import OrderedDict
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import date
-from typing import Any, Final
+from functools import partial
+from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
@@ -27,8 +28,9 @@ from veltrix.ports.isolation import Isolation
 from veltrix.ports.system import Entropy
 from veltrix.ports.vault import Vault
 from veltrix.registration.invoices.content import InvoiceTexts, lacks_address, read_texts
-from veltrix.registration.invoices.drawing import Drawing, draw
-from veltrix.registration.invoices.sheet import look_of, sheet_of
+from veltrix.registration.invoices.drawing import Drawing, Looks, draw
+from veltrix.registration.invoices.looks import looks_of
+from veltrix.registration.invoices.sheet import sheet_of
 from veltrix.registration.organizer.images import images_of, read_image
 from veltrix.texts import texts
 
@@ -61,7 +63,7 @@ class MailedInvoices:
         isolation: Isolation,
     ) -> None:
         self._vault = vault
-        self._images = images_of(documents, signer, entropy)
+        self._read_image = partial(read_image, images_of(documents, signer, entropy))
         self._brandings = brandings
         self._isolation = isolation
         self._waiting: OrderedDict[str, _Wanted] = OrderedDict()
@@ -113,9 +115,6 @@ class MailedInvoices:
 
     async def _files(self, some: Sequence[_Wanted]) -> list[list[Attachment]]:
         """The files of each mail. If they cannot be drawn together, each is tried alone."""
-        event = some[0].event
-        branding = await self._brandings.find(event.organizer, event.id)
-        look = look_of(branding, await read_image(self._images, branding.logo))
         said = await read_texts(self._vault, [each.registration for each in some])
         sheets, said_of = list[tuple[_Wanted, Invoice, Drawing]](), dict[str, InvoiceTexts]()
         for wanted, theirs in zip(some, said, strict=True):
@@ -123,7 +122,9 @@ class MailedInvoices:
                 if says is not None and invoice in wanted.invoices:
                     sheets.append((wanted, invoice, sheet_of(invoice, says)))
                     said_of[invoice.name] = says
-        drawn = await self._drawings(look, [each for _, _, each in sheets])
+        drawings = [each for _, _, each in sheets]
+        looks = await looks_of(self._brandings, self._read_image, some[0].event, drawings)
+        drawn = await self._drawings(looks, drawings)
         files: dict[str, list[Attachment]] = {each.notice: [] for each in some}
         for (wanted, invoice, sheet), pdf in zip(sheets, drawn, strict=True):
             name, notes = f"{invoice.name}.pdf", _notes(wanted.registration, invoice, said_of[invoice.name])
@@ -132,12 +133,12 @@ class MailedInvoices:
             )
         return list(files.values())
 
-    async def _drawings(self, look: dict[str, Any], sheets: Sequence[Drawing]) -> list[bytes]:
+    async def _drawings(self, looks: Looks, sheets: Sequence[Drawing]) -> list[bytes]:
         try:
-            return await draw(self._isolation, look, sheets)
+            return await draw(self._isolation, looks, sheets)
         except Exception as error:
             if len(sheets) > 1:
-                return [(await self._drawings(look, [sheet]))[0] for sheet in sheets]
+                return [(await self._drawings(looks, [sheet]))[0] for sheet in sheets]
             _log.warning("invoice_not_drawn", invoice=sheets[0].data["title"], error=type(error).__name__)
             return [b""]
 

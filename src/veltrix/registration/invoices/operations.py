@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from http import HTTPStatus
-from typing import Any, Final
+from typing import Final
 
 import msgspec
 from msgspec import UNSET
@@ -23,10 +24,11 @@ from veltrix.registration.http.problems import Problem
 from veltrix.registration.http.requests import Answer, Call, json_answer
 from veltrix.registration.http.who import Who
 from veltrix.registration.invoices.content import InvoiceTexts, buyer_of, lacks_address
-from veltrix.registration.invoices.drawing import draw
+from veltrix.registration.invoices.drawing import Drawing, Looks, draw
 from veltrix.registration.invoices.electronic import has_electronic
 from veltrix.registration.invoices.invoices import Invoices
-from veltrix.registration.invoices.sheet import electronic_of, look_of, sheet_of
+from veltrix.registration.invoices.looks import looks_of
+from veltrix.registration.invoices.sheet import electronic_of, sheet_of
 from veltrix.registration.invoices.together import Standing
 from veltrix.registration.organizer.images import Images
 from veltrix.registration.printing.typesetting import PDF, pdf_answer
@@ -71,13 +73,14 @@ class InvoiceList(msgspec.Struct):
     """The invoices of a registration, the oldest first. `may_ask`: people can get one themselves now.
 
     `total_minor` is what a new one would be over; 0 if there is nothing to pay for. `needs_address`: then it
-    needs the buyer's address.
+    needs the buyer's address. `receipts`: it would be a receipt.
     """
 
     items: list[InvoiceOut]
     may_ask: bool
     total_minor: int
     needs_address: bool
+    receipts: bool
 
 
 _decoder = msgspec.json.Decoder(InvoiceIn)
@@ -188,8 +191,9 @@ class InvoiceOperations:
             raise Problem("overloaded").retry_after(5)
         self._drawing += 1
         try:
-            look = await self.look(subject.entry.event)
-            (drawn,) = await unless_gone(call, draw(self._isolation, look, [sheet_of(invoice, texts)]))
+            sheets = [sheet_of(invoice, texts)]
+            looks = await self.looks(subject.entry.event, sheets)
+            (drawn,) = await unless_gone(call, draw(self._isolation, looks, sheets))
         finally:
             self._drawing -= 1
         return pdf_answer(drawn, invoice.name)
@@ -216,11 +220,9 @@ class InvoiceOperations:
         name = b"content-disposition", f'attachment; filename="{invoice.name}.xml"'.encode()
         return Answer(200, written, [name], _XML.encode())
 
-    async def look(self, event: Event) -> dict[str, Any]:
-        """How the event's invoices look."""
-        branding = await self._core.brandings.find(event.organizer, event.id)
-        logo = await self._images.content(branding.logo) if branding.logo else None
-        return look_of(branding, logo)
+    async def looks(self, event: Event, drawings: Iterable[Drawing]) -> Looks:
+        """How these invoices of an event look."""
+        return await looks_of(self._core.brandings, self._images.content, event, drawings)
 
     async def _list(self, subject: Subject) -> InvoiceList:
         found = await self._invoices.read(subject.registration)
@@ -233,11 +235,13 @@ class InvoiceOperations:
             if _is_theirs(subject, invoice)
         ]
         total_minor = await self._invoices.total_minor(subject)
+        details = await self._invoices.details.offered(subject.entry.event.organizer)
         return InvoiceList(
             shown,
             await self._invoices.may_ask(subject),
             total_minor,
             await self._invoices.needs_address(subject),
+            details is not None and details.receipts,
         )
 
     async def _subject(self, call: Call) -> Subject:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from datetime import date
-from typing import Any, Final
+from typing import Any
 
 import msgspec
 from msgspec import UNSET
@@ -13,14 +13,11 @@ from msgspec import UNSET
 from veltrix.domain.invoicing import rate_sums
 from veltrix.domain.registration import Invoice, InvoiceLine
 from veltrix.formats import amount, calendar_day, percent
-from veltrix.ports.branding import Branding
 from veltrix.registration.bodies.countries import country_names
 from veltrix.registration.invoices.content import InvoiceTexts, Party, gift_minor, owed_minor, title_of
 from veltrix.registration.invoices.drawing import Drawing
 from veltrix.registration.invoices.electronic import has_electronic, write_electronic
 from veltrix.texts import texts
-
-_COLOUR: Final = "#3b3fb6"
 
 
 def sheet_of(invoice: Invoice, said: InvoiceTexts) -> Drawing:
@@ -31,11 +28,6 @@ def sheet_of(invoice: Invoice, said: InvoiceTexts) -> Drawing:
 def electronic_of(invoice: Invoice, said: InvoiceTexts) -> bytes | None:
     """The electronic form alone; None if there is none."""
     return _Sheet(invoice, said).electronic()
-
-
-def look_of(branding: Branding, logo: bytes | None) -> dict[str, Any]:
-    """What all invoices of an organizer show: their logo and colour."""
-    return {"logo": None if logo is None else list(logo), "colour": branding.colour or _COLOUR}
 
 
 class _Sheet:
@@ -55,15 +47,16 @@ class _Sheet:
 
     def drawing(self) -> Drawing:
         invoice, said, words = self._invoice, self._said, self._words
-        kind = self._kind()
+        kind, abroad = self._kind(), said.buyer.country != said.seller.country
+        seller = self._address(said.seller, with_country=abroad and said.both_countries)
         electronic = self.electronic()
         data: dict[str, Any] = {
             "title": f"{kind} {invoice.name}",
             "kind": f"{kind} {invoice.name}",
             "language": invoice.language,
             "organizer": said.seller.name,
-            "seller": [said.seller.name, *self._address(said.seller, home=True), *self._numbers(said.seller)],
-            "buyer": [said.buyer.name, *self._address(said.buyer)],
+            "seller": [said.seller.name, *seller, *self._numbers(said.seller)],
+            "buyer": [said.buyer.name, *self._address(said.buyer, with_country=abroad)],
             "facts": self._facts(),
             "heading": invoice.title,
             "about": self._about(),
@@ -81,7 +74,7 @@ class _Sheet:
             "notes": self._notes(),
             "footer": [each for each in (said.seller.name, said.seller.email) if each],
         }
-        return Drawing(data, invoice.date, "" if electronic is None else electronic.decode())
+        return Drawing(data, invoice.date, "" if electronic is None else electronic.decode(), said.look)
 
     def _kind(self) -> str:
         name = "receipt" if self._said.receipt else "invoice"
@@ -93,11 +86,10 @@ class _Sheet:
     def _day(self, day: str) -> str:
         return calendar_day(date.fromisoformat(day[:10]), self._invoice.language)
 
-    def _address(self, party: Party, *, home: bool = False) -> list[str]:
-        """The lines of an address. Within a country, its name is left out."""
+    def _address(self, party: Party, *, with_country: bool) -> list[str]:
+        """The lines of an address."""
         place = f"{party.postal_code} {party.city}".strip()
-        abroad = party.country != self._said.seller.country
-        country = country_names(self._invoice.language).get(party.country, "") if abroad and not home else ""
+        country = country_names(self._invoice.language).get(party.country, "") if with_country else ""
         return [each for each in (party.street, place, country) if each]
 
     def _numbers(self, party: Party) -> list[str]:

@@ -42,14 +42,14 @@ _SUMMED: Final = (
 def sheets_of(month: Month, language: str) -> Iterator[Sheet]:
     """The sheets."""
     words = texts(language, "invoices")["books"]
-    sources = texts(language, "console")["payments"]["sources"]
+    payments = texts(language, "console")["payments"]
 
     def sheet(title: str, columns: Mapping[str, Kind], rows: list[list[Any]]) -> Sheet:
         made = [Column(name, kind, words[name]) for name, kind in columns.items()]
         return Sheet(WriteOrder(made, "UTC", title=words[title]), _once(rows))
 
     yield sheet("documents", _DOCUMENTS, [row for each in month.documents for row in _rows(each, language)])
-    yield sheet("money", _MONEY, [_row(each, month, language, sources) for each in month.movements])
+    yield sheet("money", _MONEY, [_row(each, month, language, payments) for each in month.movements])
     taxes = [
         [
             words[f"{of}_taxes"],
@@ -101,14 +101,14 @@ def _open_row(month: Month, each: OpenInvoice) -> list[Any]:
     return [each.number, each.date, each.due or "", each.event_title, buyer, each.currency, each.open_minor]
 
 
-def _row(movement: Movement, month: Month, language: str, sources: Mapping[str, str]) -> list[Any]:
+def _row(movement: Movement, month: Month, language: str, words: Mapping[str, Any]) -> list[Any]:
     found = movement.registration
     return [
         movement.day,
         movement.event.spec.title.best(language),
-        month.names.get(found.id) or found.id,
+        month.names.get(found.id) or words["erased_person"],
         ", ".join(each.name for each in found.invoices or () if not each.cancels),
-        sources[movement.source],
+        words["sources"][movement.source],
         movement.reference or payment_reference(found),
         found.seats[0].currency,
         movement.amount_minor,

@@ -23,6 +23,7 @@ from veltrix.registration.http.requests import Answer, Call, json_answer, requir
 from veltrix.registration.http.who import Who
 from veltrix.registration.organizer.image_files import encode_logo, encode_picture
 from veltrix.registration.records.brandings import image_path
+from veltrix.registration.records.invoice_keys import invoice_key_records
 from veltrix.registration.records.records import Records
 
 _log = get_logger("registration")
@@ -69,6 +70,7 @@ class Images:
         self._isolation = isolation
         ports = core.ports
         self._records = images_of(ports.documents, core.signer, ports.entropy)
+        self._invoice_keys = invoice_key_records(ports.documents, core.signer, ports.entropy)
 
     @Operation(
         "POST",
@@ -148,11 +150,22 @@ class Images:
     async def _make_room(self, organizer: str, wanted: str) -> None:
         """Delete the oldest images that no branding uses, if there are too many. Mails may still show the
         others."""
-        kept = await self._records.page(organizer, limits.LOGOS_PER_ORGANIZER_MAX + 1)
+        kept = await self._counted(organizer)
         if len(kept) < limits.LOGOS_PER_ORGANIZER_MAX:
             return
         used = await self._core.brandings.images(organizer)
         for each in reversed(kept):
-            if each.id not in used and each.id != wanted:
-                await self._records.remove(organizer, each.id)
+            if each not in used and each != wanted:
+                await self._records.remove(organizer, each)
                 return
+
+    async def _counted(self, organizer: str) -> list[str]:
+        """The names of the images, the newest first, without the logos on invoices, which stay as long as
+        these."""
+        names, before = list[str](), None
+        while page := await self._records.page(organizer, limits.LOGOS_PER_ORGANIZER_MAX, before=before):
+            paths = {image_path(organizer, each.id): each.id for each in page}
+            needed = {each.document.about for each in await self._invoice_keys.latest(organizer, list(paths))}
+            names += [name for path, name in paths.items() if path not in needed]
+            before = page[-1].document.created_ms, page[-1].id
+        return names

@@ -94,6 +94,7 @@ class InvoicePages:
             "void": {each.about for each, _ in written if each.cancels},
             "electronic": has_electronic,
             "may_ask": await self._invoices.may_ask(subject),
+            "is_too_late": await self._invoices.is_too_late(subject),
             "fields": [
                 name
                 for name in BUYER_FIELDS
