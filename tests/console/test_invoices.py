@@ -126,6 +126,27 @@ async def test_receipts_are_not_chosen_while_a_ticket_has_vat():
             assert (await house.organizer.get("/v1/invoice-details")).is_success != refused
 
 
+async def test_who_writes_receipts_reads_of_receipts_and_of_their_vat():
+    """The API and a rate that is entered later lead to receipts with VAT, so the pages say that."""
+    async with a_console() as (house, _, browser):
+        await house.adopted()
+        event, owner = await house.open_event(**TAXED), await browser()
+        pages = [f"/console/events/{event}/{page}" for page in ("tickets", "opening")]
+        for receipts in (False, True):
+            await house.organizer.put("/v1/invoice-details", json=SELLER | {"receipts": receipts})
+            for page in pages:
+                assert ("Receipts show the VAT that you enter" in await owner.open(page)) == receipts
+            assert ("receipts show it" in await owner.open("/console/invoices")) == receipts
+        made = (await house.register(event, person())).json()["registration"]["id"]
+        await paid(house, made, 11900)
+        here = f"/console/events/{event}/people/{made}"
+        texts = [await owner.open(here), await owner.open(f"{here}/invoices"), await owner.send({})]
+        assert ["Write a receipt" in each for each in texts] == [True, True, False]
+        assert "Receipt written" in texts[-1]
+        for text in texts:
+            assert not re.search(r">[^<]*[Ii]nvoice", text[text.index("<main") :].partition("</main")[0])
+
+
 async def test_viewers_change_nothing():
     """They see invoices, but no forms."""
     async with a_console() as (house, _, browser):

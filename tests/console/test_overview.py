@@ -70,7 +70,7 @@ async def test_what_needs_somebody_leads_to_the_page_that_solves_it():
         assert (await house.organizer.post(f"/v1/registrations/{made}/cancel", json={})).is_success
         ada = await browser()
         text = await ada.open(f"/console/events/{event}")
-        assert "People who get money back: 1" in text
+        assert "People who get money back, or wait for your decision: 1" in text
         assert f'href="/console/events/{event}/people?payment=refund_owed">Show them' in text
         draft = (await house.organizer.post("/v1/events", json=EVENT | PRICED | {"slug": "draft"})).json()[
             "id"

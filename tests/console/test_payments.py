@@ -22,6 +22,7 @@ from tests.registration.test_payments import TERMS, paid_by_transfer
 from tests.registration.test_refund_files import IBAN, Office
 from tests.registration.test_refunds import failed, gone_back
 from tests.registration.test_series_changes import letters
+from veltrix.console.common.failed_refunds import why_failed
 from veltrix.domain.identifiers import received_id
 from veltrix.formats import calendar_day
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
@@ -256,6 +257,84 @@ async def test_what_a_bank_took_back_does_not_go_back_again(monkeypatch):
         await bank_has(0)
         assert (await house.organizer.post(f"{path}/refunds", json=body)).is_success
         await gone_back(provider, payment, 1250)
+
+
+async def test_the_question_names_the_sum_that_goes_back(monkeypatch):
+    """Not what a bank has taken, also after that was dealt with, nor a refund that failed before."""
+    monkeypatch.setattr(payments, "_JUST_PAID_MS", 0)
+    provider = SimulatedProvider()
+    async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
+        await house.adopted()
+        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
+        event = await house.open_event(payment={"online": {}}, pools=[{"key": "main", "capacity": 9}])
+        path, owner = f"/v1/events/{event}", await browser()
+        (_, _, good), (_, _, disputed), (cy, _, closed) = [
+            await test_refunds.paid(house, provider, event, name) for name in ("Ada", "Bo", "Cy")
+        ]
+        body = {"payment": closed, "amount_minor": 500, "accept_less": True}
+        refunded = await house.organizer.post(f"/v1/registrations/{cy}/refunds", json=body)
+        provider.fail_refund(refunded.json()["refunds"][0]["id"])
+        page = provider.page_of(disputed)
+        page.disputed, page.withdrawn_minor = True, 2500
+        for payment in (disputed, closed):
+            await noticed(house, payment)
+
+        async def both_are_listed():
+            return len((await house.organizer.get(f"{path}/online-payment-problems")).json()["items"]) == 2
+
+        await eventually(both_are_listed)
+        await house.organizer.post(f"{path}/online-payment-problems/{disputed}/dismiss")
+
+        async def previewed(**order):
+            job = await house.organizer.post(f"{path}/actions", json=order)
+            return await owner.open(f"/console/events/{event}/jobs/{job.json()['id']}")
+
+        text = await previewed(action="return_part", percent=10)
+        assert "In total, €4.50 goes back" in text and "Another €2.50 is not sent" in text
+        await owner.open(f"/console/events/{event}")
+        asked = await owner.client.post(
+            f"/console/events/{event}", data=owner.hidden() | {"action": "cancel"}
+        )
+        assert "€45.00 (registrations: 2)" in asked.text and "Another €30.00 is not sent" in asked.text
+        await house.organizer.post(f"{path}/cancel")
+        text = await previewed(action="return_money")
+        assert "In total, €45.00 goes back" in text and "Another €30.00 is not sent" in text
+        await owner.send({"action": "begin"})
+        await gone_back(provider, good, 2500)
+        await gone_back(provider, closed, 2000)
+        assert page.refunded_minor == 0
+
+
+@pytest.mark.parametrize(
+    ("detail", "said"),
+    [
+        ("expired_or_canceled_card", "the card has expired or was cancelled"),
+        ("Stripe refused (400): charge_disputed", "the payment is disputed"),
+        ("the bank has taken the money back", "the bank has taken the money back"),
+        ("a_new_code", "your payment provider knows why"),
+        ("", ""),
+    ],
+)
+def test_why_a_refund_failed_is_said_in_words(detail, said):
+    """Providers answer with codes."""
+    assert why_failed(detail, "en") == said
+
+
+async def test_money_that_came_too_late_is_undecided():
+    """The organizer reads that, as the buyer does, until they have decided."""
+    async with a_console() as (house, _, browser):
+        await house.adopted()
+        event = await house.open_event(**TERMS)
+        ada = await paid_by_transfer(house, event, "Ada")
+        await house.organizer.post(f"/v1/registrations/{ada['id']}/cancel")
+        await house.organizer.post(f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": 2500})
+        owner, pages = await browser(), (f"people/{ada['id']}", "people?payment=refund_owed", "payments")
+        for is_decided in (False, True):
+            for page in pages:
+                text = await owner.open(f"/console/events/{event}/{page}")
+                assert ("€25.00 to give back" in text) == is_decided, page
+                assert ("not decided yet" in text.lower()) != is_decided, page
+            await house.organizer.post(f"/v1/registrations/{ada['id']}/money-returns", json={})
 
 
 @pytest.mark.parametrize("action", ["returned", "dealt_with"])

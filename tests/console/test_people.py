@@ -454,10 +454,10 @@ async def test_a_page_begins_with_what_is_wrong_and_its_ways_out():
         assert "This person is registered twice." in text
         await ada.send({"action": "cancel"}, path)
         text = await ada.open(path)
-        assert "€20.00 to give back." in text
+        assert "Decide what goes back of €20.00." in text
         (amount,) = re.findall(r'name="amount" value="([^"]+)"><input type="hidden" name="refund"', text)
         text = await ada.send({"action": "paid", "amount": amount, "refund": "1"}, path)
-        assert "to give back" not in text
+        assert "to give back" not in text and "Decide what" not in text
 
 
 async def test_a_refund_is_not_owed_again():
@@ -498,11 +498,11 @@ async def test_the_rest_of_a_cancelled_ticket_can_be_kept():
         await ada.send({"action": "paid", "amount": "50"}, path)
         await ada.send({"action": "cancel"}, path)
         text = await ada.send({"action": "paid", "amount": "45", "refund": "1"}, path)
-        assert "€5.00 to give back." in text
+        assert "Decide what goes back of €5.00." in text
         assert 'value="keep"' in text
         text = await ada.send({"action": "keep", "amount": "5.00"}, path)
         assert ada.asked.startswith("Keep €5.00 of what Ada paid? 1 person gets a mail.")
-        assert "to give back" not in text
+        assert "to give back" not in text and "Decide what" not in text
 
 
 async def test_somebody_gets_a_copy_of_their_data_and_is_erased():

@@ -218,11 +218,16 @@ class RegistrationService:
         if notification_ports is not None:
             handlers += self._notification_handlers(notification_ports, pages, registrations)
             handlers += _message_handlers(self.core, notification_ports, people, self.jobs)
-        handlers += job_handlers(self.core, self.jobs, self._files, lambda: self.app.paths, people, isolation)
+        handlers += self._job_handlers(people, isolation)
         handlers += self._money_handlers(registrations, pages, isolation)
         handlers += [] if more is None else more(self.core, lambda: self.app.paths)
         self._operations = [self.core.audit_log.recorded(each) for each in operations_of(*handlers)]
         self.app = App(self._operations, self._middleware, pages.explain)
+
+    def _job_handlers(self, people: PeopleSearch, isolation: Isolation) -> list[object]:
+        """Handlers of background jobs."""
+        core, unsent = self.core, self._online_payments.problems.unsent
+        return job_handlers(core, self.jobs, self._files, lambda: self.app.paths, people, isolation, unsent)
 
     def _handlers(
         self,

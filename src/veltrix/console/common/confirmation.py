@@ -28,7 +28,7 @@ def confirmed(fields: Fields) -> bool:
     return "sure" in fields
 
 
-def ask(
+def ask(  # noqa: PLR0913 - each is a part of the page that some question has
     visitor: Visitor,
     event: dict[str, Any] | None,
     fields: Fields,
@@ -39,10 +39,13 @@ def ask(
     choice: str = "",
     later: bool = False,
     preview: Mapping[str, Any] | None = None,
+    *,
+    note: str = "",
 ) -> Answer:
     """The page that asks the question with this name in the texts. `people` get a mail, and `money` moves.
     `choice` is something that they can have as well, which is a field and a text of this name. `later`: the
-    same can happen to all later dates. `preview` has what is `new`, and for which `dates`."""
+    same can happen to all later dates. `preview` has what is `new`, and for which `dates`. `note` follows the
+    choice."""
     words = visitor.text["questions"]
     told = words["nobody" if not people else "one" if people == 1 else "many"].format(people=people)
     return visitor.page(
@@ -54,6 +57,7 @@ def ask(
         done="",  # of what was done before
         choice=choice,
         later=later,
+        note=note,
         preview=preview,
         choice_text=words["choices"][choice].format(money=money, who=who) if choice else "",
         **{part: text.format(told=told, who=who, money=money) for part, text in words[name].items()},

@@ -14,6 +14,7 @@ from jinja2 import Environment
 
 from veltrix.console.common.api import MemberApi
 from veltrix.console.common.cookies import cookies_of
+from veltrix.console.common.failed_refunds import why_failed
 from veltrix.console.common.sale import sale_of
 from veltrix.console.common.sign_in import COOKIE, SESSION_S, SignIns, Visit
 from veltrix.domain import limits
@@ -318,6 +319,7 @@ class ConsolePages:
                     _ms(it["start_time"]), _ms(it["end_time"]), it["time_zone"], language
                 ),
                 "local_time": lambda local: day_and_time(local, language),
+                "why_failed": lambda detail: why_failed(detail, language),
                 "calendar_day": lambda day: calendar_day(date.fromisoformat(day), language),
                 "near": lambda time, zone: day_near(_ms(time), now_ms, zone, language),
                 "sale": lambda it: sale_of(it, now_ms),

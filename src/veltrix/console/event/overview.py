@@ -7,7 +7,6 @@ import re
 from collections.abc import AsyncIterator, Iterator, Mapping
 from datetime import datetime
 from typing import Final, NamedTuple
-from zoneinfo import ZoneInfo
 
 from veltrix.console.common.confirmation import ask, confirmed, people_of
 from veltrix.console.common.cookies import cookies_of
@@ -20,6 +19,7 @@ from veltrix.console.event.chart import HOUR_MS, Chart, Curve, chart_of, choices
 from veltrix.console.event.event_list import all_events, earlier_dates
 from veltrix.console.event.reports import short_answers
 from veltrix.domain import limits
+from veltrix.domain.event import EventSpec
 from veltrix.formats import amount
 from veltrix.names import folded
 from veltrix.ports.access import Scope
@@ -87,14 +87,9 @@ class OverviewPages:
             shown = await event_of(visitor)
             if action == "open" and shown["status"] == "draft" and is_paid(shown):
                 return visitor.go(f"/console/events/{event}/opening")
-            people, money, payers, question = await people_of(visitor, shown), "", 0, f"{action}_event"
             if action == "cancel":
-                money, payers = await _paid(visitor, shown)
-                question = _CANCEL_DATE if _is_date(shown) else question
-            choice = "return_money" if payers else ""
-            if payers and _is_promised(shown, self.console.core.ports.clock.now_ms()):
-                fields, choice = fields | {"return_money": "1"}, "return_promised"
-            return ask(visitor, shown, fields, question, people, str(payers), money, choice)
+                return await _ask_to_cancel(visitor, shown, fields, self.console.core.ports.clock.now_ms())
+            return ask(visitor, shown, fields, f"{action}_event", await people_of(visitor, shown))
         method, path = ("DELETE", "") if action == "delete" else ("POST", f"/{action}")
         try:
             await visitor.api.ask(method, f"/v1/events/{event}{path}", key=fields.get("key", ""))
@@ -126,6 +121,7 @@ class OverviewPages:
         if event["payment"]:
             questions = (await visitor.api.get(f"{path}/payment-questions"))["items"]
             problems = (await visitor.api.get(f"{path}/online-payment-problems"))["items"]
+        spec = (await self.console.core.event_cache.latest(event["id"])).event.spec
         ours = curve_of(event, totals)
         others = [*await all_events(visitor), *await earlier_dates(visitor, event)]
         choices = choices_for(event, others, limits.COMPARED_EVENTS_MAX)
@@ -142,7 +138,7 @@ class OverviewPages:
             totals=totals,
             lately=sum(count for hour, count in ours.hours.items() if hour > now_ms // HOUR_MS - _DAY_H),
             tasks=[
-                *_tasks(event, totals, questions, len(problems), now_ms),
+                *_tasks(event, spec, totals, questions, len(problems), now_ms),
                 *[task async for task in _online_tasks(visitor, event)],
             ],
             answers=await short_answers(visitor, event) if totals["complete"] else None,
@@ -186,12 +182,22 @@ class OverviewPages:
         return chart_of(ours, theirs, now_ms, event["time_zone"], visitor.language)
 
 
-async def _paid(visitor: Visitor, event: Event) -> tuple[str, int]:
-    """What people have paid and can have back if the event is cancelled, and how many they are."""
-    sums = (await visitor.api.get(f"/v1/events/{event['id']}/summary"))["payments"]
-    if sums is None:
-        return "", 0
-    return amount(sums["returnable_minor"], sums["currency"], visitor.language), sums["payers"]
+async def _ask_to_cancel(visitor: Visitor, event: Event, fields: Fields, now_ms: int) -> Answer:
+    """The question before a cancellation, with the money that goes back then, and what is not sent."""
+    path, question = f"/v1/events/{event['id']}", _CANCEL_DATE if _is_date(event) else "cancel_event"
+    people, sums = await people_of(visitor, event), (await visitor.api.get(f"{path}/summary"))["payments"]
+    if sums is None or not sums["payers"]:
+        return ask(visitor, event, fields, question, people)
+    unsent = await visitor.api.get(f"{path}/unsent-refunds")
+    money, rest = (
+        amount(minor, sums["currency"], visitor.language)
+        for minor in (sums["returnable_minor"] - unsent["unsent_minor"], unsent["unsent_minor"])
+    )
+    note = visitor.text["bulk"]["unsent"].format(amount=rest) if unsent["unsent_minor"] else ""
+    payers, choice = sums["payers"] - unsent["registrations"], "return_money"
+    if _is_promised(event, now_ms):
+        fields, choice = fields | {"return_money": "1"}, "return_promised"
+    return ask(visitor, event, fields, question, people, str(payers), money, choice, note=note)
 
 
 def _is_promised(event: Event, now_ms: int) -> bool:
@@ -205,7 +211,9 @@ def _is_date(event: Event) -> bool:
     return bool(event["series"]) and not event["categories"][0]["card"]
 
 
-def _tasks(event: Event, totals: Event, questions: list[Event], problems: int, now_ms: int) -> Iterator[Task]:
+def _tasks(
+    event: Event, spec: EventSpec, totals: Event, questions: list[Event], problems: int, now_ms: int
+) -> Iterator[Task]:
     """What needs somebody, the most urgent first. `problems` is the number of online payments with one."""
     unknown = sum(each["reason"] == "no_reference" for each in questions)
     sums = totals["payments"] or {"registrations": {}, "payers": 0}
@@ -222,20 +230,18 @@ def _tasks(event: Event, totals: Event, questions: list[Event], problems: int, n
     yield from (task for task in counted if task.number)
     if event["status"] == "draft":
         yield from (Task(name, "/settings") for name in _lacking(event))
-    if event["status"] == "open" and is_paid(event) and _transfers_ended(event, now_ms):
+    if event["status"] == "open" and is_paid(event) and _transfers_ended(spec, now_ms):
         yield Task("transfers_ended", "/settings#payment", 1)
     if sale_of(event, now_ms).state == "planned":
         yield Task("planned", "/live")
 
 
-def _transfers_ended(event: Event, now_ms: int) -> bool:
+def _transfers_ended(spec: EventSpec, now_ms: int) -> bool:
     """Whether the event takes only transfers, and the time for them is over."""
-    payment = event["payment"]
-    if not payment or not payment["transfer"] or payment["online"] or payment["at_door"]:
+    terms = spec.payment
+    if terms is None or terms.transfer is None or terms.online is not None or terms.at_door:
         return False
-    starts = datetime.fromisoformat(event["starts_at"]).replace(tzinfo=ZoneInfo(event["time_zone"]))
-    days: int = payment["transfer"]["ends_days"]
-    return days > 0 and now_ms >= starts.timestamp() * 1000 - days * limits.DAY_MS
+    return not terms.transfer.offered(now_ms, spec.starts_ms())
 
 
 async def _online_tasks(visitor: Visitor, event: Event) -> AsyncIterator[Task]:

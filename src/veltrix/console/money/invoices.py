@@ -9,6 +9,7 @@ from urllib.parse import quote
 
 from veltrix.console.common.events import best, event_of, names_of
 from veltrix.console.common.forms import new_key
+from veltrix.console.common.invoice_details import document_words
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.domain import limits
 from veltrix.domain.countries import WITHOUT_POSTCODES
@@ -58,7 +59,7 @@ class InvoicePages:
                 reason = visitor.text["invoices"]["exempt_needed"].format(ticket=ticket)
                 return await self._page(visitor, fields, invalid_body(), {"exempt": reason})
             begins_receipts = "receipts" in fields and "receipts" not in await self._details(visitor)
-            if begins_receipts and (ticket := await _ticket(visitor, _has_vat, "draft", "open")):
+            if begins_receipts and (ticket := await _taxed(visitor)):
                 reason = visitor.text["invoices"]["vat_entered"].format(ticket=ticket)
                 return await self._page(visitor, fields, invalid_body(), {"receipts": reason})
             if "receipts" not in fields and _lacks_postcode(body):
@@ -111,9 +112,12 @@ class InvoicePages:
         event, view = await event_of(visitor), await visitor.api.get(_registration(visitor))
         if view["registration"]["event"] != event["id"] or view["contact"] is None:
             raise Problem("unknown_registration")
+        receipts = (await visitor.api.get(f"{_registration(visitor)}/invoices"))["receipts"]
         return visitor.page(
             "write_invoice.html",
             problem,
+            i=document_words(visitor, receipts=receipts),
+            receipts=receipts,
             event=event,
             person=_person(visitor),
             who=view["contact"]["name"],
@@ -190,9 +194,12 @@ class InvoicePages:
         unpaid = (books or {}).get("open_invoices", [])
         now = datetime.fromtimestamp(self.console.core.ports.clock.now_ms() / 1000, UTC)
         months = [divmod(now.year * 12 + now.month - 1 - back, 12) for back in range(_MONTHS)]
+        receipts = "receipts" in await self._details(visitor)
         return visitor.page(
             "invoices.html",
             problem,
+            i=document_words(visitor, receipts=receipts),
+            taxed=await _taxed(visitor) if receipts and may_save else "",
             fields=fields,
             faults=faults or _faults(visitor, problem),
             countries=country_names(visitor.language),
@@ -214,6 +221,11 @@ def _lacks_postcode(seller: Fields) -> bool:
 async def _untaxed(visitor: Visitor) -> str:
     """A ticket that costs money and has no VAT, of an event that is not over; empty if there is none."""
     return await _ticket(visitor, lambda each: not each["tax_percent"], "draft", "open", "closed")
+
+
+async def _taxed(visitor: Visitor) -> str:
+    """A ticket with VAT that can still be sold; empty if there is none."""
+    return await _ticket(visitor, _has_vat, "draft", "open")
 
 
 def _has_vat(category: dict[str, Any]) -> bool:

@@ -139,7 +139,8 @@ def standing(visitor: Visitor, event: dict[str, Any], titles: dict[str, str], it
         return Standing(tickets, state, badge, None, "", "")
     remark, total_minor, currency = "", payment["total_minor"], payment["currency"]
     if due_minor < 0:
-        remark = words["give_back"].format(amount=amount(-due_minor, currency, visitor.language))
+        said = words["undecided" if payment.get("undecided_minor") else "give_back"]
+        remark = said.format(amount=amount(-due_minor, currency, visitor.language))
     elif due_minor and over:
         remark = ""
     elif due_minor and payment["paid_minor"]:

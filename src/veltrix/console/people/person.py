@@ -9,6 +9,7 @@ from urllib.parse import quote
 from veltrix.console.common.confirmation import ask, confirmed, person_question, told_of
 from veltrix.console.common.events import event_of, titles_of
 from veltrix.console.common.forms import new_key
+from veltrix.console.common.invoice_details import document_words
 from veltrix.console.common.merging import Contradiction, faults_in, together
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.people.details import Part, changes, complete, parts_of, present
@@ -251,6 +252,7 @@ class PersonPages:
             online=online["items"],
             account=account,
             invoices=invoices,
+            documents=document_words(visitor, receipts=invoices["receipts"]),
             kept=kept_of(visitor, invoices["items"]),
             key=new_key(visitor),
             titles=titles,

@@ -75,7 +75,7 @@ def _money(
             for minor in (left_minor, left_minor - promised_minor)
         ]
         keep = (Way(words["keep"], "keep", fields=kept),) if left_minor > promised_minor else ()
-        title = words["give_back"].format(amount=money(-due_minor))
+        title = words["undecided" if left_minor else "give_back"].format(amount=money(-due_minor))
         said = f" {words['promised'].format(amount=money(promised_minor))}" if promised_minor else ""
         if _goes_online(it, online):
             give = (Way(words["give_online"], "return", fields=rest),) if left_minor else ()

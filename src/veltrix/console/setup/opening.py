@@ -10,6 +10,7 @@ import msgspec
 from veltrix.console.common.confirmation import ask, confirmed
 from veltrix.console.common.events import event_of, is_paid, payment_account, titles_of
 from veltrix.console.common.forms import hours_of, new_key, refund_steps, returning_until, steps_of
+from veltrix.console.common.invoice_details import invoice_details, receipts_hint
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.common.refused_prices import refused_price_of
 from veltrix.console.common.sale import sale_of
@@ -54,7 +55,7 @@ class OpeningPages:
         try:
             if is_paid(event):
                 seller = await _seller(visitor)
-                details = await _invoice_details(visitor)
+                details = await invoice_details(visitor)
                 faults = _missing(visitor, fields, seller)
                 if fields.get("tax") == _NO_TAX and _lacks_reason(visitor, details):
                     if reason := fields.get("exempt", "").strip():
@@ -93,7 +94,7 @@ class OpeningPages:
         event = await event_of(visitor)
         seller, provider = await _seller(visitor), await _provider(visitor, event)
         taxed, titles = _usual_tax(event), titles_of(visitor, event)
-        details = await _invoice_details(visitor)
+        details = await invoice_details(visitor)
         known = _invoice_seller(details) | {
             "tax": _TAX if taxed else "",
             "percent": f"{taxed:g}" if taxed else "",
@@ -114,6 +115,7 @@ class OpeningPages:
                 if _has_own_tax(event, each)
             ),
             asks_reason=_lacks_reason(visitor, details),
+            tax_hint=await receipts_hint(visitor),
             provider=provider,
             found=await _drafts(visitor, event, fields),
             refused=await refused_price_of(visitor, event),
@@ -145,16 +147,6 @@ async def _seller(visitor: Visitor) -> dict[str, str]:
     general = {} if visitor.member.events else await visitor.api.get("/v1/branding")
     special = await visitor.api.get(f"/v1/events/{event}/branding")
     return {name: special[name] or general.get(name, "") for name in SELLER}
-
-
-async def _invoice_details(visitor: Visitor) -> dict[str, Any]:
-    """What stands on all invoices; empty if there are none, or if the member may not know."""
-    try:
-        return {} if visitor.member.events else await visitor.api.get("/v1/invoice-details")
-    except Problem as problem:
-        if problem.code != "no_invoice_details":
-            raise
-        return {}
 
 
 def _lacks_reason(visitor: Visitor, details: dict[str, Any]) -> bool:

@@ -11,6 +11,7 @@ from veltrix.console.common.confirmation import ask, confirmed, people_of
 from veltrix.console.common.course_prices import course_prices
 from veltrix.console.common.events import event_of
 from veltrix.console.common.forms import CURRENCIES, new_key
+from veltrix.console.common.invoice_details import receipts_hint
 from veltrix.console.common.merging import CHANGED, OUTDATED, faults_of
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.common.refused_prices import refused_price_of
@@ -145,7 +146,7 @@ class TicketPages:
             "tickets.html", problem, event=event, fields=fields, faults=faults or {}, key=new_key(visitor),
             seen=marks_of(self._fields(visitor, event), event["version"]), currencies=CURRENCIES, views=views,
             refused=await refused_price_of(visitor, event), unsaved=unsaved,
-            course=await course_prices(visitor, event),
+            course=await course_prices(visitor, event), tax_hint=await receipts_hint(visitor),
             open=wrong.partition(".")[0] + "." if wrong else fields.get("open", ""),
         )  # fmt: skip
 

@@ -10,7 +10,7 @@ from veltrix.ports.people_search import PeopleSearch
 from veltrix.registration.commands.core import Core
 from veltrix.registration.http.routing import Router
 from veltrix.registration.imports.jobs import ImportJobs
-from veltrix.registration.organizer.bulk_actions import BulkActions
+from veltrix.registration.organizer.bulk_actions import BulkActions, ReadUnsent
 from veltrix.registration.organizer.export_jobs import ExportJobs
 from veltrix.registration.organizer.job_files import FileHandlers, Files
 from veltrix.registration.organizer.job_operations import JobHandlers
@@ -29,6 +29,7 @@ def job_handlers(
     router: Callable[[], Router],
     people: PeopleSearch,
     isolation: Isolation,
+    read_unsent: ReadUnsent,
 ) -> list[object]:
     """Handlers of background jobs and of what starts them."""
     reports, requests = JobReports(core, jobs, isolation), JobRequests(core, jobs, router)
@@ -39,7 +40,7 @@ def job_handlers(
         JobHandlers(core, jobs),
         reports,
         FileHandlers(jobs, files),
-        BulkActions(core, jobs, reports, requests, people, send),
+        BulkActions(core, jobs, reports, requests, people, send, read_unsent),
         ExportJobs(core, jobs, files, exports, people),
         SeriesExports(core, exports, isolation),
         ImportJobs(core, jobs, files, reports, requests, isolation),

@@ -10,6 +10,7 @@ from msgspec import UNSET, Meta
 
 from veltrix.domain import limits
 from veltrix.domain.outcomes import Refusal
+from veltrix.domain.refunds import returnable_minor
 from veltrix.domain.registration import MoneySource
 from veltrix.ports.access import Scope
 from veltrix.ports.errors import Rejected
@@ -104,6 +105,14 @@ class PaymentList(msgspec.Struct):
 
     items: list[PaymentShown]
     next_cursor: str | None
+
+
+class UnsentRefunds(msgspec.Struct):
+    """What is not sent if everybody gets their money back, in minor units, and how many `registrations` get
+    nothing because of that."""
+
+    unsent_minor: int = 0
+    registrations: int = 0
 
 
 _TRIES: Final = 5
@@ -268,6 +277,31 @@ class OnlinePaymentOperations:
         event = (await owned(self._core, call)).event
         found = await self._payments.problems.of(event.organizer, event.id)
         return json_answer(PaymentList([await self._out(each) for each in found], None))
+
+    @Operation(
+        "GET",
+        "/v1/events/{event}/unsent-refunds",
+        "getUnsentRefunds",
+        "Read what would not go back if the event were cancelled",
+        ORGANIZER,
+        "The part of the summary's `returnable_minor` that banks have taken back, or whose refund failed.",
+        scope=Scope.READ,
+        answers={200: Shape(UnsentRefunds, meaning="The sum")},
+        problems=("unknown_event",),
+    )
+    async def unsent(self, call: Call) -> Answer:
+        """The money of an event that does not go back by itself."""
+        call.query()
+        event, sums = (await owned(self._core, call)).event, UnsentRefunds()
+        unsent = await self._payments.problems.unsent(event.organizer)
+        for registration in unsent.registrations():
+            found = await self._core.ports.queries.registration(registration)
+            if found is not None and found.event == event.id:
+                back_minor = returnable_minor(found, cancelled=True)
+                unsent_minor = unsent.minor(found, back_minor)
+                sums.unsent_minor += unsent_minor
+                sums.registrations += 0 < back_minor == unsent_minor
+        return json_answer(sums)
 
     @Operation(
         "POST",

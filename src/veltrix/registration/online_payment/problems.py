@@ -15,6 +15,7 @@ from veltrix.ports.payment_provider import RefundState
 from veltrix.registration.commands.core import Core
 from veltrix.registration.online_payment.records import PaymentRecord, Refund, Submit
 from veltrix.registration.online_payment.refunds import Refunds, left_of
+from veltrix.registration.online_payment.unsent import Unsent
 from veltrix.registration.records.records import Record, Records
 
 _TRIES: Final = 5
@@ -36,10 +37,19 @@ class PaymentProblems:
 
     async def of(self, organizer: str, event: str) -> list[Record[PaymentRecord]]:
         """The payments of an event that need somebody, the newest first."""
-        listed = await self._listed.page(organizer, limits.PAGE_MAX_ROWS, event=event)
-        found = [await self._payments.get(organizer, each.id) for each in listed]
-        present = [await self.with_recorded(each) for each in found if each is not None]
-        return [each for each in present if each.value.problems]
+        return [each for each in await self._all(organizer, event) if each.value.problems]
+
+    async def unsent(self, organizer: str) -> Unsent:
+        """The money that does not go back by itself, of all events: one payment may be for several dates."""
+        return Unsent({each.id: each.value for each in await self._all(organizer) if each.value.is_stuck})
+
+    async def _all(self, organizer: str, event: str = "") -> list[Record[PaymentRecord]]:
+        present, before = list[Record[PaymentRecord]](), None
+        while listed := await self._listed.page(organizer, limits.PAGE_MAX_ROWS, event=event, before=before):
+            found = [await self._payments.get(organizer, each.id) for each in listed]
+            present += [await self.with_recorded(each) for each in found if each is not None]
+            before = listed[-1].document.created_ms, listed[-1].id
+        return present
 
     async def with_recorded(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
         """The payment without owing failed refunds that the organizer has sent and recorded for their
@@ -60,7 +70,7 @@ class PaymentProblems:
 
     async def update(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
         """List a payment, or take it off the list."""
-        needed, document = bool(record.value.problems), record.document
+        needed, document = bool(record.value.problems) or record.value.is_stuck, record.document
         if needed == record.value.listed:
             return record
         if needed:

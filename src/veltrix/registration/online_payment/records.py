@@ -76,7 +76,8 @@ class PaymentRecord(msgspec.Struct):
     not be opened. `versions` are those of registrations, by id, since which they have its money or gave it
     back: older ones do not know that. `looked_ms` is when the provider last told of the payment; 0 after a
     notice. Of its problems, somebody has dealt with those that are `dismissed`, and `listed` says that there
-    are others. `at_door`: the provider's page leads back to that of the QR code at the door. If it pays for
+    are others, or that it `is_stuck`.
+    `at_door`: the provider's page leads back to that of the QR code at the door. If it pays for
     `dates` that were booked together, these are their registrations, by id, with the part of each. `payer` is
     the personal data of whoever began it, and `person` the hash of their address. `told` are registrations
     that were given back with other dates: one mail tells of all their refunds. `on_page`: it was begun on one
@@ -144,6 +145,15 @@ class PaymentRecord(msgspec.Struct):
         if self.disputed and _DISPUTE not in self.dismissed:
             found.append(_DISPUTE)
         return found
+
+    @property
+    def is_stuck(self) -> bool:
+        """Whether some of its money does not go back by itself, also if somebody has dealt with that."""
+        return self.withdrawn_minor > 0 or any(each.is_owed for each in self.refunds)
+
+    def is_taken(self, amount_minor: int) -> bool:
+        """Whether so much cannot go back, because a bank has taken money after a dispute."""
+        return self.withdrawn_minor > 0 and amount_minor > self.returnable_minor
 
     @property
     def refunded_minor(self) -> int:

@@ -86,7 +86,7 @@ class Refunds:
         )
         if amount_minor <= 0:
             return
-        is_taken = value.withdrawn_minor > 0 and amount_minor > value.returnable_minor
+        is_taken = value.is_taken(amount_minor)
         refund = self.add(value, payment, amount_minor, reason, registration)
         if is_taken:
             refund.state, refund.detail = RefundState.FAILED, "the bank has taken the money back"

@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from enum import StrEnum
-from typing import Annotated, Any, Final
+from typing import Annotated, Any, Final, Protocol
 
 import msgspec
 from msgspec import Meta
@@ -55,6 +55,18 @@ _SINCE_CHANGED: Final = frozenset({"precondition_failed", Refusal.VERSION_CONFLI
 
 SendTickets = Callable[[CachedEvent, Mapping[str, str]], Awaitable[None]]
 """Sends people (keyed hashes) their tickets of an event, once for each name of their request."""
+
+
+class UnsentMoney(Protocol):
+    """Money that was paid online and does not go back by itself."""
+
+    def minor(self, found: Registration, back_minor: int, *, is_part: bool = False) -> int:
+        """How much of what a registration is to get back is not sent. It may be a part of the price."""
+        ...
+
+
+ReadUnsent = Callable[[str], Awaitable[UnsentMoney]]
+"""Finds that of an organizer."""
 
 
 class Action(StrEnum):
@@ -140,6 +152,7 @@ class BulkActions:
         requests: JobRequests,
         people: PeopleSearch,
         send_tickets: SendTickets | None,
+        read_unsent: ReadUnsent,
     ) -> None:
         self._core = core
         self._jobs = jobs
@@ -147,6 +160,7 @@ class BulkActions:
         self._requests = requests
         self._people = people
         self._send_tickets = send_tickets
+        self._read_unsent = read_unsent
         ports = core.ports
         self._chosen = Records(
             ports.documents, core.signer, ports.entropy, "job-people", list[tuple[str, int]]
@@ -265,6 +279,7 @@ class BulkActions:
         body = msgspec.convert(running.job.order, ActionBody)
         ids = await selected(self._people, self._core.signer, entry.event, body.people)
         found: list[tuple[bool, str, int]] = []
+        state, unsent = running.job.state, await self._read_unsent(running.organizer)
         async for page in read_registrations(self._core.ports.queries, running.event, ids):
             for each in page:
                 percent = body.percent or 0 if body.action is Action.RETURN_PART else 0
@@ -275,10 +290,14 @@ class BulkActions:
                     found.append((last, each.id, each.version))
                     if body.action in ENDINGS:
                         back_minor = give_back_minor(entry.event.spec, each, body.category, body.to)
+                    elif body.action in _RETURNS:
+                        unsent_minor = unsent.minor(each, back_minor, is_part=bool(percent))
+                        state["unsent"] = state.get("unsent", 0) + unsent_minor
+                        back_minor -= unsent_minor
                     if body.action in _WITH_MONEY:
-                        running.job.state["give_back"] = running.job.state.get("give_back", 0) + back_minor
+                        state["give_back"] = state.get("give_back", 0) + back_minor
                     if body.action is Action.CONFIRM:
-                        running.job.state["record"] = running.job.state.get("record", 0) + _due_minor(each)
+                        state["record"] = state.get("record", 0) + _due_minor(each)
             await running.give_way()
         chosen = [(each, version) for _, each, version in sorted(found, key=lambda one: one[0])]
         now_ms, claim = self._core.ports.clock.now_ms(), running.job.claim
@@ -289,7 +308,7 @@ class BulkActions:
                 now_ms, event=running.event, about=running.id, expires_ms=expires_ms,
             )  # fmt: skip
             await self._chosen.add(part)
-        running.job.state["chosen"] = claim
+        state["chosen"] = claim
         self._reports.begin_again(running)
         for start in range(0, len(chosen), limits.JOB_REPORT_ROWS):
             part_of = chosen[start : start + limits.JOB_REPORT_ROWS]

@@ -61,6 +61,7 @@ class JobOut(msgspec.Struct):
     `order` says what it does. `begun`: somebody has begun it after its preview.
     `total` is 0 while the number of items is unknown. `give_back_minor` is the money that the job gives back,
     or that is to be given back when it has ended tickets, in minor units.
+    `unsent_minor` is owed beyond that, but not sent: a bank has it, or its refund failed before.
     `record_minor` is what it records as paid.
 
     For the books of a month, `taxes` has what was invoiced, `taxes_uninvoiced` what was paid without an
@@ -84,6 +85,7 @@ class JobOut(msgspec.Struct):
     problem: str | None
     mails: int | UnsetType = UNSET
     give_back_minor: int | UnsetType = UNSET
+    unsent_minor: int | UnsetType = UNSET
     record_minor: int | UnsetType = UNSET
     taxes: list[TaxSum] | UnsetType = UNSET
     taxes_uninvoiced: list[TaxSum] | UnsetType = UNSET
@@ -131,6 +133,7 @@ def job_out(record: Record[Job], language: str) -> JobOut:
         problem_words(job.problem, language).title if job.problem else None,
         job.state.get("mails", UNSET) if job.status is JobStatus.PREVIEW else UNSET,
         job.state.get("give_back", UNSET),
+        job.state.get("unsent") or UNSET,
         job.state.get("record", UNSET),
         _taxes(job, "taxes"),
         _taxes(job, "taxes_uninvoiced"),

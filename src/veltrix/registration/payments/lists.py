@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
+from veltrix.domain.refunds import undecided_minor
 from veltrix.ports.access import Scope
 from veltrix.ports.people_search import PeopleSearch
 from veltrix.registration.bodies.personal_data import decrypt_registrations
@@ -19,7 +20,7 @@ class PaymentRow(msgspec.Struct):
     """Money that arrived for a registration or, as a negative amount, was given back.
 
     `time` is null if it was recorded before that was noted, and `name` if the contact was erased. `due_minor`
-    is what the registration owes now.
+    is what the registration owes now. `undecided`: you have not decided yet what of its money goes back.
     """
 
     registration: str
@@ -30,6 +31,7 @@ class PaymentRow(msgspec.Struct):
     currency: str
     reference: str
     due_minor: int
+    undecided: bool
 
 
 class PaymentPage(msgspec.Struct):
@@ -86,6 +88,7 @@ class PaymentLists:
                     registration.seats[0].currency,
                     each.reference,
                     registration.total_minor() - paid_minor,
+                    undecided_minor(registration) > 0,
                 )
             )
         end = offset + len(found.items)

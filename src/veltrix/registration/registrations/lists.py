@@ -10,6 +10,7 @@ from typing import Final
 import msgspec
 from msgspec import UNSET, UnsetType
 
+from veltrix.domain.refunds import undecided_minor
 from veltrix.domain.registration import Registration
 from veltrix.ports.access import Scope
 from veltrix.ports.people_search import PeopleSearch
@@ -93,7 +94,7 @@ class Lists:
             seats, found = await self._of_person(wanted, email, after, limit + 1)
         page = found[:limit]
         following = write_cursor("registrations", of, page[-1].arrival) if len(found) > limit else None
-        rows = [row for row, _ in await self._rows.of(entry, page)]
+        rows = await self._listed(entry, page)
         for row in rows:
             row.matching_seats = seats.get(row.id, UNSET)
         return json_answer(RegistrationPage(rows, following))
@@ -110,8 +111,16 @@ class Lists:
         there = [each for each in [await queries.registration(key) for key in found.registrations] if each]
         end = offset + len(found.registrations)
         following = write_cursor("people", of, end) if end < found.total else None
-        rows = [row for row, _ in await self._rows.of(entry, there)]
+        rows = await self._listed(entry, there)
         return RegistrationPage(rows, following, found.total, found.complete)
+
+    async def _listed(self, entry: CachedEvent, page: list[Registration]) -> list[RegistrationOut]:
+        """Their rows, which say whether the organizer has yet to decide about money."""
+        rows = [row for row, _ in await self._rows.of(entry, page)]
+        for row, registration in zip(rows, page, strict=True):
+            if row.payment is not UNSET:
+                row.payment.undecided_minor = undecided_minor(registration) or UNSET
+        return rows
 
     async def _of_person(
         self, wanted: Filter, email: str, after: int, most: int

@@ -1,0 +1,32 @@
+"""Why a refund failed, in words."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from veltrix.texts import texts
+
+_REASONS: Final = {
+    "expired_or_canceled_card": "card_ended",
+    "lost_or_stolen_card": "card_lost",
+    "declined": "declined",
+    "insufficient_funds": "no_funds",
+    "balance_insufficient": "no_funds",
+    "merchant_request": "stopped",
+    "charge_disputed": "disputed",
+    "refund_disputed_payment": "disputed",
+    "charge_for_pending_refund_disputed": "disputed",
+    "charge_already_refunded": "too_much",
+    "amount_too_large": "too_much",
+    "more would go back than was paid": "too_much",
+    "the bank has taken the money back": "taken",
+}
+"""Our texts, by Stripe's codes and by what Veltrix notes itself."""
+
+
+def why_failed(detail: str, language: str) -> str:
+    """The `detail` of a refund for an organizer; empty without one. In a refusal, the code follows a
+    colon."""
+    code = detail.rpartition(": ")[2].partition(",")[0]
+    words = texts(language, "console")["online_payment"]["reasons"]
+    return str(words[_REASONS.get(code, "other")]) if detail else ""
