@@ -1,6 +1,7 @@
 """After a corrected address, the same person goes on with their invoices, all their dates and their card."""
 
 import json
+from dataclasses import replace
 
 import pytest
 
@@ -15,6 +16,9 @@ from tests.registration.test_cards import book as visit
 from tests.registration.test_invoices import COMPANY, SELLER
 from tests.registration.test_online_payment import eventually
 from tests.registration.test_series import dates as dates_of
+from veltrix.ports.access import Scope
+from veltrix.registration.http.authentication import new_api_key
+from veltrix.registration.organizer.jobs import Jobs
 
 RIGHT = "ada@example.com"
 
@@ -130,7 +134,8 @@ async def test_people_change_it_for_all_dates():
 
 
 async def test_the_wrong_address_does_not_lead_to_the_right_one(monkeypatch):
-    """While the other dates are not corrected yet, their links show neither the new one nor its invoice."""
+    """While the other dates are not corrected yet, their links show neither the new one nor its invoice.
+    They follow, although the request did not live to say that it was decided."""
     async with a_house() as house:
         await house.organizer.put("/v1/invoice-details", json=SELLER)
         events = await open_dates(house, [3] * 3, **PRICED)
@@ -142,10 +147,27 @@ async def test_the_wrong_address_does_not_lead_to_the_right_one(monkeypatch):
         async def later(record, _wait_s):
             return record
 
-        monkeypatch.setattr(house.service.jobs, "hurry", later, raising=False)
+        monkeypatch.setattr(house.service.jobs, "hurry", later)
         link = await correct(house, ids[0])
         assert (await led_to(house, old[1]), await invoices(house, old[1])) == (ids[1:], [])
         assert link not in (await house.public.get(f"/r/{old[1]}?all=1")).text
+        (job,) = await house.service.jobs.records.page("acme", 1, event=events[0])
+        await Jobs.hurry(house.service.jobs, job, 30)
+        assert await led_to(house, link) == ids
+
+
+async def test_a_key_corrects_only_the_dates_that_it_sees():
+    """Otherwise it could have the links of other events sent to itself."""
+    async with a_house() as house:
+        made, ids = await a_course(house)
+        key, text = new_api_key("acme", [Scope.WRITE], house.entropy, house.clock)
+        await house.access.add(replace(key, events=frozenset(each["event"] for each in made["dates"][:2])))
+        link = await correct(house, ids[0], house.client(text))
+        assert await addresses(house, ids) == [RIGHT, RIGHT, "ada@example.org"]
+        assert (await led_to(house, link), await led_to(house, made["dates"][2]["link"])) == (
+            ids[:2],
+            ids[2:],
+        )
 
 
 @pytest.mark.parametrize("corrected", [0, 1], ids=["card", "visit"])
