@@ -100,8 +100,9 @@ class Register:
     `addons` are decided one by one. `guests` has an entry for each seat; None is a seat whose attendee has no
     own address. `prices` has what people chose to pay for each ticket; None is its usual price. `invoice`:
     they want one. `booking` is set if it is one date of several that are booked together, and `visit` if
-    a card pays for it. `lead_ms`: see `Payment`; since rules version 8. Fields that are `UNSET` by default
-    were added after the first release, and are not written when unset.
+    a card pays for it. `lead_ms`: see `Payment`; since rules version 8. `course`: it is a date of a course
+    that is sold only as a whole; since rules version 9. Fields that are `UNSET` by default were added after
+    the first release, and are not written when unset.
     """
 
     person: str
@@ -118,6 +119,7 @@ class Register:
     booking: str | UnsetType = UNSET
     visit: CardVisit | UnsetType = UNSET
     lead_ms: int | UnsetType = UNSET
+    course: bool | UnsetType = UNSET
 
 
 @dataclass(frozen=True, slots=True)

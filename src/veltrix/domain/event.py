@@ -324,6 +324,12 @@ class BankTransfer:
         """Whether there is time left for a transfer before the event."""
         return not self.ends_days or now_ms < starts_ms - self.ends_days * limits.DAY_MS
 
+    def due_ms(self, since_ms: int, starts_ms: int) -> int:
+        """Until when to pay for places that are not held: in `days`, and before the event if that is still to
+        come."""
+        due_ms = since_ms + self.days * limits.PAYMENT_DAY_S * 1000
+        return min(due_ms, starts_ms) if since_ms < starts_ms else due_ms
+
 
 @dataclass(frozen=True, slots=True)
 class CheckInList:

@@ -122,6 +122,7 @@ from veltrix.registration.payments.operations import Payments
 from veltrix.registration.payments.question_operations import PaymentQuestionOperations
 from veltrix.registration.payments.questions import PaymentQuestions
 from veltrix.registration.payments.refund_file_operations import RefundFileOperations
+from veltrix.registration.payments.shared import SharedTransfers
 from veltrix.registration.ports import NotificationPorts, Ports
 from veltrix.registration.printing.designs import Designs
 from veltrix.registration.printing.layouts import Layouts
@@ -260,7 +261,7 @@ class RegistrationService:
             ),
             Offers(core, registrations),
             Codes(core),
-            *_payment_handlers(core, registrations, self._files, isolation, people),
+            *_payment_handlers(core, registrations, self.all_dates, self._files, isolation, people),
             self._changes,
             Lists(core, people),
             Exports(core, isolation, people),
@@ -622,17 +623,23 @@ def _printing_handlers(
 
 
 def _payment_handlers(
-    core: Core, registrations: Registrations, files: Files, isolation: Isolation, people: PeopleSearch
+    core: Core,
+    registrations: Registrations,
+    all_dates: AllDates,
+    files: Files,
+    isolation: Isolation,
+    people: PeopleSearch,
 ) -> list[object]:
     """Handlers of payments: their list, by hand, from a bank's file, those in question, and refunds."""
     ports = core.ports
     questions = PaymentQuestions(ports.documents, ports.vault, core.signer, ports.entropy)
-    bank_import = BankImport(core, questions, isolation)
+    transfers = SharedTransfers(core, all_dates)
+    bank_import = BankImport(core, questions, transfers, isolation)
     return [
         PaymentLists(core, people),
         Payments(core, registrations),
         bank_import,
         BankUploads(core, files, bank_import),
-        PaymentQuestionOperations(core, questions),
+        PaymentQuestionOperations(core, questions, transfers),
         RefundFileOperations(core, registrations),
     ]

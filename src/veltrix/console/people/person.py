@@ -209,15 +209,15 @@ class PersonPages:
 
     @staticmethod
     async def _remind(visitor: Visitor, fields: Fields) -> None:
-        """Write to somebody what is still missing of their payment."""
+        """Write to somebody what is still missing of their payment, for all dates that they booked."""
         registration = visitor.call.params["registration"]
-        due = (await visitor.api.get(f"/v1/registrations/{quote(registration)}"))["registration"]["payment"]
-        written = {}
+        due = await visitor.api.get(f"/v1/registrations/{quote(registration)}/dates")
+        written, text = {}, "text_together" if len(due["dates"]) > 1 else "text"
         for language in LANGUAGES:
             words, missing = texts(language, "console")["payment_reminder"], due["due_minor"]
             written[language] = {
                 "subject": words["subject"],
-                "text": words["text"].replace("AMOUNT", amount(missing, due["currency"], language)),
+                "text": words[text].replace("AMOUNT", amount(missing, due["currency"], language)),
             }
         message = {"to": {"registrations": registration}, "texts": written, "guests": False}
         path = f"/v1/events/{visitor.call.params['event']}/messages"
@@ -231,6 +231,7 @@ class PersonPages:
             raise Problem("unknown_registration")
         note = await visitor.api.get(f"{path}/note")
         online = await visitor.api.get(f"{path}/online-payments")
+        together = await visitor.api.get(f"{path}/dates")
         history = await visitor.api.get(f"{path}/history")
         is_owed = (view["registration"].get("payment") or {}).get("due_minor", 0) < 0
         account = (await visitor.api.get(f"{path}/refund-account"))["account"] if is_owed else None
@@ -247,7 +248,7 @@ class PersonPages:
             note=note,
             written=fields if fields.get("action") == "note" else {},
             typed=fields if fields.get("action") in ("paid", "paid_all", "give_back") else {},
-            together=await visitor.api.get(f"{path}/dates"),
+            together=together,
             history=history["items"],
             online=online["items"],
             account=account,
@@ -257,7 +258,7 @@ class PersonPages:
             key=new_key(visitor),
             titles=titles,
             standing=standing(visitor, event, titles, view["registration"]),
-            asks=await asks_of(visitor, event, view, online["items"]),
+            asks=await asks_of(visitor, event, view, online["items"], together),
             now=time_of(self.console.core.ports.clock.now_ms()),
             **card_days(event, view["registration"], visitor.language),
             parts=parts,

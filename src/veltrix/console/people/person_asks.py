@@ -32,13 +32,18 @@ class Ask(NamedTuple):
 
 
 async def asks_of(
-    visitor: Visitor, event: dict[str, Any], view: dict[str, Any], online: list[dict[str, Any]]
+    visitor: Visitor,
+    event: dict[str, Any],
+    view: dict[str, Any],
+    online: list[dict[str, Any]],
+    together: dict[str, Any],
 ) -> list[Ask]:
-    """What is wrong with a registration, the most important first. `online` are its online payments."""
+    """What is wrong with a registration, the most important first. `online` are its online payments, and
+    `together` the dates that were booked with it."""
     it = view["registration"]
     if view["contact"] is None:
         return []
-    asks = list(_money(visitor, event, it, online))
+    asks = list(_for_all_dates(visitor, it, together)) or list(_money(visitor, event, it, online))
     if it["status"] not in _ACTIVE:
         return asks
     words = visitor.text["asks"]
@@ -56,6 +61,21 @@ async def asks_of(
             link = f"/console/events/{event['id']}/people/{each['id']}"
             asks.append(Ask(words["twice"], words["twice_text"], (Way(words["look"], link=link),)))
     return asks
+
+
+def _for_all_dates(visitor: Visitor, it: dict[str, Any], together: dict[str, Any]) -> Iterator[Ask]:
+    """The transfer that somebody owes for several dates."""
+    payment, due_minor, words = it.get("payment") or {}, together["due_minor"], visitor.text["asks"]
+    if (
+        len(together["dates"]) > 1
+        and due_minor
+        and payment.get("method") == "transfer"
+        and payment["due_minor"] >= 0
+    ):
+        shown = (due_minor, together["currency"], visitor.language)
+        whole = (("amount", plain_amount(*shown)), ("source", "transfer"))
+        ways = (Way(words["remind"], "remind"), Way(words["arrived_all"], "paid_all", fields=whole))
+        yield Ask(words["due"].format(amount=amount(*shown)), words["due_together"], ways)
 
 
 def _money(

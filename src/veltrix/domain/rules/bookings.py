@@ -22,6 +22,10 @@ from veltrix.domain.seating import hold_end_ms
 BOOKINGS: Final = 7
 """The rules version from which on several dates can be booked together."""
 
+COURSE_BY_TRANSFER: Final = 9
+"""The rules version from which on a course can be paid by bank transfer. Its dates are confirmed before the
+money is there: a part of it, or money that comes late, would get somebody a part of the course."""
+
 
 def register(context: Context, body: Register) -> Decided:
     """Register as before. A date that is booked with others is always held at first. Neither it nor one that
@@ -29,9 +33,12 @@ def register(context: Context, body: Register) -> Decided:
     decided = since_4.register(context, body)
     if body.booking is body.visit is UNSET:
         return decided
+    may_transfer = not context.by_registrant or (
+        body.course is True and context.state.rules_version >= COURSE_BY_TRANSFER
+    )
     if any(fact.kind is FactKind.REGISTRATION_WAITLISTED for fact in decided.facts):
         decided = since_4.newcomer_refused(context, body, refused(Refusal.FULL, "there is no room"))
-    elif context.by_registrant and any(_by_transfer(fact.registration) for fact in decided.facts):
+    elif not may_transfer and any(_by_transfer(fact.registration) for fact in decided.facts):
         why = "several dates are paid online or at the door"
         decided = since_4.newcomer_refused(context, body, refused(Refusal.PAYMENT_REFUSED, why))
     if body.booking is UNSET:
@@ -50,7 +57,7 @@ def register(context: Context, body: Register) -> Decided:
 
 
 def _by_transfer(made: Registration | None) -> bool:
-    """Whether money is to come by bank transfer: nobody could tell for which of the dates it is."""
+    """Whether money is to come by bank transfer."""
     if made is None or made.payment is UNSET:
         return False
     return made.payment.method is PaymentMethod.TRANSFER and made.total_minor() > 0

@@ -236,15 +236,11 @@ def _write(event: EventState, after: Registration, now_ms: int, head: _Head, rul
 
 
 def _due_ms(spec: EventSpec, found: Registration, now_ms: int) -> int | None:
-    """Until when to pay for places that are not held: in the time that a transfer has, and before the event
-    if that is still to come. None if they are paid at the door."""
+    """Until when to pay for places that are not held. None if they are paid at the door."""
     if found.payment is UNSET or found.payment.method is PaymentMethod.AT_DOOR:
         return None
     transfer, starts_ms = None if spec.payment is None else spec.payment.transfer, spec.starts_ms()
-    if transfer is None:
-        return max(now_ms, starts_ms)
-    due_ms = now_ms + transfer.days * limits.PAYMENT_DAY_S * 1000
-    return min(due_ms, starts_ms) if now_ms < starts_ms else due_ms
+    return max(now_ms, starts_ms) if transfer is None else transfer.due_ms(now_ms, starts_ms)
 
 
 def _local_date(spec: EventSpec, at_ms: int) -> str:

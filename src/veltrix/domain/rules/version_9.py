@@ -1,6 +1,8 @@
 """Rules version 9: an invoice says “kept” only of what somebody decided to keep (`domain/invoicing.py`). It
 has a ticket once, also from an event's thousandth on. One for several dates is corrected only on request, and
-a correction stays with the buyer (`invoices.py`). Somebody whose address is corrected stays the same
+a correction stays with the buyer (`invoices.py`).
+
+A course can be paid by bank transfer (`bookings.py`). Somebody whose address is corrected stays the same
 holder."""
 
 from __future__ import annotations

@@ -57,7 +57,7 @@ class Balance(NamedTuple):
     mail about one of several refunds says in `refunded_minor` how much that is. `kept_minor` is the part of
     the total that the organizer keeps of tickets that were given back. `asks_account`: money goes back to an
     account that people enter on their page. `to_giver`: it goes to whoever passed the ticket on. `undecided`:
-    the organizer may still keep it, apart from `sure_minor`."""
+    the organizer may still keep it, apart from `sure_minor`. `booked`: other dates may be unpaid too."""
 
     total_minor: int
     paid_minor: int
@@ -73,6 +73,7 @@ class Balance(NamedTuple):
     to_giver: bool = False
     undecided: bool = False
     sure_minor: int = 0
+    booked: bool = False
 
     @property
     def due_minor(self) -> int:
@@ -125,6 +126,7 @@ def balance_of(registration: Registration, event: Event, language: str, now_ms: 
         to_giver=total_minor < payment.paid_minor and payment.goes_to_giver(),
         undecided=undecided_minor(registration) > 0,
         sure_minor=sure_minor(event.spec, registration),
+        booked=bool(registration.booking),
     )
 
 
@@ -260,7 +262,9 @@ class SeatLines:
         if due_minor > 0 and by_transfer and terms is not None and terms.transfer is not None:
             self._transfer(terms.transfer, balance, text, html, notice, pictures)
         account = ""
-        if due_minor < 0 and balance.undecided:
+        if due_minor > 0 and balance.booked:
+            account = texts(self._language, "pages")["several_mail_due"]
+        elif due_minor < 0 and balance.undecided:
             words = texts(self._language, "pages")
             account = words["refund_mail_if" if balance.asks_account else "owed_undecided"]
             if balance.sure_minor:

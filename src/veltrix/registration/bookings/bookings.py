@@ -56,9 +56,9 @@ class Bookings:
         self.tell: Callable[[str, str, Booking], Awaitable[None]] | None = None
         """Mails people all dates of a booking when they are held for a payment, and when they are confirmed.
         It may be called twice for the same."""
-        self.bill: Callable[[Booking], Awaitable[bool]] | None = None
-        """Writes or corrects the invoice for all dates, and returns whether there is one. Raises
-        `Problem`."""
+        self.bill: Callable[[Booking], Awaitable[int]] | None = None
+        """Writes or corrects the invoice for all dates, and returns until when to look at it; 0 if there is
+        none. Raises `Problem`."""
         self._changed = dict[tuple[str, str], None]()
         """The bookings of which a fact told something, each with its organizer, in that order."""
         self._cancelled = dict[tuple[str, str], int]()
@@ -139,15 +139,10 @@ class Bookings:
         if self.bill is None:
             return 0
         try:
-            if not await self.bill(value):
-                return 0
+            until_ms = await self.bill(value)
         except Problem as problem:
             _log.warning("invoice_not_decided", reason=problem.code)
             return now_ms + _SOON_MS
-        events = [await self._core.event_cache.find(each.event) for each in value.dates]
-        until_ms = (
-            max(each.event.spec.ends_ms() for each in events) + limits.INVOICE_MONTHS * 30 * limits.DAY_MS
-        )
         return 0 if now_ms > until_ms else now_ms + limits.DAY_MS
 
     async def advance(self, record: Record[Booking]) -> Record[Booking]:

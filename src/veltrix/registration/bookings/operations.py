@@ -13,7 +13,7 @@ from veltrix.domain.commands import Envelope, Register
 from veltrix.domain.event import EventSpec
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.registration import PaymentMethod, RegistrationStatus, Source
-from veltrix.domain.rules.bookings import BOOKINGS
+from veltrix.domain.rules.bookings import BOOKINGS, COURSE_BY_TRANSFER
 from veltrix.domain.rules.version_8 import VERSION_8
 from veltrix.formats import day_and_time
 from veltrix.ports.access import Scope
@@ -56,7 +56,8 @@ class DateIn(msgspec.Struct, forbid_unknown_fields=True):
 
 class BookingBody(msgspec.Struct, forbid_unknown_fields=True):
     """Register for several events of one organizer: for all of them, or for none. What costs money is paid
-    online, with one payment, or at the door. With `invoice`, there is one for all of them."""
+    online, with one payment, or at the door; a course also by transfer. With `invoice`, there is one for all
+    of them."""
 
     contact: Contact
     dates: Annotated[list[DateIn], Meta(min_length=1, max_length=limits.BOOKED_DATES_MAX)]
@@ -215,14 +216,15 @@ class BookingOperations:
         core, date = self._core, body.dates[index]
         if date.access_code is not None and call.key is None:
             core.typed_codes.find(call, entry, date.access_code)
-        spec = entry.event.spec
+        spec, is_course = entry.event.spec, not await core.is_alone(entry.event)
+        paid_by = _paid_by(spec, body.payment, is_course=is_course)
         single = RegisterBody(
             body.contact,
             date.seats,
             date.answers,
             date.form_version,
             date.access_code,
-            payment=_paid_by(spec, body.payment),
+            payment=paid_by,
             invoice=UNSET if index else body.invoice,
         )
         locale = body.contact.locale or preferred_locale(call.headers.get(b"accept-language"), spec.title)
@@ -235,6 +237,9 @@ class BookingOperations:
         assert isinstance(envelope.body, Register)
         await core.rules.require(entry.partition, BOOKINGS)
         envelope.body.booking = booking
+        if is_course and paid_by is PaymentMethod.TRANSFER and call.key is None:
+            await core.rules.require(entry.partition, COURSE_BY_TRANSFER)
+            envelope.body.course = True
         envelope.fingerprint = entry.hashes.request(canonical(single) + booking.encode())
         return envelope
 
@@ -252,11 +257,16 @@ class BookingOperations:
         return BookingOut(record.id, record.value.stage, amount_minor, currency, dates)
 
 
-def _paid_by(spec: EventSpec, chosen: PaymentMethod | UnsetType) -> PaymentMethod | UnsetType:
-    """How a date is paid: as chosen, or online if the event offers that. Events without payment terms are
-    not paid here."""
+def _paid_by(
+    spec: EventSpec, chosen: PaymentMethod | UnsetType, *, is_course: bool
+) -> PaymentMethod | UnsetType:
+    """How a date is paid: as chosen, or online if the event offers that, or at the door; a course by transfer
+    if there is no other way. Events without payment terms are not paid here."""
     if spec.payment is None:
         return UNSET
     if chosen is not UNSET:
         return chosen
-    return PaymentMethod.ONLINE if spec.payment.online is not None else PaymentMethod.AT_DOOR
+    if spec.payment.online is not None:
+        return PaymentMethod.ONLINE
+    by_transfer = is_course and not spec.payment.at_door and spec.payment.transfer is not None
+    return PaymentMethod.TRANSFER if by_transfer else PaymentMethod.AT_DOOR

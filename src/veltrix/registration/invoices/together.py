@@ -40,6 +40,7 @@ from veltrix.registration.bodies.responses import attendee_of
 from veltrix.registration.commands.core import Core
 from veltrix.registration.commands.dates_together import is_same_person
 from veltrix.registration.http.problems import Problem
+from veltrix.registration.invoices.content import asking_ends_ms
 from veltrix.registration.organizer.system_commands import SystemCommands
 from veltrix.registration.records.bookings import Booking, BookingStage, booking_records
 from veltrix.registration.registrations.actions import Subject
@@ -218,19 +219,19 @@ class Together:
                     names[number + seat.number] = attendee.name
         return names
 
-    async def bill(self, booking: Booking) -> bool:
-        """Write the invoice that somebody asked for with these dates, or correct it. Returns whether there is
-        one. Raises `Problem` if that is not decided yet."""
+    async def bill(self, booking: Booking) -> int:
+        """Write the invoice that somebody asked for with these dates, or correct it. Returns until when
+        people can ask for one; 0 if they have not. Raises `Problem` if that is not decided yet."""
         first = await self._core.ports.queries.registration(booking.dates[0].registration)
         if first is None or len(booking.dates) == 1:
-            return False
+            return 0
         wish, holds = first.invoice_wish, open_invoice(first)
         if holds is not None and (first.held_since(holds.holder) == 1 or is_shared(first)):
             prefix, language, box = holds.prefix, holds.language, box_of(first)
         elif wish is UNSET or booking.stage is BookingStage.RELEASED:
-            return False
+            return 0
         elif wish.receipt and first.payment_state() is PaymentState.DUE:
-            return True
+            return await self._asking_ends_ms(booking)
         else:
             prefix, language, box = wish.prefix, wish.language, wish.box
         entry = await self._core.event_cache.latest(first.event)
@@ -246,7 +247,11 @@ class Together:
             name = f"{first.id}/{first.version}/{total_minor}"
             if await self._commands.settled(entry, command, "invoice for several dates", name) is None:
                 raise Problem("overloaded")
-        return True
+        return await self._asking_ends_ms(booking)
+
+    async def _asking_ends_ms(self, booking: Booking) -> int:
+        entries = [await self._core.event_cache.find(each.event) for each in booking.dates]
+        return max(asking_ends_ms(each.event.spec) for each in entries)
 
     async def _others(self, booking: Booking, first: Registration) -> Dates:
         """All dates but the first, and but those with an invoice of their own."""

@@ -15,6 +15,7 @@ from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Cancel, Command, Envelope, RecordPayment
+from veltrix.domain.identifiers import command_id
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.refunds import back_minor
 from veltrix.domain.registration import MoneySource, Registration
@@ -43,7 +44,9 @@ _BY_REGISTRANT: Final = "registrant"
 @dataclass(frozen=True, slots=True)
 class SharedPayment:
     """One payment for several dates, or a refund as a negative amount. `operation` names the change in the
-    audit log. `undo`: it takes back what was recorded by mistake."""
+    audit log. `undo`: it takes back what was recorded by mistake. `day` is when the money moved, if that was
+    earlier. With an `identity`, the decision for the date that it names has that id, and no job records the
+    same again."""
 
     operation: str
     amount_minor: int
@@ -51,6 +54,8 @@ class SharedPayment:
     source: MoneySource = MoneySource.BY_HAND
     accept_less: bool = False
     undo: bool = False
+    day: str = ""
+    identity: str = ""
 
 
 class AllDates:
@@ -103,7 +108,10 @@ class AllDates:
         if "parts" not in state:
             if order["do"] == PAY:
                 parts = split(dates, found.id, order["amount_minor"], undo=order["undo"])
-                state["parts"] = [each for each in parts if each[1] or order["accept_less"]]
+                named = found.id if order.get("identity") else ""
+                state["parts"] = [
+                    each for each in parts if each[1] or order["accept_less"] or each[0] == named
+                ]
             else:
                 theirs, now_ms = [each for each in dates if each.stands], self._core.ports.clock.now_ms()
                 by_registrant = order.get("by") == _BY_REGISTRANT
@@ -157,7 +165,7 @@ class AllDates:
     ) -> RecordPayment:
         body = RecordPayment(
             found.id, found.person, amount_minor, order["reference"], MoneySource(order["source"]),
-            order["accept_less"] or UNSET,
+            order["accept_less"] or UNSET, day=order.get("day") or UNSET,
         )  # fmt: skip
         if dates > 1 and (order["undo"] or amount_minor >= 0):
             return replace(body, moved=True)  # one mail is about all
@@ -208,6 +216,8 @@ class AllDates:
         envelope: Envelope = core.envelope(request, entry, command, content_of((_ROUTE, about.id, name)))
         if by_registrant:
             envelope.holder = about.holder
+        if identity := job.order.get("identity"):
+            envelope.id = identity if name == "0" else command_id((identity, name))
         settled = await core.gateway.append_and_wait(envelope, entry.partition, limits.WAIT_DEFAULT_S, "")
         if not isinstance(settled, Settled):
             raise Problem("overloaded")

@@ -19,6 +19,7 @@ from veltrix.registration.commands.core import Core
 from veltrix.registration.commands.dates_together import DateTogether, is_same_person
 from veltrix.registration.organizer.mail_trouble import MailTrouble, mail_trouble
 from veltrix.registration.pages.course_terms import BookedSpec, date_terms
+from veltrix.registration.pages.course_transfer import transfer_view
 from veltrix.registration.pages.letters import LetterLink, Letters, LetterText
 from veltrix.registration.pages.money_back import coming_back, owed_by_way
 from veltrix.registration.records.bookings import Booking
@@ -102,8 +103,11 @@ class BookingMails:
         }
         if PaymentMethod.AT_DOOR in methods:
             found.append(words["pay_at_door_only"])
-        event = (await self._core.event_cache.find(booked[0][0].event)).event
-        first = None if await self._core.is_alone(event) else dates[0]
+        events = [(await self._core.event_cache.find(each.event)).event for each, _ in booked]
+        together = [DateTogether(each, event) for (each, _), event in zip(booked, events, strict=True)]
+        transfer = transfer_view(together, language, now_ms)
+        found += [] if transfer is None else transfer.lines(language)
+        first = None if await self._core.is_alone(events[0]) else dates[0]
         terms = [(each, date_terms(each, first, now_ms, language)) for each in dates]
         if len({text for _, text in terms}) == 1:
             found.append(terms[0][1])

@@ -42,6 +42,7 @@ from veltrix.registration.online_payment.accounts import Accounts
 from veltrix.registration.online_payment.purchases import Purchases
 from veltrix.registration.organizer.all_dates import AllDates
 from veltrix.registration.pages.course_terms import BookedSpec, date_terms
+from veltrix.registration.pages.course_transfer import TransferView, day_of, transfer_view
 from veltrix.registration.pages.event_page import next_key, seat_form
 from veltrix.registration.pages.event_view import EventPageView, WayToPay, event_view, returning_terms
 from veltrix.registration.pages.forms import (
@@ -68,8 +69,6 @@ from veltrix.texts import texts
 
 _DATE: Final = "d."
 """What the names of the fields for dates begin with."""
-_WAYS: Final = (PaymentMethod.ONLINE, PaymentMethod.AT_DOOR)
-"""How several dates can be paid together."""
 _WAITS: Final = 10
 _WAIT_S: Final = 1.0
 
@@ -99,7 +98,7 @@ class TogetherView(NamedTuple):
     """The other dates of the same booking, and what all cost together. `due` is still to be paid, and
     `online` is the button for one payment, if there is one. `returns` are the dates that can be given back
     together, and `back` is what comes back for them. `whole`: none can be given back alone, and `terms` say
-    until when all can be."""
+    until when all can be. `transfer` says where one transfer for all goes, if that is how they are paid."""
 
     dates: list[OtherDate]
     total: str
@@ -109,11 +108,23 @@ class TogetherView(NamedTuple):
     back: str
     whole: bool
     terms: str
+    transfer: TransferView | None
 
 
-def _ways(event: EventPageView) -> list[WayToPay]:
-    """How the dates can be paid together, as the event's page names it."""
-    return [each for each in event.ways_to_pay if each.value in _WAYS]
+def _ways(
+    event: EventPageView, first: EventSpec, language: str, now_ms: int, *, whole: bool
+) -> list[WayToPay]:
+    """How the dates can be paid together, as the event's page names it. Only a course is paid by transfer,
+    and is not just reserved until then."""
+    account = None if first.payment is None or not whole else first.payment.transfer
+    if account is None:
+        return [each for each in event.ways_to_pay if each.value != PaymentMethod.TRANSFER]
+    words, day = texts(language, "pages"), day_of(account.due_ms(now_ms, first.starts_ms()), first, language)
+    hint = words["several_transfer"].format(day=day)
+    return [
+        each._replace(hint=hint, only=hint) if each.value == PaymentMethod.TRANSFER else each
+        for each in event.ways_to_pay
+    ]
 
 
 def _starts_ms(date: EventView) -> int:
@@ -331,7 +342,8 @@ class BookingPages:
             terms = date_terms(this, first, now_ms, language)
         returns = returns if len(returns) > 1 else []
         online = await self._pay_button(registration, found, language)
-        return TogetherView(dates, total, due, online, returns, back, whole, terms)
+        transfer = transfer_view(found, language, now_ms)
+        return TogetherView(dates, total, due, online, returns, back, whole, terms, transfer)
 
     async def _pay_button(self, own: Registration, dates: Sequence[DateTogether], language: str) -> str:
         """What one online payment pays now, and for how many dates; empty if there is none."""
@@ -367,9 +379,9 @@ class BookingPages:
         """The dates that can be booked, and whether only all of them can. Raises `Problem`."""
         organizer, series = call.params["organizer"], call.params["slug"]
         free = await self._series.free(organizer, series) if series.startswith(SERIES) else []
-        if not free or not takes_several(free[0].event.spec):
+        whole, now_ms = await self._series.whole(free), self._core.ports.clock.now_ms()
+        if not free or not takes_several(free[0].event.spec, now_ms, whole=whole is not None):
             raise Problem("unknown_event")
-        whole = await self._series.whole(free)
         if whole == []:
             raise Problem("only_together")
         return whole or free, whole is not None
@@ -424,7 +436,7 @@ class BookingPages:
             orders=orders,
             total=amount(total, tickets[0].currency, language) if tickets else "",
             owes=total > 0,
-            ways=_ways(shown),
+            ways=_ways(shown, event.spec, language, now_ms, whole=whole),
             caution=await self._accounts.caution(organizer) if terms and terms.online else "",
             key=values.get("key") or self._pages.new_key(),
             currency=tickets[0].currency if total else "",

@@ -66,7 +66,7 @@ class InvoicePages:
 
     async def part(self, call: Call, subject: Subject) -> dict[str, Any] | None:
         """What the page shows: the invoices, and a form if there is something to pay for. None without the
-        organizer's data."""
+        organizer's data, and if there is nothing to say."""
         subject = await self._invoices.together.first(subject, None)
         found, language = subject.registration, self._pages.language(call)
         paid_minor = 0 if found.payment is UNSET else found.payment.paid_minor
@@ -82,7 +82,7 @@ class InvoicePages:
             if said is not None and found.is_theirs(invoice.holder)
         ]
         known = written[-1][1].buyer if written else await self._invoices.wished_for(found)
-        return {
+        part = {
             "t": texts(language, "invoices")["page"],
             "receipt": details.receipts,
             "is_practice": await self._invoices.practises(subject),
@@ -104,3 +104,5 @@ class InvoicePages:
             "countries": partial(country_options, language),
             "needed": ADDRESS_FIELDS if await self._invoices.needs_address(subject) else (),
         }
+        told = ("written", "may_ask", "is_practice", "is_wished", "is_unpaid", "is_too_late")
+        return part if any(part[name] for name in told) else None

@@ -102,7 +102,7 @@ class SeriesPages:
             time=shared([each.time for each in following]),
             venue=shared([each.venue for each in following]),
             next=following if next_free else [],
-            several=len(next_free) > 1 and takes_several(known[0].event.spec),
+            several=len(next_free) > 1 and takes_several(known[0].event.spec, now_ms, whole=False),
             whole=await self._whole_state(series, course),
             course=self._course(call, course) if course else None,
             sale="" if sale is None else sale.event.id,
@@ -170,11 +170,12 @@ class SeriesPages:
 
     async def _whole_state(self, series: Series, course: Sequence[EventView] | None) -> str:
         """Whether a course that is sold only as a whole is `free`, or `gone`, or can be booked `soon`, once
-        all dates to come are open. Empty if each date is sold alone."""
+        all dates to come are open, or if people `ask` the organizer. Empty if each date is sold alone."""
         if not series.only_together:
             return ""
         if course:
-            return "free"
+            now_ms = self._core.ports.clock.now_ms()
+            return "free" if takes_several(course[0].event.spec, now_ms, whole=True) else "ask"
         for each in coming(series, self._core.ports.clock.now_ms()):
             view = await self._view(each)
             if not each.event or (view is not None and view.event.status is EventStatus.DRAFT):
@@ -288,10 +289,12 @@ def prices_together(event: EventPageView, dates: Sequence[EventView], language: 
     }
 
 
-def takes_several(spec: EventSpec) -> bool:
+def takes_several(spec: EventSpec, now_ms: int, *, whole: bool) -> bool:
     """Whether people can book several dates at once: they need no code, and what costs money can be paid
-    online or at the door."""
+    online or at the door; a `whole` course also by transfer, while there is time for that."""
     terms, costs = spec.payment, any(each.price_minor for each in spec.categories)
     if "" in locked_categories(spec):
         return False
-    return not costs or terms is None or terms.at_door or terms.online is not None
+    if not costs or terms is None or terms.at_door or terms.online is not None:
+        return True
+    return whole and terms.transfer is not None and terms.transfer.offered(now_ms, spec.starts_ms())

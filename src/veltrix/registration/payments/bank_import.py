@@ -18,7 +18,7 @@ from veltrix.domain.registration import MoneySource, PaymentState, Registration,
 from veltrix.domain.rules.version_6 import MONEY_SOURCES
 from veltrix.names import sounding
 from veltrix.observability.logging import get_logger
-from veltrix.ports.access import Scope
+from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.isolation import Isolation, Limits, Task, TaskFailed
 from veltrix.ports.queries import Filter
 from veltrix.registration.bodies.personal_data import decrypt_registrations
@@ -38,8 +38,8 @@ from veltrix.registration.payments.questions import (
     Reason,
     question_id,
 )
+from veltrix.registration.payments.shared import SharedTransfers
 from veltrix.registration.payments.suggestions import Debtor, Debtors, Suggestion, owes_minor, shared
-from veltrix.registration.records.refund_accounts import BankAccount
 from veltrix.registration.registrations.passed_on import received_from
 from veltrix.registration.spreadsheets.bank_reader import (
     BankFile,
@@ -142,8 +142,11 @@ class _Plan:
 class BankImport:
     """The handler of bank files."""
 
-    def __init__(self, core: Core, questions: PaymentQuestions, isolation: Isolation) -> None:
+    def __init__(
+        self, core: Core, questions: PaymentQuestions, transfers: SharedTransfers, isolation: Isolation
+    ) -> None:
         self._core = core
+        self._shared = transfers
         self._questions = questions
         self._isolation = isolation
 
@@ -240,7 +243,7 @@ class BankImport:
     async def _take(
         self, call: Call, entry: CachedEvent, rows: Sequence[BankRow], *, dry_run: bool
     ) -> BankReport:
-        plans = await self._plans(entry, rows)
+        plans = await self._plans(call.organizer_key, entry, rows)
         gate = asyncio.Semaphore(_AT_ONCE)
 
         async def recorded(plan: _Plan) -> BankPayment:
@@ -254,11 +257,11 @@ class BankImport:
             await self._ask(call, entry, list(zip(plans, made, strict=True)))
         return BankReport(made, dry_run, _summary(made, currency_of(entry)))
 
-    async def _plans(self, entry: CachedEvent, rows: Sequence[BankRow]) -> list[_Plan]:
+    async def _plans(self, key: ApiKey, entry: CachedEvent, rows: Sequence[BankRow]) -> list[_Plan]:
         """What to do with each payment, in their order."""
         event = entry.event
         known = await self._questions.known(event.organizer, event.id)
-        balances = await self._balances(entry, rows)
+        balances = await self._balances(key, entry, rows)
         plans = [
             _Plan(row, [balances[number] for number in row.references if number in balances]) for row in rows
         ]
@@ -278,7 +281,7 @@ class BankImport:
         unclear = [plan for plan in plans if plan.reason is not None]
         if any(not plan.balances for plan in unclear):
             named = {each.registration.id for plan in plans for each in plan.balances}
-            debtors = await self._debtors(entry, named)
+            debtors = await self._debtors(key, entry, named)
             for plan in unclear:
                 if not plan.balances and plan.reason is not Reason.OTHER_CURRENCY:
                     text = f"{plan.row.payer} {plan.row.text}"
@@ -294,7 +297,9 @@ class BankImport:
                 return True
         return False
 
-    async def _balances(self, entry: CachedEvent, rows: Iterable[BankRow]) -> dict[int, _Balance]:
+    async def _balances(
+        self, key: ApiKey, entry: CachedEvent, rows: Iterable[BankRow]
+    ) -> dict[int, _Balance]:
         """The registrations that references name, by the number of their first ticket."""
         queries, wanted = self._core.ports.queries, {number for row in rows for number in row.references}
         found: dict[int, _Balance] = {}
@@ -303,21 +308,21 @@ class BankImport:
             page = await queries.registrations(Filter(entry.event.id), after, limits.PAGE_MAX_ROWS)
             for each in page:
                 if each.seats and each.seats[0].number in wanted:
-                    found[each.seats[0].number] = await self._balance(each)
+                    found[each.seats[0].number] = await self._balance(key, each)
             if len(page) < limits.PAGE_MAX_ROWS:
                 break
             after = page[-1].arrival
             await asyncio.sleep(0)
         return found
 
-    async def _balance(self, found: Registration) -> _Balance:
-        """What a registration owes, with the tickets that were passed on from it."""
+    async def _balance(self, key: ApiKey, found: Registration) -> _Balance:
+        """What a registration owes, with its other dates and the tickets that were passed on from it."""
         paid_minor = 0 if found.payment is UNSET else found.payment.paid_minor
-        made = _Balance(found, owes_minor(found), paid_minor, _amounts_by_hand(found))
+        made = _Balance(found, await self._shared.owes_minor(key, found), paid_minor, _amounts_by_hand(found))
         made.owes_minor += sum(map(owes_minor, await received_from(self._core.ports.queries, found)))
         return made
 
-    async def _debtors(self, entry: CachedEvent, named: Collection[str]) -> Debtors:
+    async def _debtors(self, key: ApiKey, entry: CachedEvent, named: Collection[str]) -> Debtors:
         """Everybody of the event who owes money, or whose time to pay is over, with their names. Those whom
         references in the file name are left out."""
         ports, debtors, event = self._core.ports, list[Debtor](), entry.event.id
@@ -331,7 +336,8 @@ class BankImport:
                     some = page[start : start + _AT_ONCE]
                     for each, data in zip(some, await decrypt_registrations(ports.vault, some), strict=True):
                         name = "" if data.person is None else data.person.name
-                        debtors.append(Debtor(each, owes_minor(each), frozenset(sounding(name).split())))
+                        owed_minor = await self._shared.owes_minor(key, each)
+                        debtors.append(Debtor(each, owed_minor, frozenset(sounding(name).split())))
                     await asyncio.sleep(0)
                 after = page[-1].arrival
         return Debtors([each for each in debtors if each.owes_minor and each.registration.id not in named])
@@ -343,15 +349,18 @@ class BankImport:
             registration.id, registration.person, row.amount_minor, bank_reference(row.key),
             MoneySource.TRANSFER,
         )  # fmt: skip
-        await self._core.announce(entry.event.organizer, registration, command)
-        identity = _recording(entry, registration.id, row.key)
-        settled = await decided(self._core, call, entry, identity, command, row.key)
-        if settled.decision.outcome is not Outcome.ACCEPTED:
-            made.result = "refused"
-            return made
-        made.result = "known" if settled.replayed else "recorded"
-        await learn_account(self._core, registration, Payer(row.text, row.payer, row.account))
-        after = None if settled.own is None else settled.own.fact.registration
+        identity, key = _recording(entry, registration.id, row.key), call.organizer_key
+        if await self._shared.record(key, registration, command, identity):
+            made.result, after = "recorded", await self._core.ports.queries.registration(registration.id)
+        else:
+            await self._core.announce(entry.event.organizer, registration, command)
+            settled = await decided(self._core, call, entry, identity, command, row.key)
+            if settled.decision.outcome is not Outcome.ACCEPTED:
+                made.result = "refused"
+                return made
+            made.result = "known" if settled.replayed else "recorded"
+            after = None if settled.own is None else settled.own.fact.registration
+        await self._shared.learn_account(key, registration, Payer(row.text, row.payer, row.account))
         if after is not None:
             made.status, made.balance = after.status.value, balance(after)
         return made
@@ -396,13 +405,6 @@ class BankImport:
 def currency_of(entry: CachedEvent) -> str:
     """The currency that people pay in."""
     return next((each.currency for each in entry.event.spec.categories if each.price_minor), "EUR")
-
-
-async def learn_account(core: Core, paid: Registration, payer: Payer) -> None:
-    """Remember the account that a payment came from: refunds go back there."""
-    event = await core.event_cache.latest(paid.event)
-    account = BankAccount(payer.name, "".join(payer.account.split()).upper())
-    await core.refund_accounts.learn(event.event.organizer, paid, account, core.ports.clock.now_ms())
 
 
 def bank_reference(key: str) -> str:

@@ -26,7 +26,7 @@ from veltrix.registration.http.problems import Problem
 from veltrix.registration.http.requests import Answer, Call, json_answer
 from veltrix.registration.http.who import Who
 from veltrix.registration.organizer.all_dates import AllDates, SharedPayment
-from veltrix.registration.payments.operations import PaymentBody, read_payment
+from veltrix.registration.payments.operations import PaymentBody, earlier_day, read_payment
 from veltrix.registration.registrations.actions import Registrations, Subject
 
 
@@ -101,8 +101,9 @@ class DateOperations:
         body = await read_payment(call, self._core.settings.body_max_bytes)
         subject = await self._registrations.subject(call)
         await self._check_sees_all(call, subject)
+        day = earlier_day(self._core, subject, body.day) if body.day else ""
         payment = SharedPayment(
-            "recordPayment", body.amount_minor, body.reference, body.source, body.accept_less
+            "recordPayment", body.amount_minor, body.reference, body.source, body.accept_less, day=day
         )
         await self._all.pay(call.organizer_key, subject.registration, payment, self._once(call))
         return json_answer(await self._shown(call, subject))

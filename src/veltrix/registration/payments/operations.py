@@ -8,7 +8,7 @@ from typing import Annotated, Final
 from zoneinfo import ZoneInfo
 
 import msgspec
-from msgspec import UNSET, Meta, UnsetType
+from msgspec import UNSET, Meta
 
 from veltrix.domain import limits
 from veltrix.domain.commands import RecordPayment, ReturnMoney
@@ -74,6 +74,15 @@ async def read_payment(call: Call, max_bytes: int) -> PaymentBody:
     return body
 
 
+def earlier_day(core: Core, subject: Subject, day: str) -> str:
+    """The day on which money moved; empty for today. Raises `Problem` if it is still to come."""
+    zone = ZoneInfo(subject.entry.event.spec.time_zone)
+    today = datetime.fromtimestamp(core.ports.clock.now_ms() / 1000, zone).date().isoformat()
+    if day > today:
+        raise invalid_body(FaultAt("/day", "coming_day"))
+    return "" if day == today else day
+
+
 def _is_day(text: str) -> bool:
     try:
         return date.fromisoformat(text).isoformat() == text
@@ -118,20 +127,12 @@ class Payments:
             body.accept_less or UNSET, mistaken=body.mistaken or UNSET,
         )  # fmt: skip
         if body.day is not None:
-            command = replace(command, day=self._earlier(subject, body.day))
+            command = replace(command, day=earlier_day(self._core, subject, body.day) or UNSET)
             await self._core.rules.require(subject.entry.partition, VERSION_8)
         if body.mistaken:
             await self._core.rules.require(subject.entry.partition, VERSION_7)
             await self._check_mistake(call, subject, command, body)
         return await self._registrations.act(call, "payments", subject, command, body)
-
-    def _earlier(self, subject: Subject, day: str) -> str | UnsetType:
-        """The day on which money moved; unset for today. Raises `Problem` if it is still to come."""
-        zone = ZoneInfo(subject.entry.event.spec.time_zone)
-        today = datetime.fromtimestamp(self._core.ports.clock.now_ms() / 1000, zone).date().isoformat()
-        if day > today:
-            raise invalid_body(FaultAt("/day", "coming_day"))
-        return UNSET if day == today else day
 
     async def _check_mistake(
         self, call: Call, subject: Subject, command: RecordPayment, body: PaymentBody

@@ -22,9 +22,10 @@ from veltrix.registration.events.events import owned
 from veltrix.registration.http.operations import ORGANIZER, Operation, Shape
 from veltrix.registration.http.problems import FaultAt, Problem, Sum, invalid_body
 from veltrix.registration.http.requests import Answer, Call, json_answer
-from veltrix.registration.payments.bank_import import bank_reference, decided, learn_account, mark
+from veltrix.registration.payments.bank_import import bank_reference, decided, mark
 from veltrix.registration.payments.questions import Part, Payer, PaymentQuestions, Question
-from veltrix.registration.payments.suggestions import owes_minor, still_suggested
+from veltrix.registration.payments.shared import SharedTransfers
+from veltrix.registration.payments.suggestions import still_suggested
 from veltrix.registration.records.records import Record
 
 _PARTS_MAX: Final = 20
@@ -96,8 +97,9 @@ _answer = msgspec.json.Decoder(AnswerBody)
 class PaymentQuestionOperations:
     """Handlers of payments in question."""
 
-    def __init__(self, core: Core, questions: PaymentQuestions) -> None:
+    def __init__(self, core: Core, questions: PaymentQuestions, transfers: SharedTransfers) -> None:
         self._core = core
+        self._shared = transfers
         self._questions = questions
 
     @Operation(
@@ -122,12 +124,13 @@ class PaymentQuestionOperations:
         registrations = [each for each in people if each is not None]
         opened = await decrypt_registrations(self._core.ports.vault, registrations)
         names = {
-            each.id: (each, None if data.person is None else data.person.name)
+            each.id: None if data.person is None else data.person.name
             for each, data in zip(registrations, opened, strict=True)
         }
+        debts = await self._debts(call, registrations)
         return json_answer(
             PaymentQuestionList(
-                [_question_out(each, payer, names) for each, payer in zip(found, payers, strict=True)]
+                [_question_out(each, payer, names, debts) for each, payer in zip(found, payers, strict=True)]
             )
         )
 
@@ -153,7 +156,7 @@ class PaymentQuestionOperations:
         if question is None:
             return json_answer(Settled([]))
         if not question.value.decided:
-            parts = await self._suggested(question.value)
+            parts = await self._suggested(call, question.value)
             if body.parts is not None:
                 parts = [Part(each.registration, each.amount_minor) for each in body.parts]
             await self._check(entry, question.value, parts)
@@ -192,12 +195,16 @@ class PaymentQuestionOperations:
             raise Problem("unknown_payment")
         return found
 
-    async def _suggested(self, question: Question) -> list[Part]:
+    async def _suggested(self, call: Call, question: Question) -> list[Part]:
         """For whom the payment still seems to be."""
         ids = [each.registration for each in question.suggestion]
         people = [await self._core.ports.queries.registration(each) for each in ids]
-        there = {each.id: each for each in people if each is not None}
-        return still_suggested(question.by, question.suggestion, there)
+        debts = await self._debts(call, [each for each in people if each is not None])
+        return still_suggested(question.by, question.suggestion, debts)
+
+    async def _debts(self, call: Call, people: list[Registration]) -> dict[str, int]:
+        """What each of them owes."""
+        return {each.id: await self._shared.owes_minor(call.organizer_key, each) for each in people}
 
     async def _check(self, entry: CachedEvent, question: Question, parts: list[Part]) -> None:
         """Raise `Problem` if a payment cannot be recorded like this."""
@@ -228,24 +235,24 @@ class PaymentQuestionOperations:
                 found.id, found.person, part.amount_minor, bank_reference(question.id.removeprefix("pay_")),
                 MoneySource.TRANSFER, value.accept_less or msgspec.UNSET, question.id,
             )  # fmt: skip
-            await core.announce(event.organizer, found, command)
             identity = command_id((event.organizer, "payment answer", event.id, found.id, question.id))
-            settled = await decided(core, call, entry, identity, command)
-            if settled.decision.outcome is not Outcome.ACCEPTED:
-                raise core.refused(call, settled)
+            if not await self._shared.record(call.organizer_key, found, command, identity):
+                await core.announce(event.organizer, found, command)
+                settled = await decided(core, call, entry, identity, command)
+                if settled.decision.outcome is not Outcome.ACCEPTED:
+                    raise core.refused(call, settled)
             if payer is not None:
-                await learn_account(core, found, payer)
+                await self._shared.learn_account(call.organizer_key, found, payer)
         for part in value.suggestion:
             await mark(core, call, entry, part.registration, question.id, answered=True)
         await self._questions.close(question, core.ports.clock.now_ms())
 
 
 def _question_out(
-    record: Record[Question], payer: Payer | None, names: dict[str, tuple[Registration, str | None]]
+    record: Record[Question], payer: Payer | None, names: dict[str, str | None], debts: dict[str, int]
 ) -> PaymentQuestion:
     question = record.value
-    people = {identity: found for identity, (found, _) in names.items()}
-    suggestion = still_suggested(question.by, question.suggestion, people)
+    suggestion = still_suggested(question.by, question.suggestion, debts)
     return PaymentQuestion(
         id=record.id,
         reason=question.reason.value,
@@ -260,8 +267,8 @@ def _question_out(
             SuggestedPart(
                 part.registration,
                 part.amount_minor,
-                names[part.registration][1],
-                owes_minor(names[part.registration][0]),
+                names[part.registration],
+                debts[part.registration],
             )
             for part in suggestion
             if part.registration in names

@@ -54,9 +54,10 @@ def shared(amount_minor: int, owed: Iterable[tuple[str, int]]) -> tuple[Part, ..
     return tuple(part for part in parts if part.amount_minor)
 
 
-def still_suggested(by: str, parts: Sequence[Part], people: Mapping[str, Registration]) -> list[Part]:
-    """A suggestion as long as it holds. A guess ends when the money is no longer owed."""
-    owed = [owes_minor(people[each.registration]) for each in parts if each.registration in people]
+def still_suggested(by: str, parts: Sequence[Part], debts: Mapping[str, int]) -> list[Part]:
+    """A suggestion as long as it holds. A guess ends when the money is no longer owed: `debts` has that by
+    registration."""
+    owed = [debts[each.registration] for each in parts if each.registration in debts]
     if by == "amount" and owed != [each.amount_minor for each in parts]:
         return []
     return list(parts) if by == "reference" or any(owed) else []

@@ -1,0 +1,53 @@
+"""A bank's payment for somebody who booked several dates: it names one of them, and is for all."""
+
+from __future__ import annotations
+
+from veltrix.domain.commands import RecordPayment
+from veltrix.domain.registration import MoneySource, Registration
+from veltrix.ports.access import ApiKey
+from veltrix.registration.commands.core import Core
+from veltrix.registration.commands.dates_together import DateTogether, owed_together
+from veltrix.registration.organizer.all_dates import AllDates, SharedPayment
+from veltrix.registration.payments.questions import Payer
+from veltrix.registration.payments.suggestions import owes_minor
+from veltrix.registration.records.refund_accounts import BankAccount
+
+
+class SharedTransfers:
+    """Knows what somebody owes for all their dates, and shares a transfer among them."""
+
+    def __init__(self, core: Core, all_dates: AllDates) -> None:
+        self._core = core
+        self._all = all_dates
+
+    async def owes_minor(self, key: ApiKey, found: Registration) -> int:
+        """What money could be used for, with the dates that were booked together."""
+        return owes_minor(found) + owed_together(await self._others(key, found))
+
+    async def record(self, key: ApiKey, found: Registration, command: RecordPayment, identity: str) -> bool:
+        """Record a payment for all dates, if it is not for this one alone: then return False. The decision
+        for this date has the id `identity`, so that the payment is known ever after. Raises `Problem`."""
+        others = await self._others(key, found)
+        if not others:
+            return False
+        if await self._core.ports.queries.decision(identity) is not None:
+            return True
+        if not owed_together(others):
+            return False
+        payment = SharedPayment(
+            "recordPayment", command.amount_minor, command.reference, MoneySource.TRANSFER,
+            bool(command.accept_less), identity=identity,
+        )  # fmt: skip
+        await self._all.pay(key, found, payment, identity)
+        return True
+
+    async def learn_account(self, key: ApiKey, paid: Registration, payer: Payer) -> None:
+        """Remember the account that a payment came from: refunds go back there, for any of the dates."""
+        core, account = self._core, BankAccount(payer.name, "".join(payer.account.split()).upper())
+        for each in (paid, *(other.registration for other in await self._others(key, paid))):
+            await core.refund_accounts.learn(key.organizer, each, account, core.ports.clock.now_ms())
+
+    async def _others(self, key: ApiKey, found: Registration) -> list[DateTogether]:
+        """The other dates; none if the key is only for some of them."""
+        others = [each for each in await self._all.dates.of(found) if each.registration.id != found.id]
+        return others if all(key.sees(each.event.id) for each in others) else []

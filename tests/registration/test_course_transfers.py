@@ -1,0 +1,127 @@
+"""A course that is paid by one bank transfer."""
+
+import re
+from contextlib import asynccontextmanager
+
+from tests.console.browsing import a_console, mails
+from tests.registration.house import a_house, strong_key
+from tests.registration.test_all_dates import PRICED, TIMES, balances
+from tests.registration.test_bookings import book, booking, open_dates
+from tests.registration.test_courses import a_course, nothing_is_cached  # noqa: F401 - it is used by itself
+from tests.registration.test_invoices import SELLER, words
+from tests.registration.test_online_payment import eventually
+from tests.registration.test_payment_questions import Desk
+from veltrix.domain import limits
+from veltrix.domain.event import instant_ms
+
+ACCOUNT = PRICED["payment"]["transfer"]
+
+
+async def booked(house, **more):
+    """Somebody books a course of six dates on its page, which has no other way to pay: the page that they
+    see then, the ids of their dates, and the desk of the first one."""
+    series, events = await a_course(house, payment={"transfer": ACCOUNT})
+    form = {"ticket": "std"} | {f"d.{each}": "1" for each in events}
+    page = f"/e/acme/{series}/dates"
+    assert "Your place is yours at once" in (await house.public.get(page, params=form)).text
+    form |= {"key": strong_key(), "name": "Ada Lovelace", "email": "ada@example.org", **more}
+    own = (await house.public.post(page, data=form)).headers["location"]
+    link = own.split("/r/")[1].partition("?")[0]
+    dates = (await house.public.get(f"/v1/registrations/{link}/dates")).json()["dates"]
+    assert {each["status"] for each in dates} == {"confirmed"}
+    return own, [each["registration"] for each in dates], Desk(house, events[0])
+
+
+@asynccontextmanager
+async def a_school():
+    """A house whose organizer writes invoices."""
+    async with a_house(partitions=3) as house:
+        await house.organizer.put("/v1/invoice-details", json=SELLER)
+        yield house
+
+
+def reference_on(page):
+    """The only payment reference of a page."""
+    (found,) = set(re.findall(r"Payment reference</dt><dd><span>([^<]+)", page))
+    return found
+
+
+async def test_page_mail_and_invoice_ask_for_the_same_transfer():
+    """One sum and one reference, also on the pages of later dates."""
+    async with a_school() as house:
+        own, ids, _ = await booked(house, invoice="true")
+        page = (await house.public.get(own)).text
+        reference = reference_on(page)
+        assert re.findall(r"Please transfer (\S+)", page) == ["€150.00"]
+        last = house.service.core.links.page(house.service.core.signer.link(ids[-1], 1))
+        assert reference_on((await house.public.get(last[last.index("/r/") :])).text) == reference
+        ((_, mail),) = mails(house)
+        text = " ".join(mail.get_body(("plain",)).get_content().split())
+        assert ("Please transfer €150.00" in text, reference in text) == (True, True)
+        pdf = await house.organizer.get(f"/v1/registrations/{ids[0]}/invoices/1/pdf")
+        said = words(pdf.content)
+        assert ("Please pay €150.00 by" in said, reference in said) == (True, True)
+
+
+async def test_a_banks_file_pays_for_all_dates_once():
+    """In two parts here, each with one mail. The same file again records nothing."""
+    async with a_school() as house:
+        own, ids, desk = await booked(house)
+        reference = reference_on((await house.public.get(own)).text)
+        first, second = f"{reference} first;60,00", f"{reference} rest;90,00"
+        assert [each["result"] for each in (await desk.send(first))["payments"]] == ["recorded"]
+        assert await balances(house, ids) == [2500, 2500, 1000, 0, 0, 0]
+        assert "Please transfer €90.00" in (await house.public.get(own)).text
+        for results in (["known", "recorded"], ["known", "known"]):
+            assert [each["result"] for each in (await desk.send(first, second))["payments"]] == results
+        assert await balances(house, ids) == [2500] * 6
+        assert [mail["subject"][:5] for _, mail in mails(house)[1:]] == ["Paid:"] * 2
+
+
+async def test_a_payment_without_a_reference_is_suggested_for_all_dates():
+    """By its amount, which no single date costs."""
+    async with a_school() as house:
+        _, ids, desk = await booked(house)
+        await desk.send("pottery;150,00")
+        path = f"/v1/events/{desk.event}/payment-questions"
+        (question,) = (await house.organizer.get(path)).json()["items"]
+        assert [(each["registration"], each["due_minor"]) for each in question["suggestion"]] == [
+            (ids[0], 15000)
+        ]
+        for _ in range(2):
+            assert (await house.organizer.post(f"{path}/{question['id']}/record", json={})).status_code == 200
+        assert await balances(house, ids) == [2500] * 6
+
+
+async def test_the_organizer_reminds_of_the_whole_sum_and_records_it():
+    """On the page of any date."""
+    async with a_console() as (house, _, browser):
+        _, ids, desk = await booked(house)
+        ada, path = await browser(), f"/console/events/{desk.event}/people/{ids[0]}"
+        assert "€150.00 have not arrived yet" in await ada.open(path)
+        await ada.send({"action": "remind"})
+
+        async def messages():
+            return (await house.organizer.get(f"/v1/events/{desk.event}/messages")).json()["items"]
+
+        assert "€150.00 of your payment for all your dates" in str(await eventually(messages))
+        await ada.send({"action": "paid_all", "amount": "150", "source": "transfer", "day": "2026-01-05"})
+        last = (await house.organizer.get(f"/v1/registrations/{ids[-1]}")).json()["registration"]["payment"]
+        assert [(each["source"], each["amount_minor"]) for each in last["money"]] == [("transfer", 2500)]
+
+
+async def test_dates_that_are_sold_alone_are_not_booked_together_by_transfer():
+    """They would be confirmed without their money, and single ones are not."""
+    async with a_house() as house:
+        refused = await book(house, booking(await open_dates(house, [3, 3], **PRICED), payment="transfer"))
+        assert refused.json()["type"].endswith("dates_refused")
+
+
+async def test_a_course_that_nobody_can_pay_for_has_no_button():
+    """It is too late for a transfer, and there is no other way."""
+    async with a_house() as house:
+        series, _ = await a_course(house, payment={"transfer": ACCOUNT | {"ends_days": 3}})
+        assert "Book the whole course" in (await house.public.get(f"/e/acme/{series}")).text
+        house.clock.now_ms = lambda: instant_ms(TIMES["starts_at"], "Europe/Berlin") - limits.DAY_MS
+        page = (await house.public.get(f"/e/acme/{series}")).text
+        assert ("Book the whole course" in page, "Please ask the organizer" in page) == (False, True)
