@@ -366,3 +366,32 @@ async def test_who_finds_no_free_date_is_led_to_the_series():
             assert (await house.organizer.post(f"/v1/events/{each['event']}/close")).is_success
         answer = await house.public.get(f"/e/acme/{series}/dates")
         assert answer.headers["location"].startswith(f"/e/acme/{series}?")
+
+
+async def test_a_moved_date_of_a_course_is_given_back_alone():
+    """As the mail about it promises. The others stay together."""
+    async with a_house() as house:
+        _, events = await a_course(house)
+        made = (await book(house, booking(events, payment="at_door"))).json()["dates"]
+        moved = {"starts_at": "2031-03-27T19:00", "ends_at": "2031-03-27T21:00"}
+        assert (await house.organizer.patch(f"/v1/events/{events[1]}", json=moved)).is_success
+        for date, may in ((made[2], False), (made[1], True)):
+            page = (await house.public.get(f"/r/{date['link']}")).text
+            assert (f"/r/{date['link']}/cancel" in page) == may
+            path, key = f"/v1/registrations/{date['link']}/cancel", {"idempotency-key": strong_key()}
+            assert (await house.public.post(path, json={}, headers=key)).is_success == may
+
+
+async def test_whoever_drops_out_keeps_the_dates_that_are_over():
+    """The organizer cancels all dates of somebody. What those cost that they had is still owed."""
+    async with a_house() as house:
+        _, events = await a_course(house)
+        made = (await book(house, booking(events, payment="at_door"))).json()["dates"]
+        path = f"/v1/registrations/{(await registration(house, made[1]['link']))['id']}/dates"
+        now_ms = house.clock.now_ms
+        ahead_ms = instant_ms("2031-03-20T12:00", "Europe/Berlin") - now_ms()
+        house.clock.now_ms = lambda: now_ms() + ahead_ms
+        left = await house.organizer.post(f"{path}/cancel", json={})
+        assert left.is_success, left.text
+        found = [(await registration(house, each["link"]))["status"] for each in made]
+        assert found == ["confirmed", *["cancelled"] * 5]

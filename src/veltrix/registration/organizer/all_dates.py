@@ -121,7 +121,10 @@ class AllDates:
                 going = [each for each in theirs if not by_registrant or may_give_back(each, now_ms)]
                 if theirs and not going:
                     raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
-                state["parts"] = [(each.registration.id, 0) for each in going]
+                left = [each for each in going if now_ms < each.event.spec.ends_ms()]
+                if going and not left:
+                    raise Problem(Refusal.EVENT_ENDED.value)
+                state["parts"] = [(each.registration.id, 0) for each in left]
             return 0
         if order["do"] == PAY:
             after = await self._pay(running, found, state["parts"])

@@ -17,7 +17,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.event import Event, EventSpec
 from veltrix.domain.identifiers import SERIES
-from veltrix.domain.refunds import Course
+from veltrix.domain.refunds import Course, may_return_moved
 from veltrix.domain.registration import ACTIVE, PaymentMethod, Registration
 from veltrix.domain.rules.bookings import awaits_payment, is_incomplete
 from veltrix.formats import amount, day_and_time, money
@@ -343,7 +343,8 @@ class BookingPages:
         returns = returns if len(returns) > 1 else []
         online = await self._pay_button(registration, found, language)
         transfer = transfer_view(found, language, now_ms)
-        return TogetherView(dates, total, due, online, returns, back, whole, terms, transfer)
+        moved = may_return_moved(own.event.spec, registration, now_ms)  # it can be given back alone
+        return TogetherView(dates, total, due, online, returns, back, whole and not moved, terms, transfer)
 
     async def _pay_button(self, own: Registration, dates: Sequence[DateTogether], language: str) -> str:
         """What one online payment pays now, and for how many dates; empty if there is none."""

@@ -29,6 +29,7 @@ from veltrix.domain.event import Form, QuestionScope
 from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.domain.languages import tag_of
 from veltrix.domain.outcomes import Refusal
+from veltrix.domain.refunds import may_return_moved
 from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.domain.rules.version_6 import MONEY_SOURCES
 from veltrix.domain.rules.version_7 import VERSION_7
@@ -523,6 +524,8 @@ class Registrations:
     async def check_alone(self, subject: Subject) -> None:
         """Raise `Problem` if whoever has the link gives everything back only with other dates."""
         if subject.link is None or subject.seat is not None or await self._core.is_alone(subject.entry.event):
+            return
+        if may_return_moved(subject.entry.event.spec, subject.registration, self._core.ports.clock.now_ms()):
             return
         theirs = await DatesTogether(self._core).of(subject.registration)
         if sum(each.registration.status in ACTIVE for each in theirs) > 1:
