@@ -157,6 +157,13 @@ async def test_the_page_of_a_series_has_all_dates_and_lists_have_one_line():
         assert f"/console/series/{series}" in await ada.open(f"/console/events/{second}")
         for month in ("0000-01", "0001-01", "9999-12"):  # typed, or cut off
             assert "March 2031" in await ada.open(f"/console/series/{series}?month={month}"), month
+        now_ms = house.clock.now_ms
+        ahead_ms = round(datetime(2031, 6, 1, tzinfo=UTC).timestamp() * 1000) - now_ms()
+        house.clock.now_ms = lambda: now_ms() + ahead_ms
+        later = await browser(Role.MANAGER)
+        assert second in await later.open(f"/console/series/{series}"), (
+            "when it is over, all dates are listed"
+        )
 
 
 async def test_a_single_date_is_cancelled_as_such():
@@ -173,11 +180,12 @@ async def test_a_single_date_is_cancelled_as_such():
         answer = await ada.send({"action": "cancel"})
         assert "This date is cancelled." in answer
         assert [each["status"] for each in await dates(house, series)] == ["cancelled", "open", "open"]
-        assert "The other dates stay." in ada.asked
+        assert ("The other dates stay." in ada.asked, "of 3" in answer) == (True, False)
+        assert "Dates: 2" in await ada.open(f"/console/series/{series}/calendar")
         page = await ada.open(f"/console/series/{series}")
         assert ("1 of 3" in page, "1/3" in page, "had booked: 1" in page) == (False, False, True)
         listed = (await ada.open("/console")).replace("\xa0", " ")
-        assert ("Next: Tuesday, 25 March" in listed, "Dates: 2" in listed) == (True, True)
+        assert ("Next: Tuesday, 25 March" in listed, "Dates to come: 2" in listed) == (True, True)
 
 
 async def test_dates_change_on_the_same_form():
@@ -496,7 +504,8 @@ async def test_dates_of_a_series_are_told_apart_or_named_once():
 
 
 async def test_the_invoice_for_several_dates_is_changed_from_any_of_them():
-    """The person's page of each date shows it, and has the form for another address."""
+    """The person's page of each date shows it, and has the form for another address. It marks cancelled
+    dates."""
     async with a_console() as (house, _, browser):
         ada, event = await browser(), await a_course(house, **PRICED)
         await house.organizer.put("/v1/invoice-details", json=INVOICE_DETAILS)
@@ -514,3 +523,5 @@ async def test_the_invoice_for_several_dates_is_changed_from_any_of_them():
         assert COMPANY["name"] in unescape(await ada.open(f"{path}/invoices"))
         assert "Clay Ltd" in await ada.send(COMPANY | {"name": "Clay Ltd"})
         assert ada.page.url.path == path
+        assert (await house.organizer.post(f"/v1/events/{events[1]}/cancel")).is_success
+        assert '19:00</strong> <span class="badge plain">Cancelled' in await ada.open(path)

@@ -104,7 +104,7 @@ class SeriesPages:
         in_month = (
             await visitor.api.get(path, **{"from": first, "to": after - timedelta(days=1)}, limit=200)
         )["items"]
-        begin = given.get("from", "") if given.get("from") else today
+        begin = given.get("from") or (today if series["coming"] else min(today, series["starts_at"][:10]))
         rows = await visitor.api.get(path, **{"from": begin}, limit=_ROWS, cursor=given.get("cursor", ""))
         by_day: dict[int, list[dict[str, Any]]] = {}
         for each in in_month:
@@ -208,6 +208,7 @@ class SeriesPages:
                 at: known[at]["starts_at"] if at in known else later(at, _moved_by(what)) for at, _ in listed
             },
             gone=gone,
+            count=len(wanted),
             not_in_course=booked and what["only_together"] and any(at not in known for at in wanted),
             course=prices_for(visitor, dates) if len(dates) > 1 else [],
             starts=starts,

@@ -41,6 +41,7 @@ class DateTogetherOut(msgspec.Struct):
     status: RegistrationStatus
     total_minor: int
     due_minor: int
+    called_off: bool
     link: str | UnsetType = UNSET
 
 
@@ -119,7 +120,13 @@ class DateOperations:
         open_to=Who.CONTACT,
         keyed=True,
         answers={200: Shape(DatesTogetherOut, meaning="The dates after that")},
-        problems=(*BY_REF_CHANGING, Refusal.ORGANIZER_MUST_CHANGE, "upgrade_in_progress", "overloaded"),
+        problems=(
+            *BY_REF_CHANGING,
+            Refusal.EVENT_ENDED,
+            Refusal.ORGANIZER_MUST_CHANGE,
+            "upgrade_in_progress",
+            "overloaded",
+        ),
     )
     async def cancel(self, call: Call) -> Answer:
         """Give everything back."""
@@ -159,6 +166,7 @@ class DateOperations:
                 registration.status,
                 registration.total_minor(),
                 each.due_minor,
+                each.is_called_off,
             )
             if subject.link is not None:
                 shown.link = signer.link(registration.id, registration.holder)
