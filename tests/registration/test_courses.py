@@ -395,3 +395,29 @@ async def test_whoever_drops_out_keeps_the_dates_that_are_over():
         assert left.is_success, left.text
         found = [(await registration(house, each["link"]))["status"] for each in made]
         assert found == ["confirmed", *["cancelled"] * 5]
+
+
+async def test_a_date_that_is_added_to_a_course_can_be_taken_instead_of_a_cancelled_one():
+    """What was paid goes along. Until there is one, the page offers none."""
+    async with a_house() as house:
+        series, events = await a_course(house)
+        links = [
+            each["link"] for each in (await book(house, booking(events, payment="at_door"))).json()["dates"]
+        ]
+        first = (await registration(house, links[0]))["id"]
+        await house.organizer.post(f"/v1/registrations/{first}/dates/payments", json={"amount_minor": 15000})
+        await house.organizer.post(f"/v1/events/{events[1]}/cancel", json={})
+        assert 'id="other-date"' not in (await house.public.get(f"/r/{links[1]}")).text
+        added = await house.organizer.patch(f"/v1/series/{series}", json={"dates": ["2031-06-03T19:00"]})
+        assert added.status_code == 200, added.text
+        await settled(house, series)
+        new = (await dates_of(house, series))[-1]["event"]
+
+        async def offered():
+            return re.findall(r'<option value="(evt_\w+)"', (await house.public.get(f"/r/{links[1]}")).text)
+
+        assert await eventually(offered) == [new]
+        assert 'id="other-date"' not in (await house.public.get(f"/r/{links[2]}")).text
+        assert (await take(house, links[1], new)).status_code == 303
+        dates = (await house.public.get(f"/v1/registrations/{links[0]}/dates")).json()
+        assert (dates["dates"][-1]["event"], dates["total_minor"], dates["due_minor"]) == (new, 15000, 0)

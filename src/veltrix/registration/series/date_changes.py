@@ -87,11 +87,14 @@ class DateChanges:
         jobs.add_kind(KIND, self.step)
 
     async def allowed(self, found: Registration, event: Event) -> Series | None:
-        """The series, if people with such a registration can change to other dates now."""
+        """The series, if people with such a registration can change to other dates now. Those of a course
+        can only take a date that replaces a cancelled one."""
         if event.spec.series is None or found.status not in ACTIVE:
             return None
         series = await self._store.recent(event.organizer, event.spec.series.id)
-        if series is None or series.of_event(event.id) is None or series.only_together:
+        if series is None or series.of_event(event.id) is None:
+            return None
+        if series.only_together and event.status is not EventStatus.CANCELLED:
             return None
         return series if _may_change(series, found, event, self._core.ports.clock.now_ms()) else None
 
@@ -113,7 +116,7 @@ class DateChanges:
                 dates.append(view)
             if len(dates) == _OFFERED:
                 break
-        return dates
+        return dates if dates or not series.only_together else None
 
     async def instead(self, organizer: str, found: Registration) -> Registration | None:
         """The registration that somebody has taken instead of this one."""
