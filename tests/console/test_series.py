@@ -231,6 +231,7 @@ async def test_the_organizer_reads_that_people_of_a_course_do_not_get_new_dates(
     async with a_console() as (house, _, browser):
         ada, event = await browser(), await a_course(house)
         series = await a_series(house, event=event, rule="FREQ=WEEKLY;COUNT=2", only_together=True)
+        assert "Sell a card" not in await ada.open(f"/console/series/{series}"), "for a part of the course"
         warning = "do not get the new dates"
         await ada.open(f"/console/series/{series}/calendar")
         assert warning not in await ada.send(chosen(ada) | {"count": "3"})

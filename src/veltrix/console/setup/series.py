@@ -111,6 +111,7 @@ class SeriesPages:
             by_day.setdefault(int(each["starts_at"][8:10]), []).append(each)
         dated = next((each["event"] for each in [*rows["items"], *in_month] if each["event"]), None)
         event = await visitor.api.get(f"/v1/events/{dated}") if dated else {"categories": []}
+        tickets = [each for each in event["categories"] if each["addon_to"] is None]
         drafts = [each for each in rows["items"] if each["status"] == "draft"]
         draft = min(drafts, key=lambda each: bool(each["by_hand"]), default=None)
         usual = as_moved(
@@ -122,7 +123,7 @@ class SeriesPages:
             fields=fields,
             faults=visitor.faults(problem) if problem else {},
             cards=await visitor.api.get(f"/v1/series/{series['id']}/cards"),
-            tickets=[each for each in event["categories"] if each["addon_to"] is None],
+            tickets=[] if series["only_together"] else tickets,  # a card would buy a part of a course
             series=series,
             practising=dated is not None and await practises(visitor, event),
             draft=draft and draft["event"],
