@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.registration.house import strong_key
-from tests.registration.test_all_dates import PRICED
+from tests.registration.house import a_house, strong_key
+from tests.registration.test_all_dates import PRICED, TIMES
 from tests.registration.test_bookings import book, booking, open_dates, paid_dates
 from tests.registration.test_invoices import COMPANY, SELLER, sheets_of_month
 from tests.registration.test_online_payment import a_shop, begun, eventually, noticed
@@ -104,6 +104,39 @@ async def test_people_order_it_with_their_dates():
         form["invoice.postal_code"] = "N1 1AA"
         booked = await house.public.post(page, data=form)
         assert booked.status_code == 303, booked.text
+
+
+@pytest.mark.parametrize("changes", [False, True])
+async def test_a_receipt_waits_until_all_dates_are_paid(changes):
+    """Also if nothing is due for the first one: it is paid, or was changed. A new date gets its own."""
+    async with a_house() as house:
+        await house.organizer.put("/v1/invoice-details", json=SELLER | {"receipts": True})
+        series = await a_series(house, event=await house.open_event(**TIMES, **PRICED), changeable_until=24)
+        dates = [each["event"] for each in await dates_of(house, series)]
+        made = (await book(house, booking(dates[:2], invoice=COMPANY, payment="at_door"))).json()
+        first, second = (each["link"] for each in made["dates"])
+
+        async def pay(link):
+            found = (await house.public.get(f"/v1/registrations/{link}")).json()["registration"]
+            paid = {"amount_minor": CARD, "source": "at_door"}
+            assert (
+                await house.organizer.post(f"/v1/registrations/{found['id']}/payments", json=paid)
+            ).is_success
+
+        own = first
+        if changes:
+            moved = await house.public.post(f"/r/{first}/date", data={"key": strong_key(), "date": dates[3]})
+            own = moved.headers["location"].split("/r/")[1].partition("?")[0]
+        await pay(own)
+        asked = await house.public.post(
+            f"/v1/registrations/{second}/invoices",
+            json={"buyer": COMPANY},
+            headers={"idempotency-key": strong_key()},
+        )
+        assert (asked.status_code, await invoices(house, second)) == (409, [])
+        await pay(second)
+        assert await eventually(lambda: invoices(house, second)) == [(False, CARD if changes else 2 * CARD)]
+        assert await invoices(house, own) == await invoices(house, second)
 
 
 async def test_another_date_leaves_the_invoice_for_all():

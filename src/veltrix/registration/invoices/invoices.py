@@ -21,7 +21,6 @@ from veltrix.domain.registration import (
     InvoiceLine,
     InvoiceWish,
     PaymentMethod,
-    PaymentState,
     Registration,
     RegistrationStatus,
 )
@@ -84,7 +83,7 @@ class Invoices:
         faults = [*check_lines("/buyer", buyer), *_missing("/buyer", buyer, details, total, language)]
         if faults:
             raise invalid_body(*faults)
-        if details.receipts and found.payment_state() is PaymentState.DUE:
+        if details.receipts and await self.together.is_unpaid(found):
             raise Problem("receipt_unpaid")
         await core.rules.require(entry.partition, VERSION_7)
         (data,) = await decrypt_registrations(core.ports.vault, [found])
@@ -165,15 +164,20 @@ class Invoices:
 
     async def wished_for(self, registration: Registration) -> Party | None:
         """Whom the invoice will name that its holder asked for with their order, until it is written."""
-        wished = None if registration.is_passed_on else await read_wish(self._core.ports.vault, registration)
+        wished = await self._wish(registration)
         return None if wished is None else wished.buyer
 
+    async def _wish(self, registration: Registration) -> InvoiceTexts | None:
+        return None if registration.is_passed_on else await read_wish(self._core.ports.vault, registration)
+
     async def buyer(self, registration: Registration) -> Buyer | None:
-        """Whom the last invoice names, also if it is for several dates, or cancelled with its event."""
+        """Whom the last invoice names, also if it is for several dates, or cancelled with its event. Before
+        there is one, whom it was asked for."""
         registration = await self.together.first_of(registration)
-        if not registration.invoices:
-            return None
-        *_, (_, texts) = await self.read(registration)
+        if registration.invoices:
+            *_, (_, texts) = await self.read(registration)
+        else:
+            texts = await self._wish(registration)
         return None if texts is None else buyer_of(texts)
 
     async def of_person(self, registration: Registration, holders: Collection[int]) -> list[PersonInvoice]:

@@ -152,7 +152,7 @@ def _notes(registration: Registration, invoice: Invoice, said: InvoiceTexts | No
     values["amount"] = amount(invoice.total_minor(), invoice.currency, invoice.language)
     days = sorted({date.fromisoformat(line.day) for line in invoice.lines if line.day})
     values["days"] = " · ".join(calendar_day(each, invoice.language) for each in days)
-    keys = ["dates"] if days else []
+    keys = ["dates_receipt" if said is not None and said.receipt else "dates"] if days else []
     keys += ["settled"] if is_settled(registration) else []
     keys += ["no_address"] if said is not None and lacks_address(invoice, said) else []
     return [words[key].format(**values) for key in keys]

@@ -44,6 +44,7 @@ from veltrix.registration.invoices.content import asking_ends_ms
 from veltrix.registration.organizer.system_commands import SystemCommands
 from veltrix.registration.records.bookings import Booking, BookingStage, booking_records
 from veltrix.registration.registrations.actions import Subject
+from veltrix.texts import LANGUAGES
 
 _DAY: Final = len("2031-03-18")
 _TAKEN: Final = frozenset({BookingStage.HELD, BookingStage.CONFIRMING, BookingStage.CONFIRMED})
@@ -197,6 +198,13 @@ class Together:
                 lines.append(replace(line, seats=seats, day=event.spec.starts_local[:_DAY]))
         return OtherLines(tuple(lines), paid_minor)
 
+    async def is_unpaid(self, first: Registration) -> bool:
+        """Whether money is missing for one of the dates that belong on its invoice."""
+        if first.payment_state() is PaymentState.DUE:
+            return True
+        others = await self.lines(first, await self.others(first), LANGUAGES[0])
+        return others.paid_minor < total_of(others.lines)
+
     async def standing(self, first: Registration) -> Standing:
         """What became of the invoice that holds since it was written."""
         holds = open_invoice(first)
@@ -230,7 +238,7 @@ class Together:
             prefix, language, box = holds.prefix, holds.language, box_of(first)
         elif wish is UNSET or booking.stage is BookingStage.RELEASED:
             return 0
-        elif wish.receipt and first.payment_state() is PaymentState.DUE:
+        elif wish.receipt and await self.is_unpaid(first):
             return await self._asking_ends_ms(booking)
         else:
             prefix, language, box = wish.prefix, wish.language, wish.box

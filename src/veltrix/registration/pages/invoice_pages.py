@@ -9,7 +9,6 @@ import msgspec
 from msgspec import UNSET
 
 from veltrix.domain.commands import IssueInvoice
-from veltrix.domain.registration import PaymentState
 from veltrix.registration.bodies.countries import country_options
 from veltrix.registration.bodies.registrations import BUYER_FIELDS, Buyer
 from veltrix.registration.http.operations import html_page
@@ -87,7 +86,7 @@ class InvoicePages:
             "receipt": details.receipts,
             "is_practice": await self._invoices.practises(subject),
             "is_wished": found.invoice_wish is not UNSET,
-            "is_unpaid": details.receipts and found.payment_state() is PaymentState.DUE,
+            "is_unpaid": details.receipts and await self._invoices.together.is_unpaid(found),
             "written": written,
             "standing": await self._invoices.together.standing(found),
             "incomplete": next((each for each, said in written[-1:] if lacks_address(each, said)), None),

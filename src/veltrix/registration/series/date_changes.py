@@ -65,7 +65,7 @@ _ALL: Final = 100
 _ROUTE: Final = "another date"
 
 FindBuyer = Callable[[Registration], Awaitable[Buyer | None]]
-"""Finds whom the invoice of a registration names, if it has one that holds."""
+"""Finds whom the invoice of a registration names, if it has one or was asked for one."""
 
 
 class DateChanges:
