@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from msgspec import UNSET
+
 from veltrix.formats import day_and_time, language_of, minute
 from veltrix.registration.commands.core import Core
 from veltrix.registration.organizer.mail_trouble import MailTrouble, mail_trouble
@@ -45,15 +47,15 @@ class SeriesMails:
             place = f" · {venue.best(language)}" if venue else ""
             if what is What.CANCEL:
                 title, detail = before, words["series_mail_cancelled"]
+                if each.registration.visit is not UNSET and not each.guest:
+                    detail = f"{detail} · {words['card_visit_back']}"
             else:
                 moved = now.starts_local != each.before
                 title, detail = (
                     f"{when(now, language)}{place}",
                     words["series_mail_before"].format(time=before) if moved else "",
                 )
-                if now.full_refund is not None and now.full_refund.until_ms > now_ms:
-                    until = minute(now.full_refund.until_ms, now.time_zone, language)
-                    detail = " ".join(filter(None, (detail, words["series_mail_refund"].format(time=until))))
+                detail = " ".join(filter(None, (detail, _refund(each, language, now_ms))))
             links.append(LetterLink(each.link, words["series_mail_button"], title, detail))
         text = LetterText(
             language,
@@ -63,3 +65,13 @@ class SeriesMails:
             links,
         )
         await self._letters.send(organizer, email, name, text, once=f"{once} series")
+
+
+def _refund(date: BookedDate, language: str, now_ms: int) -> str:
+    """Who gets the full price back for a date that has changed; empty if nobody does, or it has no price."""
+    spec, found = date.view.event.spec, date.registration
+    offer = spec.full_refund
+    if offer is None or offer.until_ms <= now_ms or found.payment is UNSET or not found.total_minor():
+        return ""
+    name = "full_refund_giver" if date.guest or found.payment.goes_to_giver() else "series_mail_refund"
+    return str(texts(language, "pages")[name].format(time=minute(offer.until_ms, spec.time_zone, language)))

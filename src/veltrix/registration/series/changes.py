@@ -19,7 +19,7 @@ import msgspec
 
 from veltrix.domain import limits
 from veltrix.domain.event import EventSpec, EventStatus, OfSeries, Told
-from veltrix.domain.registration import ACTIVE
+from veltrix.domain.registration import ACTIVE, Registration
 from veltrix.ports.access import ApiKey
 from veltrix.ports.queries import EventView, Filter
 from veltrix.registration.bodies.events import EventIn, editable, spec_of
@@ -71,11 +71,14 @@ class FirstDate(NamedTuple):
 
 
 class BookedDate(NamedTuple):
-    """A date that somebody has booked, the link of their registration, and when it was before."""
+    """A date that somebody has booked, the link of their registration, and when it was before. `guest`: they
+    have a ticket of somebody else's `registration`."""
 
     view: EventView
     link: str
     before: str
+    registration: Registration
+    guest: bool = False
 
 
 Tell = Callable[[str, str, str, str, What, Sequence[BookedDate], str], Awaitable[None]]
@@ -306,13 +309,13 @@ class SeriesChanges:
                         mine = people.setdefault(
                             data.person.email.lower(), (data.person.name, data.person.locale, [])
                         )
-                        mine[2].append(BookedDate(view, link, before[date.event]))
+                        mine[2].append(BookedDate(view, link, before[date.event], found))
                     for seat in found.seats:
                         guest = data.seats.get(seat.number)
                         if seat.active and guest is not None and guest.email:
                             link = links.page(signer.seat_link(found.id, seat.number, seat.holder))
                             mine = people.setdefault(guest.email.lower(), (guest.name, guest.locale, []))
-                            mine[2].append(BookedDate(view, link, before[date.event]))
+                            mine[2].append(BookedDate(view, link, before[date.event], found, guest=True))
         what = What(running.job.order["what"])
         for email, (name, locale, dates) in people.items():
             await running.give_way()
