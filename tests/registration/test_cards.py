@@ -11,7 +11,7 @@ from tests.console.browsing import mails
 from tests.registration.house import a_house, notices_of, person, strong_key
 from tests.registration.test_invoices import SELLER, invoiced, words
 from tests.registration.test_online_payment import begun, eventually
-from tests.registration.test_series import a_series
+from tests.registration.test_series import a_series, settled
 from tests.registration.test_series import dates as dates_of
 from veltrix.domain import limits
 from veltrix.domain.event import instant_ms
@@ -301,6 +301,32 @@ async def test_a_card_promises_no_more_dates_than_there_are():
         ahead_ms += 20 * limits.DAY_MS
         shown = (await house.public.get(f"/r/{link}")).text
         assert ("No further dates are planned" in shown, "Choose your dates" in shown) == (True, False)
+
+
+async def test_no_card_is_sold_for_cancelled_dates():
+    """Its own page warns too. Whoever has a card reads what becomes of the visit, and nothing about money."""
+    async with a_house() as house:
+        series, sale = await a_sale(house)
+        dates = [each["event"] for each in await dates_of(house, series)]
+        link = await a_card(house, sale, begin=True)
+        assert (await book(house, link, dates[2])).is_success
+
+        async def told(**change):
+            assert (await house.organizer.post(f"/v1/series/{series}/changes", json=change)).is_success
+            await settled(house, series)
+            return mails(house)[-1][1].get_body(("plain",)).get_content()
+
+        moved = await told(event=dates[2], patch={"venue": "Quay 12"})
+        assert ("Quay 12" in moved, "full price" in moved) == (True, False)
+        assert "The visit comes back to your card." in await told(event=dates[2], what="cancel")
+        for page in (f"/e/acme/{series}", f"/e/{sale}"):
+            assert "Dates still planned: 2." in (await house.public.get(page)).text
+        await told(event=dates[0], what="cancel")
+        assert sale not in (await house.public.get(f"/e/acme/{series}")).text
+        for page in (f"/r/{link}", f"/e/{sale}"):
+            assert "No further dates are planned" in (await house.public.get(page)).text
+        form = {"key": strong_key(), "name": "Bo", "email": "bo@example.org"}
+        assert (await house.public.post(f"/e/{sale}", data=form)).status_code == 409
 
 
 async def test_a_card_leads_to_all_dates():

@@ -137,13 +137,14 @@ class Call:
     organizer's `branding`. `sites` may show this page in a frame. `caution` names the text that says why
     nobody pays real money for the event online. `invoices` is set if people can get some: the seller's
     country, and whether they are receipts. `series` is set when a series changes one of its dates.
-    `course` is set if the event is sold only with others.
+    `course` is set if the event is sold only with others, and `few_dates` if it sells cards with more
+    visits than there are dates left.
     """
 
     __slots__ = (
-        "_first_message", "branding", "caution", "course", "event_language", "headers", "invoices", "key",
-        "languages", "method", "operation", "params", "receive", "scope", "series", "sites", "still", "trace",
-        "trace_id",
+        "_first_message", "branding", "caution", "course", "event_language", "few_dates", "headers",
+        "invoices", "key", "languages", "method", "operation", "params", "receive", "scope", "series",
+        "sites", "still", "trace", "trace_id",
     )  # fmt: skip
 
     def __init__(
@@ -165,6 +166,7 @@ class Call:
         self.invoices: tuple[str, bool] | None = None
         self.caution = ""
         self.course: Course | None = None
+        self.few_dates: int | None = None
         self.series: OfSeries | None = None
         pairs: list[tuple[bytes, bytes]] = scope["headers"]
         self.headers = dict(pairs)

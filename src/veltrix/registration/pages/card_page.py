@@ -42,7 +42,7 @@ from veltrix.registration.pages.pages import Pages
 from veltrix.registration.pages.registration_page import RegistrationPages
 from veltrix.registration.records.records import Record
 from veltrix.registration.registrations.actions import Registrations, Subject
-from veltrix.registration.series.maker import coming
+from veltrix.registration.series.maker import coming, going_on
 from veltrix.registration.series.places import free_for
 from veltrix.registration.series.records import Series, SeriesStore
 from veltrix.texts import texts
@@ -162,7 +162,7 @@ class CardPages:
             paid,
             "" if name is None else name.best(language),
             dates[-1].event.spec.starts_local if len(offers) > _OFFERED else "",
-            bool(series and any(each.event not in taken for each in coming(series, now_ms))),
+            bool(series and any(each.event not in taken for each in going_on(series, now_ms))),
         )
 
     async def _dates(

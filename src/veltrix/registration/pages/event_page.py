@@ -161,6 +161,8 @@ class EventPages:
         require_type(call.headers.get(b"content-type"), FORM)
         values = read_form(await call.body(self._core.settings.body_max_bytes))
         view = await self._view(call)
+        if call.few_dates == 0:
+            return self._page(call, view, values, status=409)
         added = take_counts(values, view.event.spec)
         code = await self._code(call, view, values)
         if REDRAW in values:
@@ -203,6 +205,7 @@ class EventPages:
             call.sites,
             call.caution,
             call.course,
+            call.few_dates,
             is_framed(call),
             is_light(call),
             _shows_seats_only(call),
@@ -333,6 +336,7 @@ class EventPages:
         call.invoices = None if details is None else (details.country, details.receipts)
         course = await self._core.course_of(view.event)
         call.course = Course.beginning_with(course[0].spec) if course else None
+        call.few_dates = await self._lists.series.few_dates(view.event)
         terms = view.event.spec.payment
         if terms is not None and terms.online is not None:
             call.caution = await self._accounts.caution(view.event.organizer)
@@ -409,6 +413,7 @@ class EventPages:
             if shown.closed or (call.caution == NOT_SET_UP and shown.ways_to_pay)
             else call.caution,
             "sells_cards": any(each.card is not None for each in event.spec.categories),
+            "few_dates": call.few_dates,
             "others": "" if series is None else f"/e/{event.organizer}/{series.id}",
             "facts": event_facts(event.spec, language),
             "programme": programme(event.spec, language),
@@ -441,6 +446,8 @@ def _for_reader(
         closed = shown.closed or texts(language, "pages")["several_whole_only"]
         returning = returning_terms(spec, language, now_ms, call.course)
         shown = shown._replace(closed=closed, returning=returning)
+    if call.few_dates == 0:
+        shown = shown._replace(closed=shown.closed or texts(language, "pages")["card_no_more"])
     if call.caution == NOT_SET_UP:
         ways = [each for each in shown.ways_to_pay if each.value != PaymentMethod.ONLINE]
         shown = shown._replace(ways_to_pay=ways)

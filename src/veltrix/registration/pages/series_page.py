@@ -13,7 +13,7 @@ from markupsafe import Markup
 
 from veltrix.domain import limits
 from veltrix.domain.codes import locked_categories
-from veltrix.domain.event import EventSpec, EventStatus
+from veltrix.domain.event import Event, EventSpec, EventStatus
 from veltrix.formats import amount, day_and_time, month_name
 from veltrix.ports.queries import EventView
 from veltrix.registration.commands.core import Core
@@ -24,7 +24,7 @@ from veltrix.registration.pages.covers import cover
 from veltrix.registration.pages.event_view import EventPageView, event_view
 from veltrix.registration.pages.pages import Pages
 from veltrix.registration.pages.ticket_types import CategoryView
-from veltrix.registration.series.maker import coming, public_dates
+from veltrix.registration.series.maker import coming, going_on, public_dates
 from veltrix.registration.series.places import places_of
 from veltrix.registration.series.records import Series, SeriesDate, SeriesStore
 from veltrix.registration.series.rules import ends
@@ -89,6 +89,7 @@ class SeriesPages:
         first = datetime.strptime(month, "%Y-%m").replace(tzinfo=UTC).date()
         months = [each.starts[:7] for each in left]
         sale = await self._sale(series)
+        few = None if sale is None else _few(sale.event.spec, series, now_ms)
         course = await self.whole(await self.free(organizer, series_id)) if series.only_together else None
         address = f"{self._core.settings.base_url}/e/{organizer}/{series_id}/calendar.ics"
         following = [self._shown(call, each) for each in known[:_SHOWN]]
@@ -107,9 +108,9 @@ class SeriesPages:
             course=self._course(call, course) if course else None,
             sale="" if sale is None else sale.event.id,
             cards=[]
-            if sale is None
+            if sale is None or few == 0
             else event_view(self._pages.translated(call, sale.event), language, now_ms, sale.pools).on_sale,
-            few=len(left) if sale is not None and _outlasts(sale.event.spec, series, len(left)) else None,
+            few=few,
             month=month_name(first, language),
             weeks=weeks_of(first),
             by_day=await self._by_day(call, [each for each in left if each.starts.startswith(month)]),
@@ -126,6 +127,14 @@ class SeriesPages:
         answer.private = False
         answer.headers.append((b"cache-control", b"no-cache"))
         return answer
+
+    async def few_dates(self, sale: Event) -> int | None:
+        """How many dates are left, if this event sells cards with more visits than that."""
+        spec = sale.spec
+        if spec.series is None or all(each.card is None for each in spec.categories):
+            return None
+        series = await self.store.recent(sale.organizer, spec.series.id)
+        return None if series is None else _few(spec, series, self._core.ports.clock.now_ms())
 
     async def find(self, organizer: str, series: str) -> Series:
         """A series. Raises `Problem` unknown_event."""
@@ -248,10 +257,11 @@ class SeriesPages:
         return DateView(view.event.id, starts.day, f"{starts:%H:%M}", when, note, free, place)
 
 
-def _outlasts(sale: EventSpec, series: Series, dates: int) -> bool:
-    """Whether a card has more visits than there are dates until the series ends."""
+def _few(sale: EventSpec, series: Series, now_ms: int) -> int | None:
+    """How many dates there are until the series ends, if a card has more visits than that."""
+    dates = sum(not each.left_out for each in going_on(series, now_ms))
     most = max((each.card.visits for each in sale.categories if each.card is not None), default=0)
-    return dates < most and ends(series.calendar, series.zone)
+    return dates if dates < most and ends(series.calendar, series.zone) else None
 
 
 def shared(values: Sequence[str]) -> str:
