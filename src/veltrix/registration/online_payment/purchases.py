@@ -19,7 +19,7 @@ from veltrix.domain.registration import MoneySource, OpenedPayment, Registration
 from veltrix.domain.rules.bookings import awaits_payment, is_incomplete
 from veltrix.domain.rules.version_8 import VERSION_8
 from veltrix.registration.commands.core import Core
-from veltrix.registration.commands.dates_together import DatesTogether, DateTogether
+from veltrix.registration.commands.dates_together import DatesTogether, DateTogether, owed_together
 from veltrix.registration.commands.gateway import Settled
 from veltrix.registration.online_payment.records import PaymentRecord
 from veltrix.registration.organizer.system_commands import SystemCommands
@@ -49,9 +49,9 @@ class Purchases:
         self._commands = SystemCommands(core)
         self._bookings = booking_records(core.ports.documents, core.signer, core.ports.entropy)
         self.dates = DatesTogether(core)
-        self.tell: Callable[[str, str, Sequence[DateTogether], int], Awaitable[None]] | None = None
-        """Mails somebody that dates are paid: the organizer, the payment, the dates, and the amount. It may
-        be called twice for the same."""
+        self.tell: Callable[[str, str, Sequence[DateTogether], int, int], Awaitable[None]] | None = None
+        """Mails somebody that dates are paid: the organizer, the payment, the dates, the amount, and what
+        is left to pay for all that they have. It may be called twice for the same."""
 
     async def owed_with(
         self, organizer: str, registration: Registration, *, all_dates: bool
@@ -199,9 +199,10 @@ class Purchases:
         await self._core.ports.queries.barrier()  # the mail says what is left to pay
         paid = {each.registration.id for each in accepted}
         (first,) = await self._found([accepted[0].registration.id])
-        dates = [each for each in await self.dates.of(first) if each.registration.id in paid]
+        dates = await self.dates.of(first)
+        told = [each for each in dates if each.registration.id in paid]
         paid_minor = sum(each.amount_minor for each in accepted)
-        await self.tell(record.document.organizer, record.id, dates, paid_minor)
+        await self.tell(record.document.organizer, record.id, told, paid_minor, owed_together(dates))
 
     async def _found(self, registrations: list[str]) -> list[Registration]:
         queries = self._core.ports.queries

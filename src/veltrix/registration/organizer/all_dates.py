@@ -27,6 +27,7 @@ from veltrix.registration.commands.dates_together import (
     DatesTogether,
     DateTogether,
     may_give_back,
+    owed_together,
     paid_minor,
 )
 from veltrix.registration.commands.gateway import Settled
@@ -65,9 +66,10 @@ class AllDates:
         self._core = core
         self._jobs = jobs
         self.dates = DatesTogether(core)
-        self.tell: Callable[[str, str, Sequence[DateTogether], int], Awaitable[None]] | None = None
-        """Mails somebody what was done: the organizer, the job, the dates, and what was paid for them; 0 if
-        they were given back, and negative if it was a mistake. It may be called twice for the same."""
+        self.tell: Callable[[str, str, Sequence[DateTogether], int, int], Awaitable[None]] | None = None
+        """Mails somebody what was done: the organizer, the job, the dates, what was paid for them (0 if
+        they were given back, and negative if it was a mistake), and what is left to pay for all that they
+        have. It may be called twice for the same."""
         jobs.add_kind(KIND, self.step)
 
     async def pay(self, key: ApiKey, found: Registration, payment: SharedPayment, once: str) -> None:
@@ -133,12 +135,12 @@ class AllDates:
         paid_minor = order.get("amount_minor", 0)
         refunds = paid_minor < 0 and not order["undo"]  # each date has a mail about its own
         if self.tell is not None and len(state["parts"]) > 1 and not refunds:
-            told = [
-                each._replace(registration=after[each.registration.id])
+            dates = [
+                each._replace(registration=after.get(each.registration.id, each.registration))
                 for each in dates
-                if each.registration.id in after
             ]
-            await self.tell(running.organizer, running.id, told, paid_minor)
+            told = [each for each in dates if each.registration.id in after]
+            await self.tell(running.organizer, running.id, told, paid_minor, owed_together(dates))
         return None
 
     async def _pay(

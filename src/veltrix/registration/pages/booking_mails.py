@@ -55,13 +55,13 @@ class BookingMails:
         await self._send(organizer, booked, write, f"{booking} {'held' if unpaid else 'dates'}")
 
     async def tell_done(
-        self, organizer: str, job: str, dates: Sequence[DateTogether], paid_minor: int
+        self, organizer: str, job: str, dates: Sequence[DateTogether], paid_minor: int, due_minor: int
     ) -> None:
         """Mail somebody that one payment for all their dates has arrived, or was taken back as a mistake, or
-        that they gave the dates back."""
+        that they gave the dates back. `due_minor` is left to pay, also for dates that got nothing."""
         booked = [(each.registration, each.event.spec) for each in dates]
-        write = partial(self._paid, paid_minor=paid_minor) if paid_minor else self._given_back
-        await self._send(organizer, booked, write, job)
+        paid = partial(self._paid, paid_minor=paid_minor, due_minor=due_minor)
+        await self._send(organizer, booked, paid if paid_minor else self._given_back, job)
 
     async def tell_address(self, organizer: str, once: str, dates: Sequence[DateTogether]) -> None:
         """Mail somebody whose address was corrected the new links to their card and their dates to come."""
@@ -119,14 +119,9 @@ class BookingMails:
             ]
         return [each for each in found if each]
 
-    def _paid(self, booked: Booked, language: str, paid_minor: int) -> LetterText:
+    def _paid(self, booked: Booked, language: str, paid_minor: int, due_minor: int) -> LetterText:
         """That money has arrived or was taken back, and what is left to pay."""
         words, currency = texts(language, "pages"), booked[0][0].seats[0].currency
-        due_minor = sum(
-            max(0, each.total_minor() - each.payment.paid_minor)
-            for each, _ in booked
-            if each.payment is not UNSET
-        )
         return LetterText(
             language,
             words["booking_paid" if paid_minor > 0 else "booking_unpaid"].format(
