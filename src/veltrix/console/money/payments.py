@@ -138,11 +138,17 @@ class PaymentPages:
                 "id": each["id"],
                 "name": names[each["id"]],
                 "status": each["status"],
-                "due_minor": (each.get("payment") or {}).get("due_minor", 0),
+                "due_minor": await _due_minor(visitor, each),
                 "amount_minor": suggested.get(each["id"], 0),
             }
             for each in found
         ]
+
+
+async def _due_minor(visitor: Visitor, registration: dict[str, Any]) -> int:
+    """What somebody owes, with the dates that they booked together: a transfer is for all of them."""
+    together = await visitor.api.get(f"/v1/registrations/{registration['id']}/dates")
+    return int(together["due_minor"] or (registration.get("payment") or {}).get("due_minor", 0))
 
 
 def _parts(fields: Fields, language: str) -> list[dict[str, Any]]:
