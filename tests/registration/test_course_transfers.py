@@ -3,6 +3,8 @@
 import re
 from contextlib import asynccontextmanager
 
+import pytest
+
 from tests.console.browsing import a_console, mails
 from tests.registration.house import a_house, strong_key
 from tests.registration.test_all_dates import PRICED, TIMES, balances
@@ -72,6 +74,7 @@ async def test_a_banks_file_pays_for_all_dates_once():
         assert [each["result"] for each in (await desk.send(first))["payments"]] == ["recorded"]
         assert await balances(house, ids) == [2500, 2500, 1000, 0, 0, 0]
         assert "Please transfer €90.00" in (await house.public.get(own)).text
+        assert "Still to pay: €90.00" in mails(house)[-1][1].get_body(("plain",)).get_content()
         for results in (["known", "recorded"], ["known", "known"]):
             assert [each["result"] for each in (await desk.send(first, second))["payments"]] == results
         assert await balances(house, ids) == [2500] * 6
@@ -91,6 +94,35 @@ async def test_a_payment_without_a_reference_is_suggested_for_all_dates():
         for _ in range(2):
             assert (await house.organizer.post(f"{path}/{question['id']}/record", json={})).status_code == 200
         assert await balances(house, ids) == [2500] * 6
+
+
+async def test_whoever_is_chosen_for_a_payment_owes_all_dates():
+    """And the answer does not say that only this date has changed."""
+    async with a_console() as (house, _, browser):
+        _, ids, desk = await booked(house)
+        await desk.send("pottery;150,00")
+        (question,) = await desk.questions()
+        ada = await browser()
+        page = await ada.open(f"/console/events/{desk.event}/payments?payment={question['id']}")
+        assert ("€150.00" in page, "€25.00" in page) == (True, False)
+        done = await ada.send({"action": "divide", "payment": question["id"], f"amount.{ids[0]}": "150"})
+        assert ("Saved." in done, "Only this date has changed" in done) == (True, False)
+
+
+@pytest.mark.parametrize("text", ["{reference}", "pottery"])
+async def test_a_transfer_has_the_day_of_the_bank(text):
+    """Also if it needs a decision: the books of a month have what came in it."""
+    async with a_school() as house:
+        own, ids, desk = await booked(house)
+        now_ms = house.clock.now_ms
+        ahead_ms = instant_ms("2031-02-02T12:00", "Europe/Berlin") - now_ms()
+        house.clock.now_ms = lambda: now_ms() + ahead_ms
+        await desk.send(text.format(reference=reference_on((await house.public.get(own)).text)) + ";150,00")
+        for question in await desk.questions():
+            assert (await desk.answer(question)).is_success
+        for each in (ids[0], ids[-1]):
+            found = (await house.organizer.get(f"/v1/registrations/{each}")).json()["registration"]
+            assert [money.get("day") for money in found["payment"]["money"]] == ["2031-01-04"]
 
 
 async def test_the_organizer_reminds_of_the_whole_sum_and_records_it():

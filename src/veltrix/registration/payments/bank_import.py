@@ -30,6 +30,7 @@ from veltrix.registration.events.events import owned
 from veltrix.registration.http.operations import ORGANIZER, Operation, Param, Shape
 from veltrix.registration.http.problems import FaultAt, Problem, invalid_body, invalid_query
 from veltrix.registration.http.requests import Answer, Call, json_answer, require_type
+from veltrix.registration.payments.operations import bank_day
 from veltrix.registration.payments.questions import (
     Part,
     Payer,
@@ -347,7 +348,7 @@ class BankImport:
         # The text has the payer's name and account, so only its hash is stored.
         command = RecordPayment(
             registration.id, registration.person, row.amount_minor, bank_reference(row.key),
-            MoneySource.TRANSFER,
+            MoneySource.TRANSFER, day=await bank_day(self._core, entry, registration, row.day),
         )  # fmt: skip
         identity, key = _recording(entry, registration.id, row.key), call.organizer_key
         if await self._shared.record(key, registration, command, identity):

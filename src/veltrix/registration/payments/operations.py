@@ -8,12 +8,13 @@ from typing import Annotated, Final
 from zoneinfo import ZoneInfo
 
 import msgspec
-from msgspec import UNSET, Meta
+from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.domain import limits
 from veltrix.domain.commands import RecordPayment, ReturnMoney
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import MoneySource
+from veltrix.domain.refunds import bought_ms
+from veltrix.domain.registration import MoneySource, Registration
 from veltrix.domain.rules.version_6 import MONEY_SOURCES
 from veltrix.domain.rules.version_7 import VERSION_7
 from veltrix.domain.rules.version_8 import VERSION_8
@@ -21,6 +22,7 @@ from veltrix.ports.access import Scope
 from veltrix.registration.bodies.registrations import check_line
 from veltrix.registration.bodies.responses import Changed
 from veltrix.registration.commands.core import Core, content_of
+from veltrix.registration.commands.event_cache import CachedEvent
 from veltrix.registration.http.operations import BY_REF_CHANGING, ORGANIZER, Operation, Shape
 from veltrix.registration.http.problems import FaultAt, Problem, invalid_body
 from veltrix.registration.http.requests import Answer, Call
@@ -76,11 +78,23 @@ async def read_payment(call: Call, max_bytes: int) -> PaymentBody:
 
 def earlier_day(core: Core, subject: Subject, day: str) -> str:
     """The day on which money moved; empty for today. Raises `Problem` if it is still to come."""
-    zone = ZoneInfo(subject.entry.event.spec.time_zone)
-    today = datetime.fromtimestamp(core.ports.clock.now_ms() / 1000, zone).date().isoformat()
+    today = _day_at(subject.entry, core.ports.clock.now_ms())
     if day > today:
         raise invalid_body(FaultAt("/day", "coming_day"))
     return "" if day == today else day
+
+
+async def bank_day(core: Core, entry: CachedEvent, found: Registration, day: str) -> str | UnsetType:
+    """The day on which a bank booked a payment, if that was before today. One before the order is not
+    believed, because spreadsheets mix up days and months. Raises `Problem` upgrade_in_progress."""
+    if not _day_at(entry, bought_ms(found)) <= day < _day_at(entry, core.ports.clock.now_ms()):
+        return UNSET
+    await core.rules.require(entry.partition, VERSION_8)
+    return day
+
+
+def _day_at(entry: CachedEvent, at_ms: int) -> str:
+    return datetime.fromtimestamp(at_ms / 1000, ZoneInfo(entry.event.spec.time_zone)).date().isoformat()
 
 
 def _is_day(text: str) -> bool:

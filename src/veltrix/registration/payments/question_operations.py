@@ -23,6 +23,7 @@ from veltrix.registration.http.operations import ORGANIZER, Operation, Shape
 from veltrix.registration.http.problems import FaultAt, Problem, Sum, invalid_body
 from veltrix.registration.http.requests import Answer, Call, json_answer
 from veltrix.registration.payments.bank_import import bank_reference, decided, mark
+from veltrix.registration.payments.operations import bank_day
 from veltrix.registration.payments.questions import Part, Payer, PaymentQuestions, Question
 from veltrix.registration.payments.shared import SharedTransfers
 from veltrix.registration.payments.suggestions import still_suggested
@@ -234,6 +235,7 @@ class PaymentQuestionOperations:
             command = RecordPayment(
                 found.id, found.person, part.amount_minor, bank_reference(question.id.removeprefix("pay_")),
                 MoneySource.TRANSFER, value.accept_less or msgspec.UNSET, question.id,
+                day=await bank_day(core, entry, found, value.day),
             )  # fmt: skip
             identity = command_id((event.organizer, "payment answer", event.id, found.id, question.id))
             if not await self._shared.record(call.organizer_key, found, command, identity):

@@ -36,7 +36,7 @@ class SharedTransfers:
             return False
         payment = SharedPayment(
             "recordPayment", command.amount_minor, command.reference, MoneySource.TRANSFER,
-            bool(command.accept_less), identity=identity,
+            bool(command.accept_less), day=command.day or "", identity=identity,
         )  # fmt: skip
         await self._all.pay(key, found, payment, identity)
         return True
