@@ -10,7 +10,7 @@ from tests.registration.house import a_house, strong_key
 from tests.registration.test_all_dates import PRICED, TIMES, balances
 from tests.registration.test_bookings import book, booking, open_dates
 from tests.registration.test_courses import a_course, nothing_is_cached  # noqa: F401 - it is used by itself
-from tests.registration.test_invoices import SELLER, words
+from tests.registration.test_invoices import SELLER, sheets_of_month, words
 from tests.registration.test_online_payment import eventually
 from tests.registration.test_payment_questions import Desk
 from veltrix.domain import limits
@@ -123,6 +123,15 @@ async def test_a_transfer_has_the_day_of_the_bank(text):
         for each in (ids[0], ids[-1]):
             found = (await house.organizer.get(f"/v1/registrations/{each}")).json()["registration"]
             assert [money.get("day") for money in found["payment"]["money"]] == ["2031-01-04"]
+
+
+async def test_the_books_name_the_invoice_with_the_money_of_every_date():
+    """It is stored with the first one."""
+    async with a_school() as house:
+        own, _, desk = await booked(house, invoice="true")
+        await desk.send(f"{reference_on((await house.public.get(own)).text)};150,00")
+        (invoice,), money, _, _ = await sheets_of_month(house)
+        assert [row[3] for row in money] == [invoice[0]] * 6
 
 
 async def test_the_organizer_reminds_of_the_whole_sum_and_records_it():

@@ -51,7 +51,7 @@ class Month:
     last: dict[str, Document] = field(default_factory=dict)
     names: dict[str, str] = field(default_factory=dict)
     _owners: dict[tuple[str, int], str] = field(default_factory=dict)
-    _together: dict[str, str] = field(default_factory=dict)
+    _together: dict[str, Registration] = field(default_factory=dict)
     _charged: Counter[str] = field(default_factory=Counter)
     _earlier: list[tuple[str | tuple[str, int], int]] = field(default_factory=list)
 
@@ -68,7 +68,7 @@ class Month:
                 continue
             self._owners[event.id, invoice.number] = found.id
             if found.booking is not UNSET and other_lines(invoice, found):
-                self._together[found.booking] = found.id
+                self._together[found.booking] = found
             document = Document(event, invoice, texts)
             if invoice.date[:_MONTH] == self.name:
                 self.documents.append(document)
@@ -80,6 +80,11 @@ class Month:
                 self.movements.append(each)
             elif each.day[:_MONTH] < self.name and (key := _key(found)):
                 self._earlier.append((key, each.amount_minor))
+
+    def invoice_names(self, found: Registration) -> list[str]:
+        """The invoices that a registration's money is for: its own, or those of all its dates."""
+        owner = found if found.invoices else self._together.get(found.booking or "", found)
+        return [each.name for each in owner.invoices or () if not each.cancels]
 
     def sort(self) -> None:
         """Bring everything into its order: documents by event and number, money by day."""
@@ -163,7 +168,10 @@ class Month:
 
     def _owner(self, key: str | tuple[str, int] | None) -> str | None:
         """The registration whose invoice money is for."""
-        return self._owners.get(key) if isinstance(key, tuple) else self._together.get(key or "")
+        if isinstance(key, tuple):
+            return self._owners.get(key)
+        found = self._together.get(key or "")
+        return None if found is None else found.id
 
 
 def _key(found: Registration) -> str | tuple[str, int] | None:

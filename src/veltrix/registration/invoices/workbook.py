@@ -107,7 +107,7 @@ def _row(movement: Movement, month: Month, language: str, words: Mapping[str, An
         movement.day,
         movement.event.spec.title.best(language),
         month.names.get(found.id) or words["erased_person"],
-        ", ".join(each.name for each in found.invoices or () if not each.cancels),
+        ", ".join(month.invoice_names(found)),
         words["sources"][movement.source],
         movement.reference or payment_reference(found),
         found.seats[0].currency,
