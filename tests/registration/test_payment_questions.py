@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from tests.registration.house import a_house, person
+from tests.registration.test_invoices import SELLER
 from tests.registration.test_online_payment import begun, bought
 from tests.registration.test_payments import TERMS, paid_by_transfer
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
@@ -150,6 +151,20 @@ async def test_somebody_is_found_by_name(desk: Desk):
     await desk.send("JAEGER, GUENTHER Ticket;25,00")
     (question,) = await desk.questions()
     assert (question["suggested_by"], question["suggestion"][0]["registration"]) == ("name", made["id"])
+
+
+@pytest.mark.parametrize("text", ["Rechnung HC27-0002 vom 4.1.", "re hc27 0002", "HC270002"])
+async def test_somebody_is_found_by_the_number_of_their_invoice(desk: Desk, text: str):
+    """Companies write that instead of the reference, and their name is not the attendee's."""
+    organizer = desk.house.organizer
+    await organizer.put("/v1/invoice-details", json=SELLER)
+    await organizer.put(f"/v1/events/{desk.event}/invoice-prefix", json={"prefix": "HC27-"})
+    made = [await desk.registered(name) for name in ("Ada Löwe", "Bo Berg", "Günther Jäger")]
+    for each in made:
+        await organizer.post(f"/v1/registrations/{each['id']}/invoices", json={})
+    await desk.send(f"{text};25,00")
+    (question,) = await desk.questions()
+    assert [each["registration"] for each in question["suggestion"]] == [made[1]["id"]]
 
 
 async def test_an_erased_persons_payment_says_no_more_who_it_was(desk: Desk):

@@ -64,7 +64,8 @@ class PaymentQuestion(msgspec.Struct, kw_only=True):
 
     `reason`: `no_reference`, `several_references`, `recorded_before` (perhaps by hand), `too_much`,
     `too_little` or `other_currency`. `suggestion` is for whom it probably is, found by `suggested_by`:
-    `reference`, `name` or `amount`. `text`, `payer` and `account` are null if somebody was erased.
+    `reference`, `name` (also of an invoice) or `amount`. `text`, `payer` and `account` are null if somebody
+    was erased.
     """
 
     id: str

@@ -1,7 +1,8 @@
-"""Finds for whom a payment probably is: by name and amount, among those who owe money."""
+"""Finds for whom a payment probably is: by invoice, name and amount, among those who owe money."""
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -69,14 +70,20 @@ class Debtors:
     def __init__(self, debtors: Sequence[Debtor]) -> None:
         self._by_amount: dict[int, list[Debtor]] = defaultdict(list)
         self._by_word: dict[str, list[Debtor]] = defaultdict(list)
+        self._by_invoice: dict[str, dict[int, Debtor]] = defaultdict(dict)
         for each in debtors:
+            for invoice in each.registration.invoices or ():
+                if not invoice.received:
+                    self._by_invoice[invoice.prefix][invoice.number] = each
             self._by_amount[each.owes_minor].append(each)
             if each.words:
                 self._by_word[max(each.words, key=len)].append(each)
 
     def suggest(self, amount_minor: int, text: str) -> Suggestion:
-        """For whom a payment with this text probably is: somebody whom it names, or else the only one, or the
-        only two, who owe exactly that."""
+        """For whom a payment with this text probably is: somebody whose invoice or name it has, or else the
+        only one, or the only two, who owe exactly that."""
+        if invoiced := self._invoiced(text):
+            return Suggestion(shared(amount_minor, _owed(invoiced)), "name")
         words = set(sounding(text).split())
         named = [each for word in words for each in self._by_word.get(word, ()) if each.words <= words]
         exact = [each for each in named if each.owes_minor == amount_minor]
@@ -90,6 +97,16 @@ class Debtors:
             return Suggestion((Part(alone[0].registration.id, amount_minor),), "amount")
         pair = [] if alone else self._pair(amount_minor)
         return Suggestion(shared(amount_minor, _owed(pair)), "amount") if pair else Suggestion()
+
+    def _invoiced(self, text: str) -> list[Debtor]:
+        """Those whose invoices a text names. Banks and people drop or change the signs in a number."""
+        found = dict[str, Debtor]()
+        for prefix, debtors in self._by_invoice.items():
+            loosely = "".join(rf"{each}[\W_]?" for each in prefix if each.isalnum())
+            for number in re.findall(rf"{loosely}(\d{{4,9}})(?!\d)", text, re.IGNORECASE):
+                if (debtor := debtors.get(int(number))) is not None:
+                    found[debtor.registration.id] = debtor
+        return list(found.values())
 
     def _pair(self, amount_minor: int) -> list[Debtor]:
         """The only two who owe this amount together."""
