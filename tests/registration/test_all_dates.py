@@ -102,7 +102,7 @@ async def test_everything_is_given_back_at_once():
         found = [(await house.organizer.get(f"/v1/registrations/{each}")).json() for each in ids]
         assert [each["registration"]["status"] for each in found] == ["cancelled"] * 3
         ((_, mail),) = mails(house)[before:]
-        assert mail["subject"].startswith("Given back: ")
+        assert mail["subject"].startswith("Your booking is cancelled: ")
         assert mail.get_body(("plain",)).get_content().count("2031") == 3
         again = await house.public.post(
             f"/v1/registrations/{link}/dates/cancel", headers={"idempotency-key": strong_key()}
@@ -148,7 +148,11 @@ async def test_a_course_is_sold_and_given_back_only_as_a_whole():
         alone = await house.register(events[1])
         assert (alone.status_code, alone.json()["type"][-13:]) == (409, "only_together")
         assert (await book(house, booking(events[1:], payment="at_door"))).status_code == 409
-        assert "All dates are booked together." in (await house.public.get(f"/e/{events[1]}")).text
+        of_date = (await house.public.get(f"/e/{events[1]}")).text
+        assert ("All dates are booked together." in of_date, "See the whole course" in of_date) == (
+            True,
+            True,
+        )
         assert "Book the whole course" in (await house.public.get(f"/e/acme/{series}")).text
         page = f"/e/acme/{series}/dates"
         shown = (await house.public.get(page)).text

@@ -414,6 +414,7 @@ class EventPages:
             else call.caution,
             "sells_cards": any(each.card is not None for each in event.spec.categories),
             "few_dates": call.few_dates,
+            "of_course": call.course is not None,
             "others": "" if series is None else f"/e/{event.organizer}/{series.id}",
             "facts": event_facts(event.spec, language),
             "programme": programme(event.spec, language),
