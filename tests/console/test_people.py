@@ -319,6 +319,26 @@ async def test_a_list_is_imported_with_what_it_lacks():
         )
 
 
+@pytest.mark.parametrize(
+    ("payment", "said"),
+    [
+        ({"online": {}, "at_door": True}, "reserved for 30 minutes"),
+        ({"transfer": {"account_holder": "Acme", "iban": "DE02120300000000202051", "days": 9}}, "for 9 days"),
+    ],
+)
+async def test_the_preview_of_an_import_says_how_long_tickets_are_reserved(payment, said):
+    """People who paid elsewhere would lose them unless the organizer records that."""
+    async with a_console() as (house, _, browser):
+        tickets = [{"key": "std", "title": "Standard", "price": {"amount_minor": 900, "currency": "EUR"}}]
+        await house.adopted()
+        event, ada = await house.open_event(payment=payment, categories=tickets), await browser()
+        content, headers = b"Name,E-Mail\nAda,a@example.org\n", {"content-type": "text/csv"}
+        upload = await house.organizer.post(f"/v1/events/{event}/uploads", content=content, headers=headers)
+        path = f"/console/events/{event}/lists/{upload.json()['id']}"
+        await ada.open(path)
+        assert said in await ada.send({"column.A": "name", "column.B": "email", "category": "std"}, path)
+
+
 async def test_somebody_is_added_with_answers():
     """The form has the questions, so a required one is no dead end."""
     questions = [
