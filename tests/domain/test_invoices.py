@@ -313,6 +313,37 @@ def test_a_ticket_that_was_passed_on_stays_on_its_invoice(partition: Partition, 
     assert documents(partition, found) == [("HC27-0001", 34_300)]
 
 
+def passed_on(partition: Partition, event: str) -> tuple[Registration, Registration]:
+    """An order of two tickets that is paid and has an invoice, and what its second ticket became."""
+    found = partition.registration(partition.registered(event, "std", "vip"))
+    paid(partition, found, 44_900)
+    invoiced(partition, found)
+    ticket = found.seats[1].number
+    by_contact(partition, found, ask.Transfer(found.id, "colleague", BOX, ticket))
+    return found, partition.registration(received_id(found.id, ticket))
+
+
+@pytest.mark.parametrize("step", [1, -1])
+def test_giver_and_new_holder_each_cancel_their_part(partition: Partition, event: str, step: int):
+    """Whoever gets their money first: no ticket is cancelled twice, and none stays on an invoice."""
+    found, colleague = passed_on(partition, event)
+    partition.ask(ask.CancelEvent(), event)
+    for each, paid_minor in [(found, 14_900), (colleague, 30_000)][::step]:
+        paid(partition, each, -paid_minor)
+        assert [total for _, total in documents(partition, each)[1:]] == [-paid_minor]
+        last = partition.registration(each.id).invoices[-1]
+        assert (last.about, last.partly) == ("HC27-0001", True)
+
+
+def test_an_invoice_that_is_written_again_keeps_a_ticket_that_was_passed_on(partition: Partition, event: str):
+    """Unless the new holder's documents have it by then."""
+    found, _ = passed_on(partition, event)
+    invoiced(partition, found)
+    again = ask.IssueInvoice(found.id, "HC27-", "en", BOX, elsewhere=(found.seats[1].number,))
+    partition.ask(again, event)
+    assert [total for _, total in documents(partition, found)] == [44_900, -44_900, 44_900, -14_900, 14_900]
+
+
 def test_money_back_for_a_cancelled_event_cancels_the_invoice(partition: Partition, event: str):
     """The registration itself stays as it was."""
     found = partition.registration(partition.registered(event, "std"))

@@ -396,6 +396,36 @@ async def test_a_ticket_is_on_one_invoice():
         assert len((await house.public.get(f"/v1/registrations/{link}/invoices")).json()["items"]) == 1
 
 
+async def test_the_buyer_has_the_corrections_of_a_ticket_that_was_passed_on():
+    """They name its part of the invoice. The new holder cannot replace them, another address for the buyer
+    demands no money that is paid, and the books have nothing open."""
+    async with a_business() as (house, event):
+        registration, link = await registered(house, event, seats=3)
+        await paid(house, registration, 35700)
+        await invoiced(house, link, ADDRESS)
+        takers = []
+        for seat in (2, 3):
+            body = {"contact": {"name": "Bo", "email": f"bo{seat}@example.org"}, "seat": seat}
+            headers = {"idempotency-key": strong_key()}
+            await house.public.post(f"/v1/registrations/{link}/transfer", json=body, headers=headers)
+            takers.append(received_id(registration, seat))
+        await house.organizer.post(
+            f"/v1/registrations/{takers[0]}/cancel", json={}, headers={"idempotency-key": strong_key()}
+        )
+        await paid(house, takers[0], -10000)
+        await invoiced(house, house.signer.link(takers[0], 1), status=403)
+        found = (await invoiced(house, link, ADDRESS | {"order": "PO 2"}))["items"]
+        assert [each["total_minor"] for each in found] == [35700, 11900, 1900, 23800, 23800]
+        base = f"/v1/registrations/{link}/invoices"
+        assert "cancels the lines below on PARTY-0001" in words(
+            (await house.public.get(f"{base}/2/pdf")).content
+        )
+        assert "Paid. Thank you" in words((await house.public.get(f"{base}/5/pdf")).content)
+        assert "cancels lines of PARTY-0001" in (await house.public.get(f"/r/{link}")).text
+        _, _, sums, still_open = await sheets_of_month(house)
+        assert ([row[-1] for row in sums][4:], still_open) == ([0.0] * 4, [])
+
+
 async def test_a_ticket_that_older_rules_charged_twice_is_corrected_after_the_update(monkeypatch):
     """Within a day, although nothing happens to its registration."""
     monkeypatch.setattr("veltrix.domain.rules.invoices.OTHER_DATES_BEFORE_9", 1)

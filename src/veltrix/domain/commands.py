@@ -345,7 +345,8 @@ class IssueInvoice:
 
     `box` has seller, buyer and names, encrypted under a key that erasing the person does not destroy.
     `language` is that of the invoice's titles. `others` are the lines of other dates that were booked with
-    this one, and `others_paid_minor` what was paid for them.
+    this one, and `others_paid_minor` what was paid for them, or for tickets that were passed on. `elsewhere`
+    are the seats of such tickets that their new holders' documents have corrected.
     """
 
     registration: str
@@ -354,6 +355,7 @@ class IssueInvoice:
     box: EncryptedPayload
     others: tuple[InvoiceLine, ...] | UnsetType = UNSET
     others_paid_minor: int | UnsetType = UNSET
+    elsewhere: tuple[int, ...] | UnsetType = UNSET
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,7 +6,7 @@ lines share the odd cents.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -126,6 +126,18 @@ def is_shared(found: Registration) -> bool:
     """Whether the invoice that holds has lines of other dates."""
     holds = open_invoice(found)
     return holds is not None and bool(other_lines(holds, found))
+
+
+def passed_seats(found: Registration) -> list[int]:
+    """The seats that were passed on, and whose lines are corrected by the registrations that they became.
+    Dates that were booked together are corrected together instead."""
+    return [seat.number for seat in found.seats if seat.passed_on is True and found.booking is UNSET]
+
+
+def without_seats(lines: Iterable[InvoiceLine], seats: Collection[int]) -> tuple[InvoiceLine, ...]:
+    """The lines of all other seats."""
+    rest = (replace(line, seats=tuple(seat for seat in line.seats if seat not in seats)) for line in lines)
+    return tuple(line for line in rest if line.seats)
 
 
 def invoice_lines(

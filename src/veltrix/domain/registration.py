@@ -319,11 +319,12 @@ class Invoice:
 
     `number` has no gaps in an event. Dates are local ones of the event: `date` is when it was written,
     `starts` and `ends` are those of the service, `due` is until when to pay. `paid_minor` was paid by then.
-    `others_paid_minor` is the part of that which was paid for other dates on it.
+    `others_paid_minor` is the part of that which was paid for other dates on it, or for tickets passed on.
     `holder` is the holder version of its registration, because the next holder does not see it. `box` has
     seller, buyer and names; without it, those of the invoice before hold. `received`: this part of another
     registration's invoice came with a ticket that was passed on. `version` is that of the registration with
-    which it was written.
+    which it was written. `partly`: it cancels or replaces only some lines of the document in `about`, because
+    that has tickets of several registrations since one was passed on.
     """
 
     number: int
@@ -344,6 +345,7 @@ class Invoice:
     received: bool | UnsetType = UNSET
     version: int = 0
     others_paid_minor: int | UnsetType = UNSET
+    partly: bool | UnsetType = UNSET
 
     @property
     def name(self) -> str:

@@ -7,6 +7,7 @@ several dates is the exception: other processes may decide them, so whoever know
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Final
@@ -25,8 +26,10 @@ from veltrix.domain.invoicing import (
     invoice_lines,
     is_shared,
     open_invoice,
+    passed_seats,
     says_the_same,
     total_of,
+    without_seats,
 )
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.registration import (
@@ -52,6 +55,10 @@ ALWAYS_DUE: Final = 8
 CORRECTED_ON_REQUEST: Final = 9
 """The rules version from which on an invoice for several dates waits for a request to correct it, and such a
 request of Veltrix itself is for whoever had the invoice before."""
+
+IN_PARTS: Final = 9
+"""The rules version from which on a correction leaves the lines of tickets that were passed on to their new
+registrations. Before, both cancelled them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,7 +89,7 @@ def issue_invoice(context: Context, body: IssueInvoice) -> Decided:
     holder = after.holder
     if corrects:  # the first one is that of the order
         holder = found.invoices[-1].holder if found.invoices else 1
-    head = _Head(body.prefix, body.language, holder, body.box, others)
+    head = _Head(body.prefix, body.language, holder, body.box, others, body.elsewhere or ())
     _write(context.event, after, context.now_ms, head, context.state.rules_version)
     if after.invoices == found.invoices:
         return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}, and nothing was paid for it")
@@ -110,7 +117,7 @@ def correct_invoice(event: EventState, fact: Fact, now_ms: int, rules_version: i
     charged = invoice_lines(event.event, after, last.language, rules_version)
     same = says_the_same(() if last.cancels else last.lines, (*charged, *others.lines))
     if not same or (rules_version >= KEPT_IN_PART and _thanks_for_nothing(fact, after, last)):
-        head = _Head(last.prefix, last.language, last.holder, others=others)
+        head = _Head(last.prefix, last.language, last.holder, others=others, elsewhere=passed_seats(after))
         _write(event, after, now_ms, head, rules_version)
 
 
@@ -179,13 +186,15 @@ def pass_on_invoice(decided: Decided) -> None:
 
 @dataclass(frozen=True, slots=True)
 class _Head:
-    """What invoices have apart from what is paid for. A correction has that of the invoice before."""
+    """What invoices have apart from what is paid for. A correction has that of the invoice before. The
+    lines of the seats `elsewhere` are neither cancelled nor written again."""
 
     prefix: str
     language: str
     holder: int
     box: EncryptedPayload | UnsetType = UNSET
     others: _Others = _NO_OTHERS
+    elsewhere: Sequence[int] = ()
 
 
 def _write(event: EventState, after: Registration, now_ms: int, head: _Head, rules_version: int) -> None:
@@ -198,11 +207,14 @@ def _write(event: EventState, after: Registration, now_ms: int, head: _Head, rul
         lines = (*(replace(line, day=starts[: len("2031-03-18")]) for line in lines), *others.lines)
         days = [line.day for line in lines if line.day is not UNSET]
         starts, ends = min(days), max(days)
+    if rules_version >= IN_PARTS:
+        lines, holds = without_seats(lines, head.elsewhere), _part_of(holds, head.elsewhere)
     if holds is not None:
         cancellation = replace(holds, number=number, date=date, cancels=True, about=holds.name)
         cancellation = replace(cancellation, due=UNSET, received=UNSET, box=UNSET, version=after.version)
         written.append(cancellation)
         number += 1
+    replaced = written[-1] if written and written[-1].cancels else None
     if lines and len(written) < limits.INVOICES_MAX:
         paid_minor = 0 if after.payment is UNSET else after.payment.paid_minor
         due_ms = after.hold_deadline_ms if after.total_minor() > paid_minor else None
@@ -224,15 +236,24 @@ def _write(event: EventState, after: Registration, now_ms: int, head: _Head, rul
                 head.holder,
                 paid_minor,
                 UNSET if due_ms is None else _local_date(spec, due_ms),
-                about=written[-1].about if written else UNSET,
+                about=UNSET if replaced is None else replaced.about,
                 box=head.box,
                 version=after.version,
                 others_paid_minor=others.paid_minor or UNSET,
+                partly=UNSET if replaced is None else replaced.partly,
             )
         )
     after.invoices = tuple(written) or UNSET
     if written:
         after.invoice_wish = UNSET
+
+
+def _part_of(holds: Invoice | None, elsewhere: Sequence[int]) -> Invoice | None:
+    """What a registration cancels of the invoice that holds; None if all of it is left to others."""
+    lines = () if holds is None else without_seats(holds.lines, elsewhere)
+    if holds is None or not lines:
+        return None
+    return replace(holds, lines=lines, partly=holds.received is True or lines != holds.lines or UNSET)
 
 
 def _due_ms(spec: EventSpec, found: Registration, now_ms: int) -> int | None:

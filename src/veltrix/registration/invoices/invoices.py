@@ -46,11 +46,13 @@ from veltrix.registration.invoices.content import (
 from veltrix.registration.invoices.details import DetailsOperations, InvoiceDetails
 from veltrix.registration.invoices.keeping import InvoiceKeys
 from veltrix.registration.invoices.looks import present_look
+from veltrix.registration.invoices.parts import is_for_giver, parts_of
 from veltrix.registration.invoices.reviews import Reviews
 from veltrix.registration.invoices.series import SeriesOperations
 from veltrix.registration.invoices.together import Together, has_present_days
 from veltrix.registration.organizer.personal_data_report import PersonInvoice
 from veltrix.registration.registrations.actions import Subject
+from veltrix.registration.registrations.passed_on import received_from
 from veltrix.sealing import NONCE_BYTES, seal_content
 from veltrix.texts import LANGUAGES
 
@@ -118,8 +120,9 @@ class Invoices:
         await self.keys.keep(entry.event.organizer, found, key_id, texts.look.logo)
         nonce, plain = core.random_bytes.token(NONCE_BYTES), msgspec.json.encode(texts)
         box = seal_content(plain, key, nonce, entry.event.id, found.id, key_id)
-        lines, paid_minor = others.lines or UNSET, others.paid_minor or UNSET
-        await submit(IssueInvoice(found.id, prefix, language_of(language), box, lines, paid_minor))
+        parts = await parts_of(core.ports.queries, found)
+        rest = others.lines or UNSET, others.paid_minor + parts.paid_minor or UNSET, parts.elsewhere or UNSET
+        await submit(IssueInvoice(found.id, prefix, language_of(language), box, *rest))
 
     async def wish(
         self,
@@ -161,6 +164,17 @@ class Invoices:
         """The registration's invoices with their texts."""
         (said,) = await read_texts(self._core.ports.vault, [registration])
         return list(zip(registration.invoices or (), said, strict=True))
+
+    async def of_holder(self, found: Registration) -> list[tuple[Invoice, InvoiceTexts | None]]:
+        """The documents in the name of whoever has the registration, also those about tickets that they have
+        passed on."""
+        theirs = [each for each in await self.read(found) if found.is_theirs(each[0].holder)]
+        keys = {invoice.box.key_id for invoice, _ in theirs if invoice.box is not UNSET}
+        for taker in await received_from(self._core.ports.queries, found) if theirs else ():
+            if taker.invoices and (box := taker.invoices[0].box) is not UNSET and box.key_id in keys:
+                written = (await self.read(taker))[1:]
+                theirs += [each for each in written if is_for_giver(each[0])]
+        return sorted(theirs, key=lambda each: each[0].number)
 
     async def wished_for(self, registration: Registration) -> Party | None:
         """Whom the invoice will name that its holder asked for with their order, until it is written."""
@@ -237,7 +251,7 @@ class Invoices:
         if not await self.total_minor(subject) or await self.practises(subject):
             return False
         holds = open_invoice(subject.registration)
-        if holds is not None and holds.received:
+        if holds is not None and is_for_giver(holds):
             return False
         if await self.together.is_on_buyers_invoice(subject.registration):
             return False

@@ -41,7 +41,8 @@ class Month:
 
     Money belongs to the invoice that it pays for: `_owners` has the registration of each invoice, because a
     ticket that was passed on stays on that of whoever bought it, and `_together` that of dates which were
-    booked together. `last` has the last document of each registration at the end of the month,
+    booked together. `_givers` leads from the corrections of such a ticket to that invoice.
+    `last` has the last document of each registration at the end of the month,
     and `names` who paid.
     """
 
@@ -51,6 +52,7 @@ class Month:
     last: dict[str, Document] = field(default_factory=dict)
     names: dict[str, str] = field(default_factory=dict)
     _owners: dict[tuple[str, int], str] = field(default_factory=dict)
+    _givers: dict[str, tuple[str, int]] = field(default_factory=dict)
     _together: dict[str, Registration] = field(default_factory=dict)
     _charged: Counter[str] = field(default_factory=Counter)
     _earlier: list[tuple[str | tuple[str, int], int]] = field(default_factory=list)
@@ -65,6 +67,7 @@ class Month:
         """Add a registration with the texts of its invoices. `history`: see `with_sales`."""
         for invoice, texts in zip(found.invoices or (), said, strict=True):
             if invoice.received:
+                self._givers[found.id] = event.id, invoice.number
                 continue
             self._owners[event.id, invoice.number] = found.id
             if found.booking is not UNSET and other_lines(invoice, found):
@@ -73,7 +76,8 @@ class Month:
             if invoice.date[:_MONTH] == self.name:
                 self.documents.append(document)
             if invoice.date[:_MONTH] <= self.name:
-                self.last[found.id] = document
+                if not (invoice.cancels and invoice.partly):
+                    self.last[found.id] = document
                 self._charged[found.id] += _signed(invoice, invoice.total_minor())
         for each in with_sales(event, found, history):
             if each.day[:_MONTH] == self.name:
@@ -102,7 +106,7 @@ class Month:
                 0 if said is None else _signed(invoice, gift_minor(invoice, said))
             )
             sums[invoice.currency, "cancellations" if invoice.cancels else "invoices"] += total_minor
-            open_minor[invoice.currency, self._owners[event.id, invoice.number]] += total_minor
+            open_minor[invoice.currency, self._buyer(self._owners[event.id, invoice.number])] += total_minor
         for each in self.movements:
             currency, owner = each.registration.seats[0].currency, self._owner(_key(each.registration))
             sums[currency, "payments" if each.amount_minor > 0 else "refunds"] += each.amount_minor
@@ -120,7 +124,9 @@ class Month:
     def open(self, language: str = "") -> list[OpenInvoice]:
         """The invoices that were not paid at the end of the month, or that lack the buyer's address, also
         earlier ones, the oldest first. For a cancelled event, nobody owes anything."""
-        left_minor = Counter(self._charged)
+        left_minor = Counter[str]()
+        for registration, charged_minor in self._charged.items():
+            left_minor[self._buyer(registration)] += charged_minor
         paid = [(_key(each.registration), each.amount_minor) for each in self.movements]
         for key, amount_minor in [*self._earlier, *paid]:
             if owner := self._owner(key):
@@ -169,9 +175,15 @@ class Month:
     def _owner(self, key: str | tuple[str, int] | None) -> str | None:
         """The registration whose invoice money is for."""
         if isinstance(key, tuple):
-            return self._owners.get(key)
+            owner = self._owners.get(key)
+            return owner and self._buyer(owner)
         found = self._together.get(key or "")
-        return None if found is None else found.id
+        return None if found is None else self._buyer(found.id)
+
+    def _buyer(self, registration: str) -> str:
+        """The registration that had the first invoice for the tickets of this one."""
+        giver = self._givers.get(registration)
+        return (giver and self._owner(giver)) or registration
 
 
 def _key(found: Registration) -> str | tuple[str, int] | None:

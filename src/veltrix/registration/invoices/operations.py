@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from http import HTTPStatus
 from typing import Final
 
@@ -225,15 +225,11 @@ class InvoiceOperations:
         return await looks_of(self._core.brandings, self._images.content, event, drawings)
 
     async def _list(self, subject: Subject) -> InvoiceList:
-        found = await self._invoices.read(subject.registration)
+        found = await self._visible(subject)
         years = self._core.settings.invoice_years
         holds = open_invoice(subject.registration)
         standing = await self._invoices.together.standing(subject.registration)
-        shown = [
-            _shown(invoice, texts, years, standing, holds=invoice == holds)
-            for invoice, texts in found
-            if _is_theirs(subject, invoice)
-        ]
+        shown = [_shown(invoice, texts, years, standing, holds=invoice == holds) for invoice, texts in found]
         total_minor = await self._invoices.total_minor(subject)
         details = await self._invoices.details.offered(subject.entry.event.organizer)
         return InvoiceList(
@@ -251,16 +247,15 @@ class InvoiceOperations:
     async def _found(self, call: Call) -> tuple[Subject, Invoice, InvoiceTexts]:
         """The invoice in the path, which is still kept. Raises `Problem`."""
         subject = await self._subject(call)
-        for invoice, texts in await self._invoices.read(subject.registration):
-            wanted = str(invoice.number) == call.params["invoice"]
-            if wanted and texts is not None and _is_theirs(subject, invoice):
+        for invoice, texts in await self._visible(subject):
+            if str(invoice.number) == call.params["invoice"] and texts is not None:
                 return subject, invoice, texts
         raise Problem("unknown_file")
 
-
-def _is_theirs(subject: Subject, invoice: Invoice) -> bool:
-    """Whether somebody may see an invoice: the organizer, and the holder for whom it was written."""
-    return subject.link is None or subject.registration.is_theirs(invoice.holder)
+    async def _visible(self, subject: Subject) -> Sequence[tuple[Invoice, InvoiceTexts | None]]:
+        """The organizer sees all invoices, and a holder those that were written for them."""
+        read = self._invoices.read if subject.link is None else self._invoices.of_holder
+        return await read(subject.registration)
 
 
 def _shown(

@@ -186,7 +186,10 @@ class _Sheet:
         if self._invoice.about is UNSET:
             return ""
         name = "cancels" if self._invoice.cancels else "replaces"
-        return str(self._words[name].format(name=self._invoice.about))
+        return str(self._words[self._of_part(name)].format(name=self._invoice.about))
+
+    def _of_part(self, name: str) -> str:
+        return f"{name}_part" if self._invoice.partly else name
 
     def _glance(self) -> str:
         """What a cancellation means, so that nobody pays it."""
@@ -194,7 +197,7 @@ class _Sheet:
             return ""
         meaning = "no_receipt" if self._said.receipt else "nothing_to_pay"
         amount = self._amount(self._invoice.total_minor())
-        return str(self._words[meaning].format(amount=amount, name=self._invoice.about or ""))
+        return str(self._words[self._of_part(meaning)].format(amount=amount, name=self._invoice.about or ""))
 
     def _notes(self) -> list[str]:
         untaxed = any(not line.tax_bp and line.price_minor for line in self._invoice.lines)

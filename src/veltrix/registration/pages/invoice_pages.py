@@ -18,6 +18,7 @@ from veltrix.registration.http.who import Who
 from veltrix.registration.invoices.content import ADDRESS_FIELDS, Party, lacks_address
 from veltrix.registration.invoices.electronic import has_electronic
 from veltrix.registration.invoices.invoices import Invoices
+from veltrix.registration.invoices.parts import cancelled, is_for_giver
 from veltrix.registration.pages.forms import is_decided
 from veltrix.registration.pages.pages import Pages
 from veltrix.registration.pages.registration_page import RegistrationPages
@@ -76,11 +77,10 @@ class InvoicePages:
         except Problem:
             return None
         written = [
-            (invoice, said)
-            for invoice, said in await self._invoices.read(found)
-            if said is not None and found.is_theirs(invoice.holder)
+            (invoice, said) for invoice, said in await self._invoices.of_holder(found) if said is not None
         ]
-        known = written[-1][1].buyer if written else await self._invoices.wished_for(found)
+        own = [(invoice, said) for invoice, said in written if not is_for_giver(invoice)]
+        known = own[-1][1].buyer if own else await self._invoices.wished_for(found)
         part = {
             "t": texts(language, "invoices")["page"],
             "receipt": details.receipts,
@@ -89,8 +89,8 @@ class InvoicePages:
             "is_unpaid": details.receipts and await self._invoices.together.is_unpaid(found),
             "written": written,
             "standing": await self._invoices.together.standing(found),
-            "incomplete": next((each for each, said in written[-1:] if lacks_address(each, said)), None),
-            "void": {each.about for each, _ in written if each.cancels},
+            "incomplete": next((each for each, said in own[-1:] if lacks_address(each, said)), None),
+            "void": cancelled(each for each, _ in written),
             "electronic": has_electronic,
             "may_ask": await self._invoices.may_ask(subject),
             "is_too_late": await self._invoices.is_too_late(subject),
