@@ -10,6 +10,7 @@ from tests.registration.test_online_payment import a_shop, begun, eventually, no
 from tests.registration.test_series import a_series
 from tests.registration.test_series import dates as dates_of
 from veltrix.domain import limits
+from veltrix.domain.identifiers import received_id
 
 CARD = 2500
 
@@ -318,3 +319,19 @@ async def test_whoever_gets_a_date_does_not_get_the_invoice_for_all():
             link = house.service.core.signer.link(each, 2)
             theirs = (await house.public.get(f"/v1/registrations/{link}/invoices")).json()
             assert (theirs["items"], theirs["may_ask"]) == ([], False)
+
+
+async def test_whoever_gets_a_single_ticket_of_a_later_date_gets_no_invoice_for_it():
+    """It stays on that of the buyer, which is not written again for that."""
+    async with a_shop() as (house, _, _event):
+        await house.organizer.put("/v1/invoice-details", json=SELLER)
+        body = booking(await open_dates(house, [3, 3], **PRICED), payment="at_door", invoice=COMPANY)
+        body["dates"][1]["seats"] *= 2
+        first, second = (each["link"] for each in (await book(house, body)).json()["dates"])
+        given = (await house.public.get(f"/v1/registrations/{second}")).json()["registration"]["id"]
+        to = {"contact": {"name": "Grace", "email": "grace@example.org"}, "seat": 2}
+        assert (await house.organizer.post(f"/v1/registrations/{given}/transfer", json=to)).status_code == 200
+        link = house.service.core.signer.link(received_id(given, 2), 1)
+        assert not (await house.public.get(f"/v1/registrations/{link}/invoices")).json()["may_ask"]
+        (holds,) = (await house.public.get(f"/v1/registrations/{first}/invoices")).json()["items"]
+        assert (holds["total_minor"], holds["outdated"]) == (3 * CARD, False)

@@ -129,9 +129,8 @@ def is_shared(found: Registration) -> bool:
 
 
 def passed_seats(found: Registration) -> list[int]:
-    """The seats that were passed on, and whose lines are corrected by the registrations that they became.
-    Dates that were booked together are corrected together instead."""
-    return [seat.number for seat in found.seats if seat.passed_on is True and found.booking is UNSET]
+    """The seats that were passed on, and whose lines are corrected by the registrations that they became."""
+    return [seat.number for seat in found.seats if seat.passed_on is True]
 
 
 def without_seats(lines: Iterable[InvoiceLine], seats: Collection[int]) -> tuple[InvoiceLine, ...]:

@@ -417,7 +417,7 @@ class Registration:
     there until the first of them is written. `booking` is the same for all dates that were booked together.
     `card` is set once something became of its cards, and `visit` if it was booked with one. `holder` rises
     with each transfer; `corrected` are its versions that only gave the same person another address, since
-    rules version 9.
+    rules version 9. Since then, a ticket that was passed on from a date of a booking is `from_booking`.
     """
 
     id: str
@@ -443,6 +443,7 @@ class Registration:
     card: Card | UnsetType = UNSET
     visit: CardVisit | UnsetType = UNSET
     corrected: tuple[int, ...] | UnsetType = UNSET
+    from_booking: str | UnsetType = UNSET
 
     def held_since(self, holder: int) -> int:
         """The first holder version of the person who had this one: 1 for the buyer."""
@@ -573,4 +574,5 @@ class Registration:
             self.card,
             self.visit,
             self.corrected,
+            self.from_booking,
         )

@@ -86,10 +86,10 @@ def issue_invoice(context: Context, body: IssueInvoice) -> Decided:
         return refused(Refusal.PAYMENT_REFUSED, f"it has {limits.INVOICES_ASKED_MAX} invoices already")
     after = after_change(context, found)
     others = _Others(body.others or (), body.others_paid_minor or 0)
-    holder = after.holder
+    head = _Head(body.prefix, body.language, after.holder, body.box, others, body.elsewhere or ())
     if corrects:  # the first one is that of the order
         holder = found.invoices[-1].holder if found.invoices else 1
-    head = _Head(body.prefix, body.language, holder, body.box, others, body.elsewhere or ())
+        head = replace(head, holder=holder, elsewhere=passed_seats(found))
     _write(context.event, after, context.now_ms, head, context.state.rules_version)
     if after.invoices == found.invoices:
         return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}, and nothing was paid for it")

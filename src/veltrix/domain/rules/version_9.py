@@ -13,6 +13,7 @@ from typing import Final
 
 from veltrix.domain.commands import Command, Transfer
 from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.facts import FactKind
 from veltrix.domain.outcomes import Decided
 from veltrix.domain.rules import by_organizer, givers, guests
 from veltrix.domain.rules.common import find_any_registration
@@ -26,7 +27,7 @@ def transfer(context: Context, body: Transfer) -> Decided:
     """Pass on as before. After a corrected address, the registration knows that the same person has it, and a
     payment that they have begun stays theirs."""
     if not body.corrects:
-        return givers.transfer(context, body)
+        return _passed_on(context, body)
     decided = _following(context, body) if body.follows else by_organizer.transfer(context, body)
     is_over = has_passed(context.event.event, context.now_ms)
     for fact in decided.facts:
@@ -35,6 +36,20 @@ def transfer(context: Context, body: Transfer) -> Decided:
         after.corrected = (*(before.corrected or ()), after.holder)
         if not (body.follows and is_over):  # else friends would get a ticket for nothing
             guests.renew_codes(before, after)
+    return decided
+
+
+def _passed_on(context: Context, body: Transfer) -> Decided:
+    """A ticket knows the booking whose invoice it stays on."""
+    decided = givers.transfer(context, body)
+    giver = context.event.registrations.get(body.registration)
+    for fact in decided.facts:
+        if (
+            fact.kind is FactKind.REGISTRATION_RECEIVED
+            and fact.registration is not None
+            and giver is not None
+        ):
+            fact.registration.from_booking = giver.booking or giver.from_booking
     return decided
 
 

@@ -77,8 +77,9 @@ class Bookings:
     def learn(self, numbered: NumberedFact) -> None:
         """See from a fact whether the invoice for several dates may have to be corrected."""
         fact = numbered.fact
-        if fact.registration is not None and fact.registration.booking is not UNSET:
-            self._changed[fact.organizer, fact.registration.booking] = None
+        found = fact.registration
+        if found is not None and (booking := found.booking or found.from_booking):
+            self._changed[fact.organizer, booking] = None
         elif fact.kind is FactKind.EVENT_CANCELLED:
             self._cancelled[fact.organizer, fact.event] = -1
 

@@ -261,7 +261,7 @@ class Invoices:
         """Whether the event, or the last of several dates, was so long ago that only the organizer writes
         invoices."""
         others = await self.together.others(subject.registration)
-        entries = [subject.entry, *[await self._core.event_cache.find(each.event) for _, each in others]]
+        entries = [subject.entry, *[await self._core.event_cache.find(each.event) for each, _ in others]]
         return self._core.ports.clock.now_ms() >= max(asking_ends_ms(each.event.spec) for each in entries)
 
 

@@ -35,6 +35,17 @@ class Taxes(NamedTuple):
     together: list[TaxSum]
 
 
+class _PassedOn(NamedTuple):
+    """A ticket of this event that came from a booking."""
+
+    booking: str
+    event: str
+
+
+_Key = str | tuple[str, int] | _PassedOn
+"""A booking, an event with the number of an invoice, or a ticket of a booking."""
+
+
 @dataclass(slots=True)
 class Month:
     """Collects registrations, then adds up.
@@ -55,7 +66,7 @@ class Month:
     _givers: dict[str, tuple[str, int]] = field(default_factory=dict)
     _together: dict[str, Registration] = field(default_factory=dict)
     _charged: Counter[str] = field(default_factory=Counter)
-    _earlier: list[tuple[str | tuple[str, int], int]] = field(default_factory=list)
+    _earlier: list[tuple[_Key, int]] = field(default_factory=list)
 
     def add(
         self,
@@ -87,7 +98,9 @@ class Month:
 
     def invoice_names(self, found: Registration) -> list[str]:
         """The invoices that a registration's money is for: its own, or those of all its dates."""
-        owner = found if found.invoices else self._together.get(found.booking or "", found)
+        owner = (
+            found if found.invoices else self._together.get(found.booking or found.from_booking or "", found)
+        )
         return [each.name for each in owner.invoices or () if not each.cancels]
 
     def sort(self) -> None:
@@ -172,8 +185,13 @@ class Month:
                 _add(together, currency, tax_bp, one.net_minor, one.tax_minor, one.total_minor)
         return Taxes(*([sums[of] for of in sorted(sums)] for sums in (invoiced, uninvoiced, together)))
 
-    def _owner(self, key: str | tuple[str, int] | None) -> str | None:
+    def _owner(self, key: _Key | None) -> str | None:
         """The registration whose invoice money is for."""
+        if isinstance(
+            key, _PassedOn
+        ):  # one of the first date has its own part of the invoice, if it is on it
+            first = self._together.get(key.booking)
+            return None if first is None or first.event == key.event else self._buyer(first.id)
         if isinstance(key, tuple):
             owner = self._owners.get(key)
             return owner and self._buyer(owner)
@@ -186,10 +204,12 @@ class Month:
         return (giver and self._owner(giver)) or registration
 
 
-def _key(found: Registration) -> str | tuple[str, int] | None:
+def _key(found: Registration) -> _Key | None:
     """What leads to the invoice that a registration's money is for: one of its own, or of a booking."""
     if found.invoices:
         return found.event, found.invoices[0].number
+    if found.from_booking is not UNSET:
+        return _PassedOn(found.from_booking, found.event)
     return found.booking or None
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from msgspec import UNSET
+from msgspec import UNSET, UnsetType
 
 from veltrix.domain.cards import service_time
 from veltrix.domain.commands import IssueInvoice
@@ -21,8 +21,10 @@ from veltrix.domain.invoicing import (
     is_shared,
     open_invoice,
     other_lines,
+    passed_seats,
     says_the_same,
     total_of,
+    without_seats,
 )
 from veltrix.domain.registration import (
     OTHER_DATES,
@@ -41,6 +43,7 @@ from veltrix.registration.commands.core import Core
 from veltrix.registration.commands.dates_together import is_same_person
 from veltrix.registration.http.problems import Problem
 from veltrix.registration.invoices.content import asking_ends_ms
+from veltrix.registration.invoices.other_dates import OtherDate, on_invoice
 from veltrix.registration.organizer.system_commands import SystemCommands
 from veltrix.registration.records.bookings import Booking, BookingStage, booking_records
 from veltrix.registration.registrations.actions import Subject
@@ -50,9 +53,7 @@ _DAY: Final = len("2031-03-18")
 _TAKEN: Final = frozenset({BookingStage.HELD, BookingStage.CONFIRMING, BookingStage.CONFIRMED})
 
 
-Dates = list[tuple[int, Registration]]
-"""The registrations for other dates, each with what the numbers of its seats begin with on the invoice.
-As their invoice, they have their part of the one that holds."""
+Dates = list[OtherDate]
 
 
 class OtherLines(NamedTuple):
@@ -81,18 +82,6 @@ def _paid_minor(found: Registration) -> int:
     return 0 if found.payment is UNSET else found.payment.paid_minor
 
 
-def _with_its_part(other: Registration, number: int, holds: Invoice | None) -> Registration:
-    """A date as if it had its lines of this invoice as one of its own. What was sold stays on an invoice as
-    long as its money is there, and only the invoice knows what was sold."""
-    numbers = {number + seat.number for seat in other.seats}
-    lines = tuple(
-        replace(line, seats=tuple(seat - number for seat in line.seats), day=UNSET)
-        for line in (() if holds is None else holds.lines)
-        if line.seats[0] in numbers
-    )
-    return replace(other, invoices=(replace(holds, lines=lines),) if holds is not None and lines else UNSET)
-
-
 def _is_outdated(event: Event, first: Registration, language: str, others: OtherLines) -> bool:
     """Whether the dates cost something else than the invoice says, or it thanks for money that is gone."""
     holds = open_invoice(first)
@@ -101,7 +90,8 @@ def _is_outdated(event: Event, first: Registration, language: str, others: Other
         return True
     if holds is None or not others.lines:
         return False
-    return _paid_minor(first) + others.paid_minor < holds.total_minor() <= holds.paid_minor
+    own_minor = total_of(without_seats(holds.lines, passed_seats(first)))
+    return _paid_minor(first) + others.paid_minor < own_minor and holds.total_minor() <= holds.paid_minor
 
 
 def has_present_days(holds: Invoice, spec: EventSpec, first: Registration, others: OtherLines) -> bool:
@@ -122,7 +112,7 @@ def _repeats_the_past(spec: EventSpec, first: Registration, dates: Dates, others
     if not has_present_days(holds, spec, first, others):
         return True
     is_newest = holds.version == first.version and all(
-        other.changed_ms <= first.changed_ms for _, other in dates
+        other.changed_ms <= first.changed_ms for other, _ in dates
     )
     return is_newest and others.paid_minor != (holds.others_paid_minor or 0)
 
@@ -169,18 +159,19 @@ class Together:
     async def is_on_buyers_invoice(self, found: Registration) -> bool:
         """Whether somebody got a date from its buyer, whose invoice for several dates has it. So it is with
         a date that still has the buyer's wrong address."""
-        booking = await self._booking(found)
+        booking = await self._booking(found, found.from_booking)
         if booking is None:
             return False
         first = await self._core.ports.queries.registration(booking.dates[0].registration)
         holds = None if first is None else open_invoice(first)
         if first is None or holds is None or first.held_since(holds.holder) != 1:
             return False
-        if not found.is_passed_on and (first.is_passed_on or await is_same_person(self._core, found, first)):
+        is_buyers = not found.is_passed_on and found.from_booking is UNSET
+        if is_buyers and (first.is_passed_on or await is_same_person(self._core, found, first)):
             return False
         if first.id == found.id:
             return is_shared(first)
-        return any(other.id == found.id and other.invoices for _, other in await self._others(booking, first))
+        return any(other.id == found.id and other.invoices for other, _ in await self._others(booking, first))
 
     async def lines(self, first: Registration, dates: Dates, language: str) -> OtherLines:
         """What these dates cost on an invoice of the first one. What was paid too much is left out."""
@@ -189,12 +180,12 @@ class Together:
         partition = (await self._core.event_cache.find(first.event)).partition
         rules_version = VERSION_9 if await self._core.rules.adopted(partition, VERSION_9) else VERSION_8
         lines, paid_minor = list[InvoiceLine](), 0
-        for number, other in dates:
+        for other, numbers in dates:
             event = (await self._core.event_cache.latest(other.event)).event
-            own = invoice_lines(event, other, language, rules_version)
+            own = without_seats(invoice_lines(event, other, language, rules_version), passed_seats(other))
             paid_minor += min(_paid_minor(other), total_of(own))
             for line in own:
-                seats = tuple(number + seat for seat in line.seats)
+                seats = tuple(numbers[seat] for seat in line.seats)
                 lines.append(replace(line, seats=seats, day=event.spec.starts_local[:_DAY]))
         return OtherLines(tuple(lines), paid_minor)
 
@@ -218,13 +209,14 @@ class Together:
 
     async def names(self, dates: Dates) -> dict[int, str]:
         """Who comes to these dates, by the numbers that their seats have on the invoice."""
-        opened = await decrypt_registrations(self._core.ports.vault, [other for _, other in dates])
+        theirs = [each for each in dates if each.registration.booking is not UNSET]
+        opened = await decrypt_registrations(self._core.ports.vault, [other for other, _ in theirs])
         names = {}
-        for (number, other), data in zip(dates, opened, strict=True):
+        for (other, numbers), data in zip(theirs, opened, strict=True):
             for index, seat in enumerate(other.seats):
                 attendee = attendee_of(other, index, data) if seat.addon is UNSET else None
                 if attendee is not None and attendee.name:
-                    names[number + seat.number] = attendee.name
+                    names[numbers[seat.number]] = attendee.name
         return names
 
     async def bill(self, booking: Booking) -> int:
@@ -262,20 +254,21 @@ class Together:
         return max(asking_ends_ms(each.event.spec) for each in entries)
 
     async def _others(self, booking: Booking, first: Registration) -> Dates:
-        """All dates but the first, and but those with an invoice of their own."""
+        """All dates but the first, with the tickets that were passed on from them."""
         dates, holds, apart = Dates(), open_invoice(first), _numbers_apart(first)
         for index, each in enumerate(booking.dates[1:], 1):
             other = await self._core.ports.queries.registration(each.registration)
-            if other is not None and open_invoice(other) is None:
-                dates.append((index * apart, _with_its_part(other, index * apart, holds)))
+            if other is not None:
+                dates += await on_invoice(self._core.ports.queries, other, index * apart, holds)
         return dates
 
-    async def _booking(self, found: Registration) -> Booking | None:
-        """The booking of several dates that a registration belongs to."""
-        if found.booking is UNSET:
+    async def _booking(self, found: Registration, otherwise: str | UnsetType = UNSET) -> Booking | None:
+        """The booking of several dates that a registration belongs to, or `otherwise` this one."""
+        identity = found.booking or otherwise
+        if identity is UNSET:
             return None
         entry = await self._core.event_cache.find(found.event)
-        booking = await self._bookings.get(entry.event.organizer, found.booking)
+        booking = await self._bookings.get(entry.event.organizer, identity)
         if booking is None or booking.value.stage not in _TAKEN:
             return None
         return booking.value if len(booking.value.dates) > 1 else None

@@ -1,0 +1,127 @@
+"""Whatever buyers and organizers do, the documents add up to the money once nobody owes anything."""
+
+from random import Random
+
+import pytest
+
+from tests.registration.house import a_house, person, strong_key
+from tests.registration.test_bookings import book, booking
+from tests.registration.test_invoices import ADDRESS, SELLER, TAXED
+from tests.registration.test_online_payment import eventually
+from veltrix.domain import limits
+from veltrix.domain.event import EventStatus
+from veltrix.domain.invoicing import open_invoice
+from veltrix.ports.queries import Filter
+from veltrix.registration.invoices.content import owed_minor
+from veltrix.registration.invoices.month import Month
+
+SEEDS = 5
+STEPS = 14
+DIFFERENCES = ("unpaid", "overpaid", "uninvoiced")
+
+
+class Office:
+    """Does things with one order and all that became of it. What is refused does not happen."""
+
+    def __init__(self, house, events, random):
+        self.house, self.events, self.random = house, events, random
+
+    async def registrations(self):
+        """Those of all events."""
+        queries = self.house.service.core.ports.queries
+        return [each for event in self.events for each in await queries.registrations(Filter(event), -1, 100)]
+
+    async def post(self, found, what, **body):
+        """Ask for something about a registration."""
+        path, key = f"/v1/registrations/{found.id}/{what}", {"idempotency-key": strong_key()}
+        answer = await self.house.organizer.post(path, json=body, headers=key)
+        assert answer.status_code < 500, answer.text
+
+    async def due_minor(self, found):
+        """What it owes, or is owed. Nobody pays for an event that is cancelled."""
+        due_minor = found.total_minor() - found.payment.paid_minor
+        event = (await self.house.service.core.event_cache.latest(found.event)).event
+        return min(0, due_minor) if event.status is EventStatus.CANCELLED else due_minor
+
+    async def step(self, number):
+        """Do anything."""
+        random = self.random
+        found = random.choice(await self.registrations())
+        seat, due_minor = random.choice(found.seats).number, await self.due_minor(found)
+        colleague = {"name": "Bo", "email": f"bo{number}@example.org"}
+        what, body = random.choice(
+            [
+                *[("payments", {"amount_minor": due_minor})] * 3,
+                ("payments", {"amount_minor": due_minor // 3}),
+                ("invoices", {"buyer": ADDRESS | {"order": f"PO {number}"}}),
+                *[("transfer", {"contact": colleague, "seat": seat})] * 2,
+                ("transfer", {"contact": colleague}),
+                ("cancel", {"seat": seat}),
+                ("money-returns", random.choice([{}, {"keep": True}, {"percent": 10}])),
+            ]
+        )
+        await self.post(found, what, **body)
+        if random.random() < 0.03:
+            await self.house.organizer.post(f"/v1/events/{found.event}/cancel", json={})
+
+    async def settle(self):
+        """Decide what is undecided, and move all money that is owed."""
+        for found in await self.registrations():
+            await self.post(found, "money-returns", keep=self.random.random() < 0.3)
+        for found in await self.registrations():
+            await self.post(found, "money-returns")
+        for each in await self.registrations():
+            found = await self.house.service.core.ports.queries.registration(each.id)
+            await self.post(found, "payments", amount_minor=await self.due_minor(found))
+
+    async def books(self):
+        """This month."""
+        found, core = await self.registrations(), self.house.service.core
+        month = Month(found[0].invoices[0].date[:7])
+        for each in found:
+            month.add(
+                (await core.event_cache.latest(each.event)).event, each, [None] * len(each.invoices or ()), ()
+            )
+        return month
+
+    async def difference_minor(self):
+        """By how much the documents exceed the money."""
+        found = await self.registrations()
+        written = [invoice for each in found for invoice in each.invoices or () if not invoice.received]
+        charged_minor = sum(-each.total_minor() if each.cancels else each.total_minor() for each in written)
+        return charged_minor - sum(each.payment.paid_minor for each in found)
+
+
+@pytest.mark.parametrize("dates", [1, 3])
+@pytest.mark.parametrize("seed", range(SEEDS))
+async def test_the_documents_add_up_to_the_money(monkeypatch, seed, dates):
+    """For an order of three tickets, and for as many on several dates."""
+    monkeypatch.setattr(limits, "INVOICE_QUIET_S", 0.0)
+    async with a_house() as house:
+        await house.organizer.put("/v1/invoice-details", json=SELLER)
+        events = [await house.open_event(**(TAXED | {"slug": f"party-{each}"})) for each in range(dates)]
+        if dates == 1:
+            await house.register(events[0], person("Ada", 3) | {"invoice": ADDRESS})
+        else:
+            body = booking(events, payment="at_door", invoice=ADDRESS)
+            await book(
+                house, body | {"dates": [each | {"seats": each["seats"] * 3} for each in body["dates"]]}
+            )
+        office = Office(house, events, Random(seed))
+        assert await office.difference_minor() == dates * 3 * 11900
+        for number in range(STEPS):
+            await office.step(number)
+        await office.settle()
+
+        async def adds_up():
+            return await office.difference_minor() == 0
+
+        await eventually(adds_up)
+        month = await office.books()
+        assert month.open() == []
+        assert [kind for (_, kind), minor in month.sums().items() if minor and kind in DIFFERENCES] == []
+        first = (await office.registrations())[0]
+        await office.post(first, "invoices", buyer=ADDRESS | {"order": "last"})
+        assert await office.difference_minor() == 0
+        holds = open_invoice((await office.registrations())[0])
+        assert holds in (None, open_invoice(first)) or owed_minor(holds) == 0, "a new one asks for no money"
