@@ -34,6 +34,21 @@ async def test_door_staff_check_tickets_in_and_undo_it():
         assert helper.page.status_code == 422
 
 
+async def test_a_typed_code_says_what_is_to_be_paid():
+    """Whoever chose to pay at the door is asked for the money, as on the check-in page."""
+    async with a_console() as (house, _, browser):
+        event = await house.open_event(payment={"at_door": True})
+        made = (await house.register(event)).json()["registration"]
+        scan, path = {"ticket": made["seats"][0]["ticket"]}, f"/console/events/{event}/door"
+        for role in (Role.DOOR, Role.OWNER):
+            member = await browser(role)
+            await member.open(path)
+            text = await member.send(scan)
+            assert (">Come in, and pay<" in text, "To pay: €25.00" in text) == (True, True)
+            assert (f"/people/{made['id']}" in text) == (role is Role.OWNER)
+            assert "To pay" not in await member.send(scan | {"undo": "1"})
+
+
 async def test_door_staff_see_no_list_of_people():
     """They may only check in."""
     async with a_console() as (house, _, browser):

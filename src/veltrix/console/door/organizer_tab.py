@@ -9,7 +9,7 @@ from veltrix.console.common.forms import new_key, short_name, unique
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.door.devices import Devices
 from veltrix.console.door.helper_page import HelperPages
-from veltrix.console.door.scans import RESULTS
+from veltrix.console.door.scans import RESULTS, ticket_of
 from veltrix.console.setup.event_patches import instant_of
 from veltrix.ports.access import Scope
 from veltrix.registration.http.problems import Problem
@@ -47,7 +47,7 @@ class DoorPages:
         except Problem as problem:
             return await self._page(visitor, problem)
         undone, key = bool(fields.get("undo")), fields.get("list", "")
-        return await self._page(visitor, seat=seat, ticket=ticket, list=key, undone=undone)
+        return await self._page(visitor, seat=ticket_of(seat), ticket=ticket, list=key, undone=undone)
 
     @console_page("POST", "/events/{event}/door/here", "openDoor", Scope.DOOR)
     @signed_in
