@@ -148,6 +148,10 @@ async def test_the_rest_of_a_series_is_cancelled_with_one_mail():
         assert not any(each["extra"] for each in now)
         ((_, subject, text),) = letters(house)
         assert (subject, text.count("/r/r1")) == ("Cancelled: Party", 2)
+        assert ("money that you have paid" in " ".join(text.split()), "give your ticket" in text) == (
+            True,
+            False,
+        )
 
 
 async def test_a_date_knows_when_it_was_before():

@@ -61,7 +61,7 @@ class SeriesMails:
             language,
             words[f"series_mail_{what.value}"].format(title=spec.title.best(language)),
             words[f"series_mail_{what.value}_lead"],
-            words["series_mail_note"],
+            words[f"series_mail_{what.value}_note"],
             links,
         )
         await self._letters.send(organizer, email, name, text, once=f"{once} series")
