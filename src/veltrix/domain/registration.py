@@ -365,7 +365,8 @@ class Invoice:
 class InvoiceWish:
     """Somebody asked for an invoice when they registered. `prefix`, `language` and `box` are those of the
     invoice, which is written as soon as there is something to pay for. A `receipt` waits until it is paid.
-    `together`: it is for several dates, and is written when all are confirmed."""
+    `together`: it is for several dates, and is written when all are confirmed; or for a date that is taken
+    instead of another, and is written when the money has gone along."""
 
     prefix: str
     language: str

@@ -13,11 +13,11 @@ from itertools import chain
 from typing import Annotated, Any, Final
 
 import msgspec
-from msgspec import Meta
+from msgspec import UNSET, Meta
 
 from veltrix.domain import limits
-from veltrix.domain.event import Event
-from veltrix.domain.registration import Invoice, Registration
+from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.registration import Invoice, Registration, RegistrationStatus
 from veltrix.formats import language_of
 from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
@@ -36,6 +36,7 @@ from veltrix.registration.invoices.workbook import sheets_of
 from veltrix.registration.organizer.job_files import Files
 from veltrix.registration.organizer.job_operations import JobOut, job_out
 from veltrix.registration.organizer.jobs import Jobs, Running
+from veltrix.registration.records.bookings import taken_dates
 from veltrix.registration.registrations.history import facts_about
 from veltrix.registration.spreadsheets import xlsx_export
 
@@ -64,6 +65,7 @@ class InvoiceBooks:
         self._files = files
         self._isolation = isolation
         self._operations = operations
+        self._taken = taken_dates(core.ports.documents, core.signer, core.ports.entropy)
         jobs.add_kind(KIND, self.step)
 
     @Operation(
@@ -152,6 +154,11 @@ class InvoiceBooks:
             facts = await facts_about(self._core.ports.queries, each) if needs_history(event, each) else []
             history = [then for numbered in facts if (then := numbered.fact.registration) is not None]
             found.add(event, each, texts.get(each.id, ()), history)
+            gone = event.status is EventStatus.CANCELLED or each.status is RegistrationStatus.CANCELLED
+            if gone and event.spec.series is not None and each.payment is not UNSET:
+                taken = await self._taken.get(event.organizer, each.id)
+                if taken is not None and taken.value.registration:
+                    found.add_change(event, each, taken.value.registration, taken.document.created_ms)
 
     async def _archive(
         self, running: Running, name: str, month: Month, workbook: bytes

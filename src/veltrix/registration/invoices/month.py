@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from datetime import datetime
 from typing import Final, NamedTuple
+from zoneinfo import ZoneInfo
 
 from msgspec import UNSET
 
@@ -54,7 +56,8 @@ class Month:
     ticket that was passed on stays on that of whoever bought it, and `_together` that of dates which were
     booked together. `_givers` leads from the corrections of such a ticket to that invoice.
     `last` has the last document of each registration at the end of the month,
-    and `names` who paid.
+    and `names` who paid. `_given_up` has the dates that people had until after the month, by the registration
+    that they took instead.
     """
 
     name: str
@@ -66,7 +69,8 @@ class Month:
     _givers: dict[str, tuple[str, int]] = field(default_factory=dict)
     _together: dict[str, Registration] = field(default_factory=dict)
     _charged: Counter[str] = field(default_factory=Counter)
-    _earlier: list[tuple[_Key, int]] = field(default_factory=list)
+    _earlier: list[tuple[str, _Key | None, int]] = field(default_factory=list)
+    _given_up: dict[str, Registration] = field(default_factory=dict)
 
     def add(
         self,
@@ -93,11 +97,18 @@ class Month:
         for each in with_sales(event, found, history):
             if each.day[:_MONTH] == self.name:
                 self.movements.append(each)
-            elif each.day[:_MONTH] < self.name and (key := _key(found)):
-                self._earlier.append((key, each.amount_minor))
+            elif each.day[:_MONTH] < self.name and (_key(found) or event.spec.series is not None):
+                self._earlier.append((found.id, _key(found), each.amount_minor))
+
+    def add_change(self, event: Event, found: Registration, instead: str, at_ms: int) -> None:
+        """Somebody took another date, and their money went along. Until then, it paid for this one."""
+        if datetime.fromtimestamp(at_ms / 1000, ZoneInfo(event.spec.time_zone)).strftime("%Y-%m") > self.name:
+            self._given_up[instead] = found
 
     def invoice_names(self, found: Registration) -> list[str]:
         """The invoices that a registration's money is for: its own, or those of all its dates."""
+        while found.id in self._given_up:
+            found = self._given_up[found.id]
         owner = (
             found if found.invoices else self._together.get(found.booking or found.from_booking or "", found)
         )
@@ -121,7 +132,10 @@ class Month:
             sums[invoice.currency, "cancellations" if invoice.cancels else "invoices"] += total_minor
             open_minor[invoice.currency, self._buyer(self._owners[event.id, invoice.number])] += total_minor
         for each in self.movements:
-            currency, owner = each.registration.seats[0].currency, self._owner(_key(each.registration))
+            currency, owner = (
+                each.registration.seats[0].currency,
+                self._paid_for(each.registration.id, _key(each.registration)),
+            )
             sums[currency, "payments" if each.amount_minor > 0 else "refunds"] += each.amount_minor
             if owner:
                 open_minor[currency, owner] -= each.amount_minor
@@ -140,9 +154,9 @@ class Month:
         left_minor = Counter[str]()
         for registration, charged_minor in self._charged.items():
             left_minor[self._buyer(registration)] += charged_minor
-        paid = [(_key(each.registration), each.amount_minor) for each in self.movements]
-        for key, amount_minor in [*self._earlier, *paid]:
-            if owner := self._owner(key):
+        paid = [(each.registration.id, _key(each.registration), each.amount_minor) for each in self.movements]
+        for payer, key, amount_minor in [*self._earlier, *paid]:
+            if owner := self._paid_for(payer, key):
                 left_minor[owner] -= amount_minor
         found = []
         for registration, (event, invoice, said) in self.last.items():
@@ -173,7 +187,7 @@ class Month:
                 signed = [_signed(invoice, minor) for minor in amounts]
                 _add(invoiced, invoice.currency, each.tax_bp, *signed)
         for moved in self.movements:
-            if not self._owner(_key(moved.registration)):
+            if not self._paid_for(moved.registration.id, _key(moved.registration)):
                 for tax_bp, minor in moved.sold.items():
                     others[moved.registration.seats[0].currency, tax_bp] += minor
         uninvoiced, together = dict[tuple[str, int], TaxSum](), dict[tuple[str, int], TaxSum]()
@@ -184,6 +198,11 @@ class Month:
             for (currency, tax_bp), one in sums.items():
                 _add(together, currency, tax_bp, one.net_minor, one.tax_minor, one.total_minor)
         return Taxes(*([sums[of] for of in sorted(sums)] for sums in (invoiced, uninvoiced, together)))
+
+    def _paid_for(self, payer: str, key: _Key | None) -> str | None:
+        """The registration whose invoice the money of this one was for at the end of the month."""
+        before = self._given_up.get(payer)
+        return (before and self._paid_for(before.id, _key(before))) or self._owner(key)
 
     def _owner(self, key: _Key | None) -> str | None:
         """The registration whose invoice money is for."""

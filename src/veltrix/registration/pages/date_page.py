@@ -16,7 +16,7 @@ from veltrix.registration.http.who import Who
 from veltrix.registration.pages.pages import Pages
 from veltrix.registration.pages.registration_page import RegistrationPages
 from veltrix.registration.registrations.actions import Registrations, Subject
-from veltrix.registration.series.date_changes import DateChanges, due_again_minor, refunds_from_ms
+from veltrix.registration.series.date_changes import DateChanges, due_again_minor
 from veltrix.registration.series.places import places_of
 from veltrix.texts import texts
 
@@ -64,7 +64,7 @@ class DatePages:
         ]
         due_minor = due_again_minor(subject.registration)
         due = amount(due_minor, subject.registration.seats[0].currency, language) if due_minor else ""
-        from_ms = refunds_from_ms(subject.registration, subject.entry.event, self._core.ports.clock.now_ms())
+        from_ms = await self._changes.refunds_from_ms(subject.registration, subject.entry.event)
         return {"dates": dates, "instead": None, "why": "", "due": due, "same_refunds": from_ms is not None}
 
     async def _why_not(self, call: Call, subject: Subject) -> str:

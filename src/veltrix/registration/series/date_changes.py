@@ -9,15 +9,17 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from dataclasses import replace
+from datetime import datetime
 from http import HTTPStatus
 from typing import Any, Final
+from zoneinfo import ZoneInfo
 
 import msgspec
 from msgspec import UNSET
 
 from veltrix.addresses import canonical_email
 from veltrix.domain import limits
-from veltrix.domain.commands import Actor, Cancel, Command, ConfirmHold, RecordPayment, Register
+from veltrix.domain.commands import Actor, Cancel, Command, ConfirmHold, IssueInvoice, RecordPayment, Register
 from veltrix.domain.event import Event, EventSpec, EventStatus
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.refunds import may_return_moved, percent_back
@@ -25,6 +27,7 @@ from veltrix.domain.registration import (
     ACTIVE,
     Money,
     MoneySource,
+    PaymentMethod,
     Registration,
     RegistrationStatus,
     Seat,
@@ -125,6 +128,21 @@ class DateChanges:
             return None
         return await self._core.ports.queries.registration(taken.value.registration)
 
+    async def refunds_from_ms(self, found: Registration, event: Event) -> int | None:
+        """From when the times for refunds go on counting if somebody takes a later date, so that it does not
+        bring back what they could not have any more. None if they have lost nothing yet. For a course, they
+        always count from its first date."""
+        if found.payment is UNSET or event.spec.series is None or due_again_minor(found):
+            return None
+        from_ms = event.spec.starts_ms() - (found.payment.lead_ms or 0)
+        series = await self._store.recent(event.organizer, event.spec.series.id)
+        if series is not None and series.only_together:
+            return from_ms
+        if not found.payment.paid_minor or event.status is EventStatus.CANCELLED:
+            return None
+        percent = percent_back(event.spec, found, self._core.ports.clock.now_ms())
+        return None if percent in (None, _ALL) else from_ms
+
     async def _comes(self, event: str, email: str) -> bool:
         """Whether the same person has a ticket for a date already."""
         entry = await self._core.event_cache.find(event)
@@ -159,11 +177,16 @@ class DateChanges:
             return 0
         if "money" not in state:
             state["money"] = [(each.source, each.amount_minor, each.reference) for each in money_of(found)]
+            state["days"] = await self._days(found, order["to"])
             return 0
         await self._carry(running, found, state["money"])
         new = await self._new(running)
         if state["confirmed"] and new.status is RegistrationStatus.HELD:
             await self._tell(running, new, ConfirmHold(new.id), "confirm")
+        if (wish := new.invoice_wish) is not UNSET and wish.together:
+            await self._tell(
+                running, new, IssueInvoice(new.id, wish.prefix, wish.language, wish.box), "invoice"
+            )
         event = await self._core.event_cache.latest(running.event)
         if event.event.status is not EventStatus.CANCELLED and found.status in ACTIVE:
             await self._tell(running, found, Cancel(found.id, moved=True), "cancel")
@@ -215,15 +238,13 @@ class DateChanges:
         )  # fmt: skip
         assert isinstance(envelope.body, Register)
         await core.rules.require(entry.partition, BOOKINGS)
-        from_ms, starts_ms = (
-            refunds_from_ms(found, before, core.ports.clock.now_ms()),
-            entry.event.spec.starts_ms(),
-        )
+        from_ms, starts_ms = await self.refunds_from_ms(found, before), entry.event.spec.starts_ms()
         if from_ms is not None and from_ms < starts_ms:
             await core.rules.require(entry.partition, VERSION_8)
             envelope.body.lead_ms = starts_ms - from_ms
         if running.job.state["confirmed"]:
             envelope.body.booking = booking_of(running.id)
+            _invoice_after_money(envelope.body, found)
         outcome = await core.gateway.append_and_wait(envelope, entry.partition, limits.WAIT_DEFAULT_S, "")
         if not isinstance(outcome, Settled):
             raise Problem("overloaded")
@@ -243,16 +264,31 @@ class DateChanges:
             return None
         return EntryBefore(*person.entry_of(found.id, head.next_seq))
 
+    async def _days(self, found: Registration, to: str) -> list[str]:
+        """The days on which the money came, which it keeps at the new date. Empty for today, and if it is not
+        known or the rules there have no days yet."""
+        core, entry = self._core, await self._core.event_cache.find(to)
+        if not await core.rules.adopted(entry.partition, VERSION_8):
+            return []
+        zone, now_ms = ZoneInfo(entry.event.spec.time_zone), core.ports.clock.now_ms()
+
+        def day(at_ms: int) -> str:
+            return datetime.fromtimestamp(at_ms / 1000, zone).date().isoformat()
+
+        days = [each.day or day(each.at_ms or now_ms) for each in money_of(found)]
+        return ["" if each == day(now_ms) else each for each in days]
+
     async def _carry(
         self, running: Running, found: Registration, money: Sequence[tuple[MoneySource, int, str]]
     ) -> None:
         """Let what was paid belong to the new date. What goes back at this moment does not come along."""
-        new = await self._new(running)
+        new, days = await self._new(running), running.job.state.get("days") or [""] * len(money)
         for number, (source, amount_minor, reference) in enumerate(money):
             given = RecordPayment(
                 found.id, found.person, -amount_minor, reference, MoneySource(source), moved=True
             )
             taken = replace(given, registration=new.id, person=new.person, amount_minor=amount_minor)
+            taken = replace(taken, day=days[number] or UNSET)
             if await self._tell(running, found, given, f"money-{number}"):
                 await self._tell(running, new, taken, f"money-{number}")
 
@@ -286,14 +322,12 @@ def due_again_minor(found: Registration) -> int:
     return max(0, sum(each.price_minor for each in found.active_seats()) - found.payment.paid_minor)
 
 
-def refunds_from_ms(found: Registration, event: Event, now_ms: int) -> int | None:
-    """From when the times for refunds go on counting if somebody takes a later date, so that it does not
-    bring back what they could not have any more. None if they have lost nothing yet."""
-    if found.payment is UNSET or not found.payment.paid_minor or event.status is EventStatus.CANCELLED:
-        return None
-    if percent_back(event.spec, found, now_ms) in (None, _ALL):
-        return None
-    return event.spec.starts_ms() - (found.payment.lead_ms or 0)
+def _invoice_after_money(made: Register, found: Registration) -> None:
+    """Let the invoice wait until what was paid has gone along. For a transfer, it would be written while the
+    new date is held, and ask for that money again."""
+    wish, costs = made.invoice, any(seat.price_minor for seat in found.active_seats())
+    if wish is not UNSET and not wish.receipt and made.payment is PaymentMethod.TRANSFER and costs:
+        made.invoice = replace(wish, together=True)
 
 
 def money_of(found: Registration) -> Iterator[Money]:

@@ -1,0 +1,89 @@
+"""A date of a course is cancelled a month after it was paid, and people take another one instead."""
+
+import re
+
+import pytest
+
+from tests.registration.test_course_transfers import ACCOUNT, a_school
+from tests.registration.test_courses import ADA, a_course, hidden, nothing_is_cached  # noqa: F401 - a fixture
+from tests.registration.test_invoices import words
+from tests.registration.test_online_payment import eventually
+from tests.registration.test_series import dates as dates_of
+from tests.registration.test_series import settled
+from tests.registration.test_series_dates import registration, take, told
+from veltrix.domain.event import instant_ms
+
+TERMS = {"payment": {"transfer": ACCOUNT}, "returning": True, "refund_steps": [{"hours": 24, "percent": 100}]}
+
+
+def jump(house, local):
+    """Let it be that time."""
+    now_ms = house.clock.now_ms
+    ahead_ms = instant_ms(local, "Europe/Berlin") - now_ms()
+    house.clock.now_ms = lambda: now_ms() + ahead_ms
+
+
+async def replaced(house, paid_minor):
+    """Somebody pays so much of 150 euros in February, and takes another date for the last one in March, when
+    the course has begun: the id of the new registration."""
+    jump(house, "2031-02-10T12:00")
+    series, events = await a_course(house, **TERMS)
+    page, chosen = f"/e/acme/{series}/dates", {"ticket": "std"} | {f"d.{each}": "1" for each in events}
+    form = hidden((await house.public.get(page, params=chosen)).text) | ADA
+    booked = await house.public.post(page, data=form | {"payment": "transfer", "invoice": "true"})
+    link = re.findall(r"/r/(\w+)", booked.headers["location"])[0]
+    dates = (await house.public.get(f"/v1/registrations/{link}/dates")).json()["dates"]
+    first = f"/v1/registrations/{dates[0]['registration']}"
+
+    async def invoiced():
+        return (await house.organizer.get(f"{first}/invoices")).json()["items"]
+
+    await eventually(invoiced)
+    await house.organizer.post(f"{first}/dates/payments", json={"amount_minor": paid_minor})
+    jump(house, "2031-03-20T12:00")
+    await house.organizer.post(f"/v1/events/{events[-1]}/cancel", json={})
+    await house.organizer.patch(f"/v1/series/{series}", json={"dates": ["2031-06-03T19:00"]})
+    await settled(house, series)
+    new, last = (await dates_of(house, series))[-1]["event"], dates[-1]["link"]
+
+    async def offered():
+        return f'<option value="{new}"' in (await house.public.get(f"/r/{last}")).text
+
+    await eventually(offered)
+    taken = await take(house, last, new)
+    return (await registration(house, re.findall(r"/r/(\w+)", taken.headers["location"])[0]))["id"]
+
+
+@pytest.mark.parametrize(("paid_minor", "still_due"), [(15000, []), (13500, ["€15.00"])])
+async def test_nobody_is_asked_for_money_that_goes_along(paid_minor, still_due):
+    """The invoice for the new date is written when the money is there."""
+    async with a_school() as house:
+        new = await replaced(house, paid_minor)
+        path = f"/v1/registrations/{new}/invoices"
+        said = words((await house.organizer.get(f"{path}/1/pdf")).content)
+        assert re.findall(r"Please pay (€[\d.]+\d)", said) == still_due
+        event = (await house.organizer.get(f"/v1/registrations/{new}")).json()["registration"]["event"]
+        assert [kind for of, kind in await told(house, 3) if of == event] == ["confirmed", "invoice"]
+
+
+async def test_the_times_for_refunds_stay_those_of_the_course():
+    """Nothing is promised for the new date that was over for all others."""
+    async with a_school() as house:
+        path = f"/v1/registrations/{await replaced(house, 15000)}"
+        await house.organizer.post(f"{path}/cancel", json={})
+        payment = (await house.organizer.get(path)).json()["registration"]["payment"]
+        assert (payment.get("undecided_minor"), payment.get("promised_minor")) == (2500, None)
+
+
+async def test_the_books_of_the_month_before_stay():
+    """The money came then, and paid the invoice that there was."""
+    async with a_school() as house:
+        await replaced(house, 13500)
+        started = await house.organizer.post("/v1/invoice-books", json={"month": "2031-02", "files": False})
+
+        async def written():
+            job = (await house.organizer.get(f"/v1/jobs/{started.json()['id']}")).json()
+            return job["status"] == "done" and job
+
+        job = await eventually(written)
+        assert [each["open_minor"] for each in job["open_invoices"]] == [1500]
