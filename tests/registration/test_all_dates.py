@@ -48,7 +48,7 @@ async def test_one_payment_is_for_all_dates():
         ]
         assert sum(each["amount_minor"] for items in listed for each in items) == 7600
         told = [mail for _, mail in mails(house)[before:]]
-        assert [mail["subject"].startswith("Paid: ") for mail in told] == [True, True]
+        assert [mail["subject"].startswith("Payment received: ") for mail in told] == [True, True]
         assert "Still to pay: €15.00" in told[0].get_body(("plain",)).get_content()
         history = (await house.organizer.get(f"/v1/registrations/{ids[0]}/history")).json()["items"]
         (entry,) = [each for each in history if each.get("amount_minor")]

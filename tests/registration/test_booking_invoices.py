@@ -1,5 +1,7 @@
 """One invoice for dates that were booked together, also when one of them is given up."""
 
+from dataclasses import replace
+
 import pytest
 
 from tests.registration.house import a_house, strong_key
@@ -11,6 +13,7 @@ from tests.registration.test_series import a_series
 from tests.registration.test_series import dates as dates_of
 from veltrix.domain import limits
 from veltrix.domain.identifiers import received_id
+from veltrix.registration.invoices.sheet import sheet_of
 
 CARD = 2500
 
@@ -283,6 +286,16 @@ async def test_a_paid_date_stays_on_the_invoice_until_its_money_goes_back(monkey
         assert (await corrected_later(house, first))[1:] == [(True, 3 * CARD), (False, 3 * CARD - 1000)]
         xml = await last_xml(house, first)
         assert ("not refunded so far" in xml, "<ram:DuePayableAmount>0.00<" in xml) == (True, True)
+
+
+async def test_an_invoice_in_the_middle_of_a_course_names_no_past_day_to_pay():
+    """The one before the course names its first day."""
+    async with a_shop() as (house, _, _event):
+        _, (first, *_) = await at_the_door(house)
+        found = await house.service.core.ports.queries.registration(first)
+        ((invoice, said),) = await house.service.invoices.read(found)
+        assert "at the entrance of the event on" in str(sheet_of(invoice, said).data)
+        assert "at the entrance." in str(sheet_of(replace(invoice, date="2040-01-01"), said).data)
 
 
 async def test_a_date_is_corrected_long_after_the_last_one():

@@ -78,7 +78,7 @@ async def test_a_banks_file_pays_for_all_dates_once():
         for results in (["known", "recorded"], ["known", "known"]):
             assert [each["result"] for each in (await desk.send(first, second))["payments"]] == results
         assert await balances(house, ids) == [2500] * 6
-        assert [mail["subject"][:5] for _, mail in mails(house)[1:]] == ["Paid:"] * 2
+        assert [mail["subject"].split(":")[0] for _, mail in mails(house)[1:]] == ["Payment received"] * 2
 
 
 async def test_a_payment_without_a_reference_is_suggested_for_all_dates():

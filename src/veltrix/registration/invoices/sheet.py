@@ -166,7 +166,9 @@ class _Sheet:
         if not owes_minor:
             return str(words["thanks"]) if invoice.paid_minor else ""
         if invoice.due is UNSET:
-            terms = words["pay_at_door" if self._said.at_door else "pay"]
+            # Documents without a look are of version 0.5 and before, and say what they said.
+            begun = invoice.date > invoice.starts and self._said.look is not None
+            terms = words[("pay_at_door_begun" if begun else "pay_at_door") if self._said.at_door else "pay"]
             return str(terms.format(amount=self._amount(owes_minor), day=self._day(invoice.starts)))
         return str(words["pay_until"].format(amount=self._amount(owes_minor), day=self._day(invoice.due)))
 
