@@ -19,11 +19,13 @@ from veltrix.domain.registration import MoneySource, PaymentMethod, PaymentState
 from veltrix.domain.rules.version_7 import VERSION_7
 from veltrix.domain.rules.version_8 import VERSION_8
 from veltrix.domain.transfers_back import owed_by_transfer
+from veltrix.registration.online_payment.records import PaymentRecord
 from veltrix.registration.online_payment.refunds import surplus_of
+from veltrix.registration.online_payment.unsent import Unsent
 
 STEPS = (RefundStep(30 * 24, 100), RefundStep(7 * 24, 50))
 DAY_S = 86_400
-PAY = "pay_" + "1" * 32
+PAY, LATER = "pay_" + "1" * 32, "pay_" + "2" * 32
 
 
 @pytest.fixture
@@ -44,9 +46,9 @@ def bought(partition, event, *categories, **rest):
     return recorded(partition, held, held.total_minor())
 
 
-def recorded(partition, found, amount_minor, **rest):
+def recorded(partition, found, amount_minor, payment=PAY, **rest):
     """The registration after the provider took or returned this amount."""
-    body = ask.RecordPayment(found.id, found.person, amount_minor, PAY, MoneySource.PROVIDER, **rest)
+    body = ask.RecordPayment(found.id, found.person, amount_minor, payment, MoneySource.PROVIDER, **rest)
     return of_decision(partition.ask(body, found.event, actor=Actor.SYSTEM))
 
 
@@ -371,3 +373,46 @@ def test_people_are_told_of_money_that_does_not_come_by_itself(source, percent):
     assert (told, owed.amount_minor) == (["refund_owed"], 6_000 if percent else 30_000)
     sent = ask.RecordPayment(found.id, found.person, -owed.amount_minor, source=MoneySource.TRANSFER)
     assert of_decision(partition.ask(sent, event)).payment.returned[0].source is MoneySource.TRANSFER
+
+
+def paid_in_two_parts(partition):
+    """A ticket of which 200 euros were paid first and 100 later, while half of its price comes back."""
+    event = paid_conference(partition)
+    found = recorded(partition, of_decision(partition.register(event, "std")), 20_000)
+    found = recorded(partition, found, 10_000, LATER)
+    days_before(partition, event, 8)
+    return found
+
+
+@pytest.mark.parametrize("order", [(PAY, LATER), (LATER, PAY)])
+def test_two_payments_share_what_goes_back(order):
+    """Each is refunded on its own, so its part is the same before and after the refund of the other."""
+    partition = under_rules(VERSION_8)
+    found = paid_in_two_parts(partition)
+    found = of_decision(by_contact(partition, found, ask.Cancel(found.id)))
+    shares = {LATER: 10_000, PAY: 5_000}
+    for payment in order:
+        assert {each: surplus_of(found, each)[0] for each in shares} == shares
+        found = recorded(partition, found, -shares[payment], payment)
+        shares[payment] = 0
+    assert found.payment.paid_minor == found.total_minor()
+
+
+def test_who_passed_a_ticket_on_is_refunded_first():
+    """Pages say so. What the holder pays too much is their own."""
+    partition = under_rules(VERSION_8)
+    found = paid_in_two_parts(partition)
+    twice = recorded(partition, found, 3_000, LATER)
+    recorded(partition, twice, -3_000, LATER)
+    back = of_decision(by_contact(partition, found, ask.Cancel(found.id)))
+    for each, shares in ((twice, [0, 3_000]), (back, [15_000, 0])):
+        first, later = each.payment.money
+        each.payment = replace(each.payment, money=(replace(first, of_giver=True), later))
+        assert [surplus_of(each, payment)[0] for payment in (PAY, LATER)] == shares
+
+
+def test_only_the_share_of_a_disputed_payment_is_not_sent():
+    """The sum before a bulk refund says what the refunds will do."""
+    found = paid_in_two_parts(under_rules(VERSION_8))
+    disputed = PaymentRecord(found.id, "stripe", "en", 0, amount_minor=20_000, withdrawn_minor=20_000)
+    assert Unsent({PAY: disputed}).minor(found, 15_000, is_part=True) == 5_000

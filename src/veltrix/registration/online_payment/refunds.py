@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Container, Mapping
 from copy import deepcopy
 from dataclasses import replace
+from itertools import takewhile
 from typing import Final
 
 from msgspec import UNSET
@@ -248,6 +249,22 @@ def left_of(registration: Registration, payment: str) -> int:
     return sum(each.amount_minor for each in money if each.reference == payment)
 
 
+def share_of(registration: Registration, payment: str, back_minor: int, *, given_back: bool) -> int:
+    """How much of what goes back to a registration comes from this payment, in minor units.
+
+    Its payments are refunded side by side, so a share must not change when another one is refunded. The
+    newest comes first; for what was `given_back`, those of whoever passed the ticket on come before it.
+    """
+    money = () if registration.payment is UNSET else registration.payment.money or ()
+    online = [each for each in reversed(money) if each.source is MoneySource.PROVIDER]
+    if given_back:
+        online.sort(key=lambda each: not each.of_giver)
+    before_minor = sum(
+        each.amount_minor for each in takewhile(lambda each: each.reference != payment, online)
+    )
+    return max(0, min(left_of(registration, payment), back_minor - before_minor))
+
+
 def surplus_of(registration: Registration, payment: str) -> tuple[int, RefundReason]:
     """How much of this payment paid for nothing, in minor units, and why: for a hold that had ended, or
     beyond what all its places cost. What somebody gave back is only in it as far as that was promised or
@@ -255,12 +272,12 @@ def surplus_of(registration: Registration, payment: str) -> tuple[int, RefundRea
     paid = registration.payment
     if paid is UNSET:
         return 0, RefundReason.DECIDED
-    left_minor = left_of(registration, payment)
     if registration.status is RegistrationStatus.EXPIRED:
-        return left_minor, RefundReason.TOO_LATE
+        return left_of(registration, payment), RefundReason.TOO_LATE
     surplus_minor = max(0, paid.paid_minor - sum(map(_cost_minor, registration.seats)))
     decided = any(seat.kept_minor is not UNSET or seat.promised_minor for seat in registration.seats)
-    return min(left_minor, surplus_minor), RefundReason.GIVEN_BACK if decided else RefundReason.TOO_MUCH
+    share_minor = share_of(registration, payment, surplus_minor, given_back=decided)
+    return share_minor, RefundReason.GIVEN_BACK if decided else RefundReason.TOO_MUCH
 
 
 def _cost_minor(seat: Seat) -> int:

@@ -12,7 +12,7 @@ from msgspec import UNSET
 
 from veltrix.domain.registration import Registration
 from veltrix.registration.online_payment.records import PaymentRecord
-from veltrix.registration.online_payment.refunds import left_of
+from veltrix.registration.online_payment.refunds import share_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,7 +39,7 @@ class Unsent:
             failed = [each for each in value.refunds if each.registration == found.id and each.is_owed]
             failed_minor = sum(each.amount_minor for each in failed)
             beside_minor = failed_minor if is_part else 0
-            owed_minor = min(left_of(found, payment), back_minor + beside_minor)
+            owed_minor = share_of(found, payment, back_minor + beside_minor, given_back=True)
             kept_minor = owed_minor if value.is_taken(owed_minor - failed_minor) else failed_minor
             unsent_minor += max(0, min(owed_minor, kept_minor) - beside_minor)
         return min(unsent_minor, back_minor)
