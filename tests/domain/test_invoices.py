@@ -186,6 +186,21 @@ def test_an_amount_is_called_kept_once_somebody_has_decided_that(partition, even
     assert title_of(lines[0], "en").endswith("amount kept)" if decides else "not refunded so far)")
 
 
+@pytest.mark.parametrize(("version", "kept_worth_minor"), [(VERSION_8, 8_000), (VERSION_9, 0)])
+def test_a_ticket_that_was_given_back_is_worth_nothing(version: int, kept_worth_minor: int):
+    """A receipt does not count it in what its donor received. Older logs replay as they were."""
+    partition = under_rules(version)
+    gala = category("std", price_minor=25_000, worth_minor=8_000)
+    event = partition.create(event_spec(categories=(gala,), payment=PaymentTerms(transfer=TRANSFER)))
+    found = partition.registration(partition.registered(event, "std", "std"))
+    paid(partition, found, 50_000)
+    invoiced(partition, found)
+    partition.ask(ask.Cancel(found.id, found.seats[0].number), event)
+    paid(partition, found, -12_500)
+    lines = open_invoice(partition.registration(found.id)).lines
+    assert [line.worth_minor for line in lines] == [kept_worth_minor, 8_000]
+
+
 @pytest.mark.parametrize(("version", "last_minor"), [(VERSION_8, 44_700), (VERSION_9, 14_900)])
 def test_the_thousandth_ticket_is_charged_once(version: int, last_minor: int):
     """Older rules took it for one of another date, and their logs replay so. The next change mends that."""

@@ -32,6 +32,9 @@ was only a part."""
 SAYS_UNDECIDED: Final = 9
 """The rules version from which on a line says if nobody has decided yet to keep its amount."""
 
+KEPT_IS_WORTHLESS: Final = 9
+"""The rules version from which on a donor gets nothing for what is kept of a ticket's price."""
+
 _WHOLE_BP = 10_000
 
 
@@ -158,10 +161,12 @@ def invoice_lines(
     for seat, price_minor in _charged(found, takes_place=takes_place, in_part=in_part):
         kept = not seat.has_place or found.status not in SEATED or in_part
         undecided = kept and seat.kept_minor is UNSET and rules_version >= SAYS_UNDECIDED
-        single += [
-            replace(line, kept=kept or UNSET, undecided=undecided or UNSET)
-            for line in _parts(event.spec, seat, price_minor, language)
-        ]
+        worthless = kept and rules_version >= KEPT_IS_WORTHLESS
+        for line in _parts(event.spec, seat, price_minor, language):
+            worth_minor = 0 if worthless and line.worth_minor else line.worth_minor
+            single.append(
+                replace(line, worth_minor=worth_minor, kept=kept or UNSET, undecided=undecided or UNSET)
+            )
     lines: dict[InvoiceLine, list[int]] = {}
     for line in single:
         lines.setdefault(replace(line, seats=()), []).extend(line.seats)
