@@ -172,7 +172,9 @@ async def test_money_that_was_paid_online_goes_back_from_a_persons_page():
         path = f"/v1/registrations/{registration}/transfer"
         assert (await house.organizer.post(path, json={"seat": seat, "contact": contact})).is_success
         page = f"/console/events/{event}/people/{received_id(registration, seat)}"
-        assert "The money goes to the card of whoever bought it" in await ada.open(page)
+        text = await ada.open(page)
+        assert "The money goes to the card of whoever bought it" in text
+        assert "is on its way back" not in text, "that was not money of this registration"
         assert "The money is on its way back." in await ada.send(given | {"key": strong_key()}, page)
         assert provider.page_of(answer.json()["id"]).refunded_minor == 1000
 
