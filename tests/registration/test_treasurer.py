@@ -3,7 +3,7 @@
 import io
 import zipfile
 from collections import Counter
-from datetime import datetime
+from datetime import datetime, timedelta
 from xml.etree import ElementTree
 from zoneinfo import ZoneInfo
 
@@ -154,3 +154,23 @@ async def test_a_month_closes_to_the_cent():
         assert [row[2] for row in together] == [7, 19]
         assert round(sum(row[-1] for row in together) * 100) == invoices + cancelled + uninvoiced
         assert all(round(row[3] + row[4] - row[5], 2) == 0 for row in taxes)
+
+
+async def test_an_invoice_that_is_written_later_changes_no_closed_month():
+    """The sale stays in the month of its money. That of the invoice takes it back, so it is taxed once."""
+    async with a_business(**OFFER) as (house, event):
+        month, today = Month(house), datetime.now(ZoneInfo("Europe/Berlin")).date()
+        before = today.replace(day=1) - timedelta(days=1)
+
+        async def taxes_and_sums(day):
+            name = day.strftime("%Y-%m")
+            with zipfile.ZipFile(io.BytesIO(await books(house, name))) as archive:
+                book = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{name}.xlsx")))
+            return [[row[-1] for row in book.get_sheet_by_index(at).to_python()[1:]] for at in (2, 3)]
+
+        ada, due = await month.order(event, "Ada", invoice=None)
+        await month.post(f"/v1/registrations/{ada}/payments", amount_minor=due, day=before.isoformat())
+        closed = await taxes_and_sums(before)
+        await invoiced(house, ada, ADDRESS)
+        assert await taxes_and_sums(before) == closed
+        assert await taxes_and_sums(today) == [[99.99, -99.99, 0], [99.99, 0, 0, 0, -99.99, 0, 0, 0]]

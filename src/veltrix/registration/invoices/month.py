@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Final, NamedTuple
@@ -48,6 +48,16 @@ _Key = str | tuple[str, int] | _PassedOn
 """A booking, an event with the number of an invoice, or a ticket of a booking."""
 
 
+class _Earlier(NamedTuple):
+    """Money of an earlier month, and what it sold by tax rate."""
+
+    payer: str
+    key: _Key | None
+    amount_minor: int
+    currency: str
+    sold: Mapping[int, int]
+
+
 @dataclass(slots=True)
 class Month:
     """Collects registrations, then adds up.
@@ -55,9 +65,9 @@ class Month:
     Money belongs to the invoice that it pays for: `_owners` has the registration of each invoice, because a
     ticket that was passed on stays on that of whoever bought it, and `_together` that of dates which were
     booked together. `_givers` leads from the corrections of such a ticket to that invoice.
-    `last` has the last document of each registration at the end of the month,
-    and `names` who paid. `_given_up` has the dates that people had until after the month, by the registration
-    that they took instead.
+    `last` has the last document of each registration at the end of the month, `_since` the month of its
+    first, and `names` who paid. `_given_up` has the dates that people had into the month or beyond, with the
+    month in which they changed, by the registration that they took instead.
     """
 
     name: str
@@ -69,8 +79,9 @@ class Month:
     _givers: dict[str, tuple[str, int]] = field(default_factory=dict)
     _together: dict[str, Registration] = field(default_factory=dict)
     _charged: Counter[str] = field(default_factory=Counter)
-    _earlier: list[tuple[str, _Key | None, int]] = field(default_factory=list)
-    _given_up: dict[str, Registration] = field(default_factory=dict)
+    _earlier: list[_Earlier] = field(default_factory=list)
+    _given_up: dict[str, tuple[Registration, str]] = field(default_factory=dict)
+    _since: dict[str, str] = field(default_factory=dict)
 
     def add(
         self,
@@ -85,6 +96,7 @@ class Month:
                 self._givers[found.id] = event.id, invoice.number
                 continue
             self._owners[event.id, invoice.number] = found.id
+            self._since.setdefault(found.id, invoice.date[:_MONTH])
             if found.booking is not UNSET and other_lines(invoice, found):
                 self._together[found.booking] = found
             document = Document(event, invoice, texts)
@@ -98,17 +110,19 @@ class Month:
             if each.day[:_MONTH] == self.name:
                 self.movements.append(each)
             elif each.day[:_MONTH] < self.name and (_key(found) or event.spec.series is not None):
-                self._earlier.append((found.id, _key(found), each.amount_minor))
+                currency = found.seats[0].currency
+                self._earlier.append(_Earlier(found.id, _key(found), each.amount_minor, currency, each.sold))
 
     def add_change(self, event: Event, found: Registration, instead: str, at_ms: int) -> None:
         """Somebody took another date, and their money went along. Until then, it paid for this one."""
-        if datetime.fromtimestamp(at_ms / 1000, ZoneInfo(event.spec.time_zone)).strftime("%Y-%m") > self.name:
-            self._given_up[instead] = found
+        month = datetime.fromtimestamp(at_ms / 1000, ZoneInfo(event.spec.time_zone)).strftime("%Y-%m")
+        if month >= self.name:
+            self._given_up[instead] = found, month
 
     def invoice_names(self, found: Registration) -> list[str]:
         """The invoices that a registration's money is for: its own, or those of all its dates."""
-        while found.id in self._given_up:
-            found = self._given_up[found.id]
+        while (given := self._given_up.get(found.id)) and given[1] > self.name:
+            found = given[0]
         owner = (
             found if found.invoices else self._together.get(found.booking or found.from_booking or "", found)
         )
@@ -142,6 +156,9 @@ class Month:
             else:
                 sums[currency, "uninvoiced"] += each.sold_minor
                 sums[currency, "overpaid"] += each.amount_minor - each.sold_minor
+        for owner, earlier in self._invoiced_later():
+            sums[earlier.currency, "uninvoiced"] -= sum(earlier.sold.values())
+            open_minor[earlier.currency, owner] -= sum(earlier.sold.values())
         for (currency, _), minor in open_minor.items():
             sums[currency, "unpaid" if minor > 0 else "overpaid"] += abs(minor)
         for unpaid in self.open():
@@ -155,7 +172,8 @@ class Month:
         for registration, charged_minor in self._charged.items():
             left_minor[self._buyer(registration)] += charged_minor
         paid = [(each.registration.id, _key(each.registration), each.amount_minor) for each in self.movements]
-        for payer, key, amount_minor in [*self._earlier, *paid]:
+        paid += [(each.payer, each.key, each.amount_minor) for each in self._earlier]
+        for payer, key, amount_minor in paid:
             if owner := self._paid_for(payer, key):
                 left_minor[owner] -= amount_minor
         found = []
@@ -179,7 +197,8 @@ class Month:
         return sorted(found, key=lambda each: (each.due or each.date, each.number))
 
     def taxes(self) -> Taxes:
-        """The VAT of the month. Sales without an invoice count when their money comes or goes back."""
+        """The VAT of the month. Sales without an invoice count when their money comes or goes back,
+        and are taken back in the month in which they get one."""
         invoiced, others = dict[tuple[str, int], TaxSum](), Counter[tuple[str, int]]()
         for _, invoice, _ in self.documents:
             for each in rate_sums(invoice.lines):
@@ -190,6 +209,9 @@ class Month:
             if not self._paid_for(moved.registration.id, _key(moved.registration)):
                 for tax_bp, minor in moved.sold.items():
                     others[moved.registration.seats[0].currency, tax_bp] += minor
+        for _, earlier in self._invoiced_later():
+            for tax_bp, minor in earlier.sold.items():
+                others[earlier.currency, tax_bp] -= minor
         uninvoiced, together = dict[tuple[str, int], TaxSum](), dict[tuple[str, int], TaxSum]()
         for (currency, tax_bp), gross_minor in others.items():
             tax_minor = tax_in(abs(gross_minor), tax_bp) * (1 if gross_minor > 0 else -1)
@@ -199,10 +221,28 @@ class Month:
                 _add(together, currency, tax_bp, one.net_minor, one.tax_minor, one.total_minor)
         return Taxes(*([sums[of] for of in sorted(sums)] for sums in (invoiced, uninvoiced, together)))
 
-    def _paid_for(self, payer: str, key: _Key | None) -> str | None:
-        """The registration whose invoice the money of this one was for at the end of the month."""
-        before = self._given_up.get(payer)
-        return (before and self._paid_for(before.id, _key(before))) or self._owner(key)
+    def _invoiced_later(self) -> Iterator[tuple[str, _Earlier]]:
+        """Money that earlier months count as without an invoice, and whose invoice of this month it pays."""
+        for each in self._earlier:
+            owner = self._paid_for(each.payer, each.key)
+            if owner and not self._paid_for(each.payer, each.key, at_start=True):
+                yield owner, each
+
+    def _paid_for(self, payer: str, key: _Key | None, *, at_start: bool = False) -> str | None:
+        """The registration whose invoice the money of this one was for at the month's end, or its start."""
+
+        def passed(month: str) -> bool:
+            return month < self.name if at_start else month <= self.name
+
+        before, changed = self._given_up.get(payer, (None, ""))
+        if (
+            before
+            and not passed(changed)
+            and (owner := self._paid_for(before.id, _key(before), at_start=at_start))
+        ):
+            return owner
+        owner = self._owner(key)
+        return owner if owner and passed(self._since[owner]) else None
 
     def _owner(self, key: _Key | None) -> str | None:
         """The registration whose invoice money is for."""

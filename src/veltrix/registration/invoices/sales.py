@@ -49,10 +49,14 @@ class _Charge(NamedTuple):
 
 
 def needs_history(event: Event, found: Registration) -> bool:
-    """Whether only the history of a registration without an invoice tells what was sold: more money came than
+    """Whether only the history of a registration tells what was sold without an invoice: more money came than
     it costs now."""
-    if found.invoices or found.payment is UNSET or found.is_practice:
+    if found.payment is UNSET or found.is_practice:
         return False
+    if found.invoices:
+        since = found.invoices[0].date[: len("2027-05")]
+        if all(each.day >= since for each in _movements_of(event, found)):
+            return False
     came_minor = found.payment.paid_minor + sum(each.amount_minor for each in found.payment.returned or ())
     return came_minor > sum(sold_by_rate(event, found).values())
 
