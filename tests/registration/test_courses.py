@@ -421,3 +421,17 @@ async def test_a_date_that_is_added_to_a_course_can_be_taken_instead_of_a_cancel
         assert (await take(house, links[1], new)).status_code == 303
         dates = (await house.public.get(f"/v1/registrations/{links[0]}/dates")).json()
         assert (dates["dates"][-1]["event"], dates["total_minor"], dates["due_minor"]) == (new, 15000, 0)
+
+
+async def test_a_date_that_ended_with_others_does_not_say_that_they_stay():
+    """Only the first of several that are cancelled is alone."""
+    async with a_house() as house:
+        _, events = await a_course(house)
+        dates = (await book(house, booking(events, payment="at_door"))).json()["dates"]
+        said = []
+        for each in dates[-2:]:
+            id_ = (await house.public.get(f"/v1/registrations/{each['link']}")).json()["registration"]["id"]
+            path, key = f"/v1/registrations/{id_}/cancel", {"idempotency-key": strong_key()}
+            assert (await house.organizer.post(path, json={}, headers=key)).is_success
+            said.append("You keep the others." in (await house.public.get(f"/r/{each['link']}")).text)
+        assert said == [True, False]

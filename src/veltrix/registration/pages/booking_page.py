@@ -98,7 +98,8 @@ class TogetherView(NamedTuple):
     """The other dates of the same booking, and what all cost together. `due` is still to be paid, and
     `online` is the button for one payment, if there is one. `returns` are the dates that can be given back
     together, and `back` is what comes back for them. `whole`: none can be given back alone, and `terms` say
-    until when all can be. `transfer` says where one transfer for all goes, if that is how they are paid."""
+    until when all can be. `transfer` says where one transfer for all goes, if that is how they are paid.
+    `others_stay`: no other date has ended."""
 
     dates: list[OtherDate]
     total: str
@@ -109,6 +110,7 @@ class TogetherView(NamedTuple):
     whole: bool
     terms: str
     transfer: TransferView | None
+    others_stay: bool
 
 
 def _ways(
@@ -344,7 +346,10 @@ class BookingPages:
         online = await self._pay_button(registration, found, language)
         transfer = transfer_view(found, language, now_ms)
         moved = may_return_moved(own.event.spec, registration, now_ms)  # it can be given back alone
-        return TogetherView(dates, total, due, online, returns, back, whole and not moved, terms, transfer)
+        stay = all(each.stands for each in found if each.registration.id != registration.id)
+        return TogetherView(
+            dates, total, due, online, returns, back, whole and not moved, terms, transfer, stay
+        )
 
     async def _pay_button(self, own: Registration, dates: Sequence[DateTogether], language: str) -> str:
         """What one online payment pays now, and for how many dates; empty if there is none."""
