@@ -283,6 +283,16 @@ def test_a_visit_goes_back_to_its_card(language, words, others):
     assert (words in told, others in told) == (True, False)
 
 
+def test_dates_that_share_a_payment_expire_together():
+    """Only the first one has a mail."""
+    about = registration(RegistrationStatus.EXPIRED)
+    told = [
+        rendered(notice_data(NoticeKind.EXPIRED, about=each)).text
+        for each in (about, replace(about, booking="bok_1"))
+    ]
+    assert ["other dates" in each for each in told] == [False, True]
+
+
 def test_a_card_for_a_series_is_no_date():
     """When its sale is called off, no date is."""
     card = Category("ten", text("Ten visits"), ("main",), 9000, card=CardTerms(10, 12, "std"))

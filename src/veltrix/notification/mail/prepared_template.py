@@ -159,6 +159,7 @@ class Variant(NamedTuple):
 
     `moved_from` is the local time when a date of a series began before it moved. `by_card`: the date was
     booked with a card. `for_dates`: it only brings an invoice for several dates, and shows none alone.
+    `with_others`: the date may have been held with others, which have no mail of their own.
     """
 
     kind: NoticeKind
@@ -169,6 +170,7 @@ class Variant(NamedTuple):
     moved_from: str = ""
     by_card: bool = False
     for_dates: bool = False
+    with_others: bool = False
 
 
 @dataclass(slots=True)
@@ -296,6 +298,7 @@ class PreparedTemplate:
             "renewed": details.renewed,
             "series_date": self._series_date(variant),
             "by_card": variant.by_card,
+            "with_others": variant.with_others,
             "for_dates": variant.for_dates,
             "may_take_other": spec.series is not None and not variant.single and variant.status in ACTIVE,
         }

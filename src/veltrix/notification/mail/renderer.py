@@ -97,6 +97,8 @@ class Renderer:
         variant = Variant(kind, registration.status, single, locale)
         if registration.visit:
             variant = variant._replace(by_card=True)
+        if registration.booking and kind is NoticeKind.EXPIRED:
+            variant = variant._replace(with_others=True)
         addons = [seat for seat in registration.seats if seat.addon is not UNSET]
         if addons or single or data.giver or data.earlier or registration.payment is not UNSET:
             variant = variant._replace(details=_details(kind, data))
