@@ -3,6 +3,8 @@
 import asyncio
 import re
 
+import pytest
+
 from tests.console.browsing import mails
 from tests.registration.house import EVENT, a_house, strong_key
 from tests.registration.test_online_payment import TERMS, a_shop, begun, eventually, noticed
@@ -181,6 +183,29 @@ async def test_whoever_gives_up_a_date_pays_less():
 
         await eventually(asked_for_the_rest)
         assert not provider.pay(payment["id"])
+
+
+@pytest.mark.parametrize("paying", [True, False])
+async def test_a_date_that_is_cancelled_before_the_payment_is_not_confirmed(paying):
+    """Neither while somebody is on the provider's page, nor before. The others are theirs."""
+    async with a_shop() as (house, provider, _):
+        events = await paid_dates(house, [3, 3])
+        links = [each["link"] for each in (await book(house, booking(events))).json()["dates"]]
+        payment = await begun(house, links[1]) if paying else None
+        assert (await house.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
+        if payment is None:
+            payment = await begun(house, links[1])
+            assert (payment["state"], payment["amount_minor"]) == ("open", 2500)
+        assert provider.pay(payment["id"])
+        await noticed(house, payment["id"])
+
+        async def told():
+            return mails(house)[-1][1]["subject"].startswith("You are registered")
+
+        await eventually(told)
+        mail = mails(house)[-1][1]
+        assert mail["subject"].startswith("You are registered: ")
+        assert [link in mail.get_body(("plain",)).get_content() for link in links] == [False, True]
 
 
 async def test_people_know_the_terms_before_they_book_several_dates():

@@ -312,6 +312,24 @@ async def test_who_chose_to_pay_at_the_door_pays_all_dates_online_at_once():
         assert await notices_of(house) == known
 
 
+@pytest.mark.parametrize(("changed", "received"), [(1, ["€25.00"]), (2, [])])
+async def test_money_for_a_date_that_was_changed_meanwhile_counts_for_no_other(changed, received):
+    """The provider's page was still open. What goes back has a mail of its own."""
+    async with a_shop(payment={"online": {}, "at_door": True}, **TIMES) as (house, provider, event):
+        series = await a_series(house, event=event, changeable_until=2)
+        events = [each["event"] for each in await dates_of(house, series)]
+        made = (await book(house, booking(events[:2], payment="at_door"))).json()
+        links = [each["link"] for each in made["dates"]]
+        await house.public.post(f"/r/{links[0]}/pay", data={"key": strong_key()})
+        payment, before = await begun(house, links[0]), len(mails(house))
+        for link, other in zip(links[:changed], events[2:], strict=False):
+            assert (await take(house, link, other)).status_code == 303
+        assert provider.pay(payment["id"])
+        assert (await house.public.get(f"/r/{links[1]}/paid")).status_code == 303
+        told = " ".join(mail.get_body(("plain",)).get_content() for _, mail in mails(house)[before:])
+        assert re.findall(r"We have received (\S+)", told) == received
+
+
 async def test_the_page_of_a_course_says_what_it_costs():
     """Before people begin to book it."""
     async with a_house() as house:

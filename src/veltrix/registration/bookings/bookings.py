@@ -23,6 +23,7 @@ from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
 from veltrix.ports.queries import Filter
 from veltrix.registration.commands.core import Core
+from veltrix.registration.commands.dates_together import not_called_off
 from veltrix.registration.http.problems import Problem
 from veltrix.registration.organizer.system_commands import SystemCommands
 from veltrix.registration.records.bookings import BookedDate, Booking, BookingStage, booking_records
@@ -208,9 +209,11 @@ class Bookings:
                 date.refusal = (decision.refusal or Refusal.QUARANTINED).value
 
     async def _followed(self, value: Booking, now_ms: int) -> int:
-        """See whether the dates are paid, or lost because they were not."""
+        """See whether the dates are paid, or lost because they were not. A cancelled one counts only if all
+        are."""
         found = [await self._core.ports.queries.registration(each.registration) for each in value.dates]
         dates = [each for each in found if each is not None]
+        dates = await not_called_off(self._core, dates) or dates
         unpaid = [each for each in dates if awaits_payment(each)]
         if any(each.status is RegistrationStatus.EXPIRED for each in dates):
             value.stage = BookingStage.RELEASING

@@ -141,6 +141,15 @@ def _has_refund(found: Registration) -> bool:
     return bool(payment.paid_minor or payment.returned)
 
 
+async def not_called_off(core: Core, dates: Sequence[Registration]) -> list[Registration]:
+    """These dates without those that the organizer cancelled."""
+    return [
+        each
+        for each in dates
+        if (await core.event_cache.find(each.event)).event.status is not EventStatus.CANCELLED
+    ]
+
+
 async def contact_of(core: Core, found: Registration) -> Person | None:
     """The personal data of whoever has a registration; None if they were erased."""
     (person,) = await decrypt_payloads(core.ports.vault, found.event, [found.box])

@@ -19,7 +19,12 @@ from veltrix.domain.registration import MoneySource, OpenedPayment, Registration
 from veltrix.domain.rules.bookings import awaits_payment, is_incomplete
 from veltrix.domain.rules.version_8 import VERSION_8
 from veltrix.registration.commands.core import Core
-from veltrix.registration.commands.dates_together import DatesTogether, DateTogether, owed_together
+from veltrix.registration.commands.dates_together import (
+    DatesTogether,
+    DateTogether,
+    not_called_off,
+    owed_together,
+)
 from veltrix.registration.commands.gateway import Settled
 from veltrix.registration.online_payment.records import PaymentRecord
 from veltrix.registration.organizer.system_commands import SystemCommands
@@ -64,7 +69,8 @@ class Purchases:
         assert registration.booking is not UNSET, "it was booked with others"
         booking = await self._bookings.get(organizer, registration.booking)
         dates = [] if booking is None else [each.registration for each in booking.value.registrations()]
-        return [each for each in await self._found(dates) if awaits_payment(each)] or [registration]
+        unpaid = [each for each in await self._found(dates) if awaits_payment(each)]
+        return await not_called_off(self._core, unpaid) or [registration]
 
     async def unpaid(self, own: Registration, dates: Sequence[DateTogether]) -> list[Registration]:
         """The confirmed ones among the dates of `own` that one payment pays: all that are owed, unless a
@@ -192,17 +198,18 @@ class Purchases:
                 return
 
     async def _tell_paid(self, record: Record[PaymentRecord], recorded: Sequence[Recorded]) -> None:
-        """Have one mail sent about all dates that got money of a payment."""
+        """Have one mail sent about all dates that got money of a payment. Money for a date that somebody does
+        not have any more goes back, with a mail of its own."""
         accepted = [each for each in recorded if each.settled.decision.outcome is Outcome.ACCEPTED]
         if self.tell is None or not accepted:
             return
         await self._core.ports.queries.barrier()  # the mail says what is left to pay
-        paid = {each.registration.id for each in accepted}
+        paid = {each.registration.id: each.amount_minor for each in accepted}
         (first,) = await self._found([accepted[0].registration.id])
         dates = await self.dates.of(first)
-        told = [each for each in dates if each.registration.id in paid]
-        paid_minor = sum(each.amount_minor for each in accepted)
-        await self.tell(record.document.organizer, record.id, told, paid_minor, owed_together(dates))
+        told = [each for each in dates if each.stands and each.registration.id in paid]
+        if paid_minor := sum(paid[each.registration.id] for each in told):
+            await self.tell(record.document.organizer, record.id, told, paid_minor, owed_together(dates))
 
     async def _found(self, registrations: list[str]) -> list[Registration]:
         queries = self._core.ports.queries

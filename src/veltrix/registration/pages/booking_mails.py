@@ -16,7 +16,7 @@ from veltrix.domain.rules.bookings import awaits_payment
 from veltrix.formats import amount, day_and_time, language_of, minute, span
 from veltrix.registration.bodies.personal_data import decrypt_registrations
 from veltrix.registration.commands.core import Core
-from veltrix.registration.commands.dates_together import DateTogether, is_same_person
+from veltrix.registration.commands.dates_together import DateTogether, is_same_person, not_called_off
 from veltrix.registration.organizer.mail_trouble import MailTrouble, mail_trouble
 from veltrix.registration.pages.course_terms import BookedSpec, date_terms
 from veltrix.registration.pages.course_transfer import transfer_view
@@ -45,6 +45,7 @@ class BookingMails:
         dates = [
             each for each in found if each is not None and each.status in ACTIVE and not each.is_passed_on
         ]
+        dates = await not_called_off(core, dates)
         dates = [each for each in dates if await is_same_person(core, dates[0], each)]
         unpaid = [each for each in dates if awaits_payment(each)]
         if not dates or (not unpaid and len(value.dates) <= _SINGLE):
@@ -164,6 +165,7 @@ class BookingMails:
     def _confirmed(self, booked: Booked, language: str) -> LetterText:
         """All dates, each with the link to its ticket."""
         words = texts(language, "pages")
+        one = "_one" if len(booked) == _SINGLE else ""  # the others were given back or cancelled
         differ = len(_places(booked, language)) > 1
         links = [
             LetterLink(
@@ -182,9 +184,9 @@ class BookingMails:
         )
         return LetterText(
             language,
-            words["booking_mail"].format(count=len(booked), title=_titles(booked, language)),
-            words["booking_mail_lead"] + practice,
-            words["booking_mail_total"].format(total=_total(booked, language))
+            words[f"booking_mail{one}"].format(count=len(booked), title=_titles(booked, language)),
+            words[f"booking_mail_lead{one}"] + practice,
+            words[f"booking_mail_total{one}"].format(total=_total(booked, language))
             if costs
             else words["booking_mail_note"],
             links,
