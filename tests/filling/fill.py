@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 import re
 from datetime import UTC, datetime, timedelta
+from email import message_from_string
+from email.policy import default
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -209,8 +211,11 @@ async def _mails(platform: Platform) -> None:
 
     await platform.until(sent)
     texts = [text.replace("\r", "").replace("\n ", "") for text in platform.mails().values()]
-    ids = [re.findall(r"(?im)^message-id:\s*(\S+)", text)[0] for text in texts]
-    message = next(each for each in ids if "ltr_" not in each)  # letters are no notices
+    mails = [message_from_string(text, policy=default) for text in platform.mails().values()]
+    # Letters are no notices, and Sakura's is another organizer's.
+    message = next(
+        it["message-id"] for it in mails if "ltr_" not in it["message-id"] and "Sakura" not in it["to"]
+    )
     returned = MAIL_RETURNED.format(id=message).replace("\n", "\r\n").encode()
     await platform.api("acme", "POST", "/v1/bounces", content=returned, content_type="message/rfc822")
     links = [link for text in texts for link in re.findall(r"List-Unsubscribe: <([^>]+)>", text)]
