@@ -10,6 +10,7 @@ from tests.console.test_jobs import finished
 from tests.registration.house import person
 from tests.registration.test_history import mail
 from tests.registration.test_invoices import SELLER, TAXED, paid
+from veltrix.adapters.system import SystemClock
 from veltrix.console.common.sign_in import Profile, SignIns
 from veltrix.domain.facts import FactKind
 from veltrix.domain.notices import addressees
@@ -459,9 +460,12 @@ async def test_a_page_begins_with_what_is_wrong_and_its_ways_out():
         event = await house.open_event(payment={"transfer": transfer})
         made = (await house.register(event)).json()["registration"]["id"]
         ada, path = await browser(), f"/console/events/{event}/people/{made}"
-        assert "€25.00 have not arrived yet." in await ada.open(path)
+        text = await ada.open(path)
+        assert "€25.00 have not arrived yet." in text
+        assert "If you record it, they get a mail." in text
         await house.organizer.post(f"/v1/registrations/{made}/payments", json={"amount_minor": 2000})
         assert "€5.00 are missing.</strong> €20.00 of €25.00 arrived." in await ada.open(path)
+        assert "If you let it pass, the price is that much lower" in ada.page.text
         text = await ada.send({"action": "remind"}, path)
         assert ada.asked.startswith("Remind Ada of the payment? 1 person gets a mail.")
         (message,) = (await house.organizer.get(f"/v1/events/{event}/messages")).json()["items"]
@@ -478,6 +482,22 @@ async def test_a_page_begins_with_what_is_wrong_and_its_ways_out():
         (amount,) = re.findall(r'name="amount" value="([^"]+)"><input type="hidden" name="refund"', text)
         text = await ada.send({"action": "paid", "amount": amount, "refund": "1"}, path)
         assert "to give back" not in text and "Decide what" not in text
+
+
+async def test_what_was_not_paid_at_the_door_is_asked_for_afterwards(monkeypatch):
+    """Until the event is over, nothing is wrong with it."""
+    async with a_console() as (house, _, browser):
+        event = await an_event(house)
+        made = (await house.register(event)).json()["registration"]["id"]
+        ada, path = await browser(), f"/console/events/{event}/people/{made}"
+        assert "Send a reminder" not in await ada.open(path)
+        ends_ms = (await house.service.core.event_cache.latest(event)).event.spec.ends_ms()
+        monkeypatch.setattr(SystemClock, "now_ms", lambda _: ends_ms)
+        ada = await browser()
+        assert "Send a reminder" in await ada.open(path)
+        await ada.send({"action": "remind"}, path)
+        (message,) = (await house.organizer.get(f"/v1/events/{event}/messages")).json()["items"]
+        assert "€50.00" in message["texts"]["en"]["text"]
 
 
 async def test_a_refund_is_not_owed_again():

@@ -37,13 +37,14 @@ async def asks_of(
     view: dict[str, Any],
     online: list[dict[str, Any]],
     together: dict[str, Any],
+    now_ms: int,
 ) -> list[Ask]:
     """What is wrong with a registration, the most important first. `online` are its online payments, and
     `together` the dates that were booked with it."""
     it = view["registration"]
     if view["contact"] is None:
         return []
-    asks = list(_for_all_dates(visitor, it, together)) or list(_money(visitor, event, it, online))
+    asks = list(_for_all_dates(visitor, it, together)) or list(_money(visitor, event, it, online, now_ms))
     if it["status"] not in _ACTIVE:
         return asks
     words = visitor.text["asks"]
@@ -75,11 +76,12 @@ def _for_all_dates(visitor: Visitor, it: dict[str, Any], together: dict[str, Any
         shown = (due_minor, together["currency"], visitor.language)
         whole = (("amount", plain_amount(*shown)), ("source", "transfer"))
         ways = (Way(words["remind"], "remind"), Way(words["arrived_all"], "paid_all", fields=whole))
-        yield Ask(words["due"].format(amount=amount(*shown)), words["due_together"], ways)
+        text = f"{words['due_together']} {words['arrived_told']}"
+        yield Ask(words["due"].format(amount=amount(*shown)), text, ways)
 
 
 def _money(
-    visitor: Visitor, event: dict[str, Any], it: dict[str, Any], online: list[dict[str, Any]]
+    visitor: Visitor, event: dict[str, Any], it: dict[str, Any], online: list[dict[str, Any]], now_ms: int
 ) -> Iterator[Ask]:
     """What is owed, by whom."""
     payment, words = it.get("payment") or {}, visitor.text["asks"]
@@ -107,25 +109,30 @@ def _money(
             said += f" {owed_to_giver(visitor, giver)}"
         disputed = _failed(it, [each for each in online if each["disputed"]])
         yield Ask(title, words["disputed_text" if disputed else "give_back_text"] + said, (given, *keep))
-    elif (
-        due_minor > 0
-        and event["status"] != "cancelled"
-        and (payment["method"] == "transfer" or (payment["method"] == "online" and payment["paid_minor"]))
-    ):
+    elif due_minor > 0 and event["status"] != "cancelled" and _is_awaited(event, payment, now_ms):
         remind = Way(words["remind"], "remind")
         if payment["paid_minor"]:
             title = words["missing"].format(amount=money(due_minor))
             arrived = {"paid": money(payment["paid_minor"]), "total": money(payment["total_minor"])}
-            yield Ask(title, words["arrived"].format(**arrived), (remind, Way(words["accept"], "enough")))
+            text = f"{words['arrived'].format(**arrived)} {words['accept_told']}"
+            yield Ask(title, text, (remind, Way(words["accept"], "enough")))
             return
-        text = ""
+        text = words["arrived_told"]
         if it["hold_deadline"]:
             until_ms = round(datetime.fromisoformat(it["hold_deadline"]).timestamp() * 1000)
-            text = words["until"].format(time=short_minute(until_ms, event["time_zone"], visitor.language))
+            until = words["until"].format(time=short_minute(until_ms, event["time_zone"], visitor.language))
+            text = f"{until} {text}"
         whole = ("amount", plain_amount(due_minor, currency, visitor.language))
         how = (("source", "transfer"),) if payment["method"] == "transfer" else ()
         paid = Way(words["arrived_all"], "paid", fields=(whole, *how))
         yield Ask(words["due"].format(amount=money(due_minor)), text, (remind, paid))
+
+
+def _is_awaited(event: dict[str, Any], payment: dict[str, Any], now_ms: int) -> bool:
+    """Whether the organizer waits for what is due. What is paid at the door is missed only afterwards."""
+    if payment["method"] == "at_door":
+        return datetime.fromisoformat(event["end_time"]).timestamp() * 1000 <= now_ms
+    return bool(payment["method"] == "transfer" or (payment["method"] == "online" and payment["paid_minor"]))
 
 
 def _goes_online(it: dict[str, Any], online: list[dict[str, Any]]) -> bool:
