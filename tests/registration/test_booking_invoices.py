@@ -295,7 +295,9 @@ async def test_an_invoice_in_the_middle_of_a_course_names_no_past_day_to_pay():
         found = await house.service.core.ports.queries.registration(first)
         ((invoice, said),) = await house.service.invoices.read(found)
         assert "at the entrance of the event on" in str(sheet_of(invoice, said).data)
-        assert "at the entrance." in str(sheet_of(replace(invoice, date="2040-01-01"), said).data)
+        late = replace(invoice, date="2040-01-01")
+        assert "at the entrance." in str(sheet_of(replace(late, ends="2040-01-08"), said).data)
+        assert "entrance" not in str(sheet_of(late, said).data), "all dates are over"
 
 
 async def test_a_date_is_corrected_long_after_the_last_one():

@@ -62,7 +62,7 @@ async def test_page_mail_and_invoice_ask_for_the_same_transfer():
         assert ("Please transfer €150.00" in text, reference in text) == (True, True)
         pdf = await house.organizer.get(f"/v1/registrations/{ids[0]}/invoices/1/pdf")
         said = words(pdf.content)
-        assert ("Please pay €150.00 by" in said, reference in said) == (True, True)
+        assert ("Please pay €150.00 before" in said, reference in said) == (True, True)
 
 
 async def test_a_banks_file_pays_for_all_dates_once():

@@ -3,6 +3,7 @@
 import io
 import zipfile
 from contextlib import asynccontextmanager
+from dataclasses import replace
 from datetime import UTC, datetime
 from xml.etree import ElementTree
 from zoneinfo import ZoneInfo
@@ -17,8 +18,10 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Actor, AdoptRules, Envelope
 from veltrix.domain.identifiers import received_id
 from veltrix.formats import calendar_day
+from veltrix.notification.mail.seat_lines import balance_of
 from veltrix.registration.invoices import series
 from veltrix.registration.invoices.content import read_wish
+from veltrix.registration.invoices.sheet import sheet_of
 
 SELLER = {
     "name": "Harbour Society",
@@ -247,6 +250,40 @@ async def test_an_erased_person_keeps_invoices_until_the_law_allows(monkeypatch)
         [left] = (await house.organizer.get(path)).json()["items"]
         assert (left["number"], left["buyer"]) == ("PARTY-0001", None)
         assert (await house.organizer.get(f"{path}/1/pdf")).status_code == 404
+
+
+async def test_an_invoice_is_kept_as_long_as_its_corrections():
+    """They share names and addresses, so one of the next year keeps it a year longer."""
+    async with a_business() as (house, event):
+        registration, link = await registered(house, event)
+        await invoiced(house, link)
+        await invoiced(house, link, ADDRESS)
+        found = await house.service.core.ports.queries.registration(registration)
+        first, cancellation, other = found.invoices
+        found.invoices = (
+            replace(first, date="2030-12-30"),
+            replace(cancellation, date="2031-01-02"),
+            replace(other, date="2032-01-02"),
+        )
+        ends = [found.kept_until(each, 8) for each in found.invoices]
+        assert ends == ["2039-12-31", "2039-12-31", "2040-12-31"]
+
+
+async def test_nobody_is_sent_to_the_door_of_an_event_that_is_over(monkeypatch):
+    """An invoice that is written afterwards has the account instead."""
+    async with a_business(payment={"at_door": True, "transfer": BANK}) as (house, event):
+        made = (await house.register(event, person("Ada") | {"payment": "at_door"})).json()
+        assert "To pay at the door" in (await house.public.get(f"/r/{made['link']}")).text
+        entry = await house.service.core.event_cache.latest(event)
+        later_ms = entry.event.spec.ends_ms() + 86_400_000
+        monkeypatch.setattr(SystemClock, "now_ms", lambda _: later_ms)
+        assert "To pay at the door" not in (await house.public.get(f"/r/{made['link']}")).text
+        await invoiced(house, made["link"])
+        found = await house.service.core.ports.queries.registration(made["registration"]["id"])
+        ((invoice, said),) = await house.service.invoices.read(found)
+        sheet = str(sheet_of(invoice, said).data)
+        assert ("Please pay €119.00." in sheet, "DE02 1203" in sheet) == (True, True)
+        assert not balance_of(found, entry.event, "en", later_ms).at_door
 
 
 async def test_people_get_their_invoice_on_their_page():

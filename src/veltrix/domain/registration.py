@@ -352,10 +352,6 @@ class Invoice:
         """The number as people write it."""
         return f"{self.prefix}{self.number:04}"
 
-    def kept_until(self, years: int) -> str:
-        """The last day on which it is kept: the end of a year."""
-        return f"{int(self.date[:4]) + years}-12-31"
-
     def total_minor(self) -> int:
         """The sum with all taxes. That of a cancellation is positive, too."""
         return sum(line.price_minor * len(line.seats) for line in self.lines)
@@ -451,6 +447,22 @@ class Registration:
         while holder in (self.corrected or ()):
             holder -= 1
         return holder
+
+    def invoices_under(self, key_id: str) -> list[Invoice]:
+        """The invoices whose names and addresses are encrypted with this key."""
+        found, present = [], ""
+        for invoice in self.invoices or ():
+            present = present if invoice.box is UNSET else invoice.box.key_id
+            if present == key_id:
+                found.append(invoice)
+        return found
+
+    def kept_until(self, invoice: Invoice, years: int) -> str:
+        """The last day on which an invoice is kept: the end of a year, counted from the last document under
+        its key."""
+        keys = (each.box.key_id for each in self.invoices or () if each.box is not UNSET)
+        *_, last = next((some for some in map(self.invoices_under, keys) if invoice in some), [invoice])
+        return f"{int(last.date[:4]) + years}-12-31"
 
     def is_theirs(self, holder: int) -> bool:
         """Whether a holder version is one of the person who has the registration now."""

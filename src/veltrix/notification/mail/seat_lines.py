@@ -57,7 +57,8 @@ class Balance(NamedTuple):
     mail about one of several refunds says in `refunded_minor` how much that is. `kept_minor` is the part of
     the total that the organizer keeps of tickets that were given back. `asks_account`: money goes back to an
     account that people enter on their page. `to_giver`: it goes to whoever passed the ticket on. `undecided`:
-    the organizer may still keep it, apart from `sure_minor`. `booked`: other dates may be unpaid too."""
+    the organizer may still keep it, apart from `sure_minor`. `booked`: other dates may be unpaid too.
+    `at_door`: it is paid there, and the event is not over."""
 
     total_minor: int
     paid_minor: int
@@ -74,6 +75,7 @@ class Balance(NamedTuple):
     undecided: bool = False
     sure_minor: int = 0
     booked: bool = False
+    at_door: bool = False
 
     @property
     def due_minor(self) -> int:
@@ -127,6 +129,7 @@ def balance_of(registration: Registration, event: Event, language: str, now_ms: 
         undecided=undecided_minor(registration) > 0,
         sure_minor=sure_minor(event.spec, registration),
         booked=bool(registration.booking),
+        at_door=payment.method is PaymentMethod.AT_DOOR and now_ms < event.spec.ends_ms(),
     )
 
 
@@ -243,7 +246,6 @@ class SeatLines:
     ) -> None:
         """What it costs, what was paid, and how to pay the rest."""
         due_minor = balance.due_minor
-        at_door = balance.method is PaymentMethod.AT_DOOR
         by_transfer = balance.method is PaymentMethod.TRANSFER
         only_kept = balance.kept_minor == balance.total_minor
         sums = {"kept": balance.kept_minor} if only_kept else {"total": balance.total_minor}
@@ -253,8 +255,8 @@ class SeatLines:
         if due_minor < 0:
             goes = "goes_back" if balance.to_giver else "refund"
             sums["undecided" if balance.undecided else goes] = -due_minor
-        elif at_door or balance.paid_minor:
-            sums["at_door" if at_door else "due"] = due_minor
+        elif balance.method is PaymentMethod.AT_DOOR or balance.paid_minor:
+            sums["at_door" if balance.at_door else "due"] = due_minor
         for label, minor in sums.items():
             if minor:
                 self._sum(label, amount(minor, balance.currency, self._language), text, html)

@@ -98,8 +98,11 @@ class Invoices:
                 texts.names[seat.number] = attendee.name
         dates = await self.together.others(found)
         texts.names |= await self.together.names(dates)
-        texts.account = _account(entry.event.spec, found)
         texts.at_door = found.payment is not UNSET and found.payment.method is PaymentMethod.AT_DOOR
+        is_over = not dates and entry.event.spec.ends_ms() <= core.ports.clock.now_ms()
+        by_transfer = found.payment is not UNSET and found.payment.method is PaymentMethod.TRANSFER
+        if by_transfer or (texts.at_door and is_over):
+            texts.account, texts.at_door = _account(entry.event.spec, payment_reference(found)), False
         texts.paid_on = _paid_on(entry.event.spec, found) if details.receipts else ""
         holds = open_invoice(found)
         if subject.link is None:
@@ -208,7 +211,7 @@ class Invoices:
                 registration.seats[0].currency,
                 None if texts is None else buyer_of(texts),
                 [] if texts is None else list(dict.fromkeys(texts.names.values())),
-                None if invoice is None else invoice.kept_until(years),
+                None if invoice is None else registration.kept_until(invoice, years),
             )
 
         holders = {one for each in holders for one in range(registration.held_since(each), each + 1)}
@@ -275,17 +278,12 @@ def _is_right(
     return known is not None and known.seller == texts.seller and rates[0] == rates[1]
 
 
-def _account(spec: EventSpec, found: Registration | None = None) -> Account | None:
+def _account(spec: EventSpec, reference: str = "") -> Account | None:
     """Where to pay by bank transfer. What is not registered yet has no reference."""
     transfer = None if spec.payment is None else spec.payment.transfer
     if transfer is None:
         return None
-    account = Account(transfer.account_holder, transfer.iban, transfer.bic)
-    if found is not None:
-        if found.payment is UNSET or found.payment.method is not PaymentMethod.TRANSFER:
-            return None
-        account.reference = payment_reference(found)
-    return account
+    return Account(transfer.account_holder, transfer.iban, transfer.bic, reference)
 
 
 def _paid_on(spec: EventSpec, found: Registration) -> str:

@@ -6,7 +6,6 @@ A key's end is stored before the key is used, so none outlives its invoice.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable
 from datetime import UTC, datetime
 
 from msgspec import UNSET
@@ -14,7 +13,7 @@ from msgspec import UNSET
 from veltrix.domain import limits
 from veltrix.domain.commands import AttributeKey, ErasePerson
 from veltrix.domain.event import Event
-from veltrix.domain.registration import Invoice, Registration
+from veltrix.domain.registration import Registration
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
 from veltrix.registration.commands.core import Core
@@ -105,7 +104,7 @@ class InvoiceKeys:
             decided = await queries.decision(record.value.command)
             registration = "" if decided is None else decided[0].subject
         found = await queries.registration(registration) if registration else None
-        written = [] if found is None else _under(found.invoices or (), record.id)
+        written = [] if found is None else found.invoices_under(record.id)
         years = [int(each.date[:4]) for each in written]
         end_ms = _end_ms(max(years) + self._core.settings.invoice_years) if years else 0
         if end_ms <= now_ms:
@@ -117,13 +116,3 @@ class InvoiceKeys:
 def _end_ms(year: int) -> int:
     """When the year is over everywhere."""
     return round(datetime(year + 1, 1, 1, 12, tzinfo=UTC).timestamp() * 1000)
-
-
-def _under(invoices: Iterable[Invoice], key_id: str) -> list[Invoice]:
-    """The invoices whose names and addresses are encrypted with this key."""
-    found, present = [], ""
-    for invoice in invoices:
-        present = present if invoice.box is UNSET else invoice.box.key_id
-        if present == key_id:
-            found.append(invoice)
-    return found

@@ -229,7 +229,10 @@ class InvoiceOperations:
         years = self._core.settings.invoice_years
         holds = open_invoice(subject.registration)
         standing = await self._invoices.together.standing(subject.registration)
-        shown = [_shown(invoice, texts, years, standing, holds=invoice == holds) for invoice, texts in found]
+        shown = [
+            _shown(each, texts, subject.registration.kept_until(each, years), standing, holds=each == holds)
+            for each, texts in found
+        ]
         total_minor = await self._invoices.total_minor(subject)
         details = await self._invoices.details.offered(subject.entry.event.organizer)
         return InvoiceList(
@@ -259,7 +262,7 @@ class InvoiceOperations:
 
 
 def _shown(
-    invoice: Invoice, texts: InvoiceTexts | None, years: int, standing: Standing, *, holds: bool
+    invoice: Invoice, texts: InvoiceTexts | None, until: str, standing: Standing, *, holds: bool
 ) -> InvoiceOut:
     return InvoiceOut(
         invoice.number,
@@ -272,7 +275,7 @@ def _shown(
         None if texts is None else buyer_of(texts),
         texts is not None and texts.receipt,
         texts is not None and has_electronic(invoice, texts),
-        invoice.kept_until(years),
+        until,
         invoice == standing.settled,
         holds and texts is not None and lacks_address(invoice, texts),
         invoice == standing.outdated,

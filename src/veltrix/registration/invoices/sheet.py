@@ -165,12 +165,21 @@ class _Sheet:
             return ""
         if not owes_minor:
             return str(words["thanks"]) if invoice.paid_minor else ""
-        if invoice.due is UNSET:
-            # Documents without a look are of version 0.5 and before, and say what they said.
-            begun = invoice.date > invoice.starts and self._said.look is not None
-            terms = words[("pay_at_door_begun" if begun else "pay_at_door") if self._said.at_door else "pay"]
-            return str(terms.format(amount=self._amount(owes_minor), day=self._day(invoice.starts)))
-        return str(words["pay_until"].format(amount=self._amount(owes_minor), day=self._day(invoice.due)))
+        day = invoice.starts if invoice.due is UNSET else invoice.due
+        return str(words[self._how_to_pay()].format(amount=self._amount(owes_minor), day=self._day(day)))
+
+    def _how_to_pay(self) -> str:
+        """The name of the text that asks for the money. Places are held until some time of the due day, which
+        may be just after midnight. Documents without a look are of version 0.5 and before, and say what they
+        said."""
+        invoice, is_old = self._invoice, self._said.look is None
+        if invoice.due is not UNSET:
+            return "pay_until" if is_old or invoice.due <= invoice.date else "pay_before"
+        if not self._said.at_door:
+            return "pay"
+        if is_old or invoice.date <= invoice.starts:
+            return "pay_at_door"
+        return "pay_at_door_begun" if invoice.date <= invoice.ends else "pay"
 
     def _account(self) -> list[list[str]]:
         account, words = self._said.account, self._words

@@ -206,7 +206,7 @@ class Erasures:
         for registration in found:
             await self._forget_wish(registration)
         return [
-            KeptInvoice(invoice.name, invoice.kept_until(years))
+            KeptInvoice(invoice.name, registration.kept_until(invoice, years))
             for registration in found
             for invoice in registration.invoices or ()
         ]

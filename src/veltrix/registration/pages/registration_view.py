@@ -565,7 +565,7 @@ class RegistrationViewer:
             undecided_minor(registration) > 0,
             "" if payment is UNSET else self._way_back(payment, due_minor),
             list(self._sent(returned)),
-            at_door,
+            at_door and self._now_ms < spec.ends_ms(),
             online,
             account,
             "" if account is None else grouped(account.iban),
