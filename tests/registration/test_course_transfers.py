@@ -9,7 +9,7 @@ from tests.console.browsing import a_console, mails
 from tests.registration.house import a_house, strong_key
 from tests.registration.test_all_dates import PRICED, TIMES, balances
 from tests.registration.test_bookings import book, booking, open_dates
-from tests.registration.test_courses import a_course, nothing_is_cached  # noqa: F401 - it is used by itself
+from tests.registration.test_courses import a_course, nothing_is_cached, sums  # noqa: F401 - it is used by itself
 from tests.registration.test_invoices import SELLER, sheets_of_month, words
 from tests.registration.test_online_payment import eventually
 from tests.registration.test_payment_questions import Desk
@@ -19,10 +19,10 @@ from veltrix.domain.event import instant_ms
 ACCOUNT = PRICED["payment"]["transfer"]
 
 
-async def booked(house, **more):
+async def booked(house, rules=None, **more):
     """Somebody books a course of six dates on its page, which has no other way to pay: the page that they
     see then, the ids of their dates, and the desk of the first one."""
-    series, events = await a_course(house, payment={"transfer": ACCOUNT})
+    series, events = await a_course(house, payment={"transfer": ACCOUNT}, **(rules or {}))
     form = {"ticket": "std"} | {f"d.{each}": "1" for each in events}
     page = f"/e/acme/{series}/dates"
     assert "Your place is yours at once" in (await house.public.get(page, params=form)).text
@@ -65,6 +65,18 @@ async def test_page_mail_and_invoice_ask_for_the_same_transfer():
         assert ("Please pay €150.00 before" in said, reference in said) == (True, True)
 
 
+async def test_what_an_invoice_lacks_is_said_only_at_its_fields():
+    """Above the form it would not say which field is meant."""
+    async with a_school() as house:
+        series, events = await a_course(house, payment={"transfer": ACCOUNT})
+        form = {"ticket": "std", "invoice": "true", "invoice.name": "Example Engines Ltd"}
+        form |= {"key": strong_key(), "name": "Ada Lovelace", "email": "ada@example.org"}
+        form |= {f"d.{each}": "1" for each in events} | {"invoice.vat_id": "DE1"}
+        page = (await house.public.post(f"/e/acme/{series}/dates", data=form)).text
+        assert re.search(r'id="invoice\.\w+-error">\w', page)
+        assert 'role="alert">Please check the marked fields.</div>' in page
+
+
 async def test_a_banks_file_pays_for_all_dates_once():
     """In two parts here, each with one mail. The same file again records nothing."""
     async with a_school() as house:
@@ -79,6 +91,53 @@ async def test_a_banks_file_pays_for_all_dates_once():
             assert [each["result"] for each in (await desk.send(first, second))["payments"]] == results
         assert await balances(house, ids) == [2500] * 6
         assert [mail["subject"].split(":")[0] for _, mail in mails(house)[1:]] == ["Payment received"] * 2
+
+
+async def test_a_course_that_is_given_back_has_one_sum_and_one_account():
+    """Also if only a part was paid, and when the refund of the first date is in a file or sent."""
+    async with a_school() as house:
+        rules = {"returning": True, "refund_steps": [{"hours": 0, "percent": 50}]}
+        own, ids, desk = await booked(house, rules)
+        await desk.send(f"{reference_on((await house.public.get(own)).text)};85,00")
+        own = own.partition("?")[0]
+        await house.public.post(f"{own}/dates/cancel", data={"key": strong_key()})
+        page = (await house.public.get(own)).text
+        assert sums(page) == {"The organizer keeps": "€47.50", "Paid": "€85.00", "You get back": "€37.50"}
+
+        account = {"account_holder": "Ada Lovelace", "iban": "DE02120300000000202051"}
+        assert (await house.public.post(f"{own}/refund-account", data=account)).status_code == 303
+        for each in ids[:3]:
+            known = await house.organizer.get(f"/v1/registrations/{each}/refund-account")
+            assert account["iban"] in known.text
+
+        files = f"/v1/events/{desk.event}/refund-files"
+        file = (await house.organizer.post(files)).json()["id"]
+        assert "cannot be changed any more" in (await house.public.get(own)).text
+        assert (await house.organizer.post(f"{files}/{file}/sent")).is_success
+        page = (await house.public.get(own)).text
+        assert (sums(page)["Sent back"], sums(page)["You get back"]) == ("€12.50", "€25.00")
+        assert "to the account DE02 … 2051" in page
+
+
+async def test_the_page_names_each_way_in_which_a_course_comes_back():
+    """Here two dates were paid by transfer, and the others in cash."""
+    async with a_school() as house:
+        rules = {"returning": True, "refund_steps": [{"hours": 0, "percent": 100}]}
+        _, events = await a_course(house, **rules)
+        link = (await book(house, booking(events, payment="at_door"))).json()["dates"][-1]["link"]
+        dates = (await house.public.get(f"/v1/registrations/{link}/dates")).json()["dates"]
+        for each, source in zip(dates, ["transfer"] * 2 + ["at_door"] * 4, strict=True):
+            paid = await house.organizer.post(
+                f"/v1/registrations/{each['registration']}/payments",
+                json={"amount_minor": 2500, "source": source},
+            )
+            assert paid.is_success, paid.text
+        own = f"/r/{link}"
+        await house.public.post(f"{own}/dates/cancel", data={"key": strong_key()})
+        page = (await house.public.get(own)).text
+        assert sums(page)["You get back"] == "€150.00"
+        assert "€50.00 comes back by bank transfer" in page
+        assert "If you get money back by bank transfer: to which account?" in page
 
 
 async def test_a_payment_without_a_reference_is_suggested_for_all_dates():

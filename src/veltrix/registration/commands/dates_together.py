@@ -11,7 +11,6 @@ from veltrix.addresses import same_email
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.refunds import back_minor, may_return, undecided_minor
 from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
-from veltrix.domain.transfers_back import may_owe_transfer
 from veltrix.registration.bodies.personal_data import decrypt_payloads
 from veltrix.registration.commands.core import Core
 from veltrix.registration.records.bookings import Booking, booking_records, taken_dates
@@ -133,10 +132,9 @@ class DatesTogether:
 
 
 def _has_refund(found: Registration) -> bool:
-    """Whether a date that somebody paid was given back. A refund by transfer is left out: each has a form for
-    its account."""
+    """Whether a date that somebody paid was given back."""
     payment = found.payment
-    if found.status is not RegistrationStatus.CANCELLED or payment is UNSET or may_owe_transfer(found):
+    if found.status is not RegistrationStatus.CANCELLED or payment is UNSET:
         return False
     return bool(payment.paid_minor or payment.returned)
 

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from urllib.parse import quote
 
+from veltrix.domain.transfers_back import may_owe_transfer
 from veltrix.registration.commands.core import Core
+from veltrix.registration.commands.dates_together import DatesTogether
 from veltrix.registration.http.operations import html_page
 from veltrix.registration.http.problems import Problem
 from veltrix.registration.http.requests import Answer, Call
@@ -30,11 +32,13 @@ class RefundPages:
 
     @html_page("POST", "/r/{link}/refund-account", "refundAccountForm", Who.CONTACT)
     async def save(self, call: Call) -> Answer:
-        """Store the account."""
+        """Store the account, for all dates whose money the page shows."""
         values, subject = await self._pages.submitted(call)
+        shown = await DatesTogether(self._core).given_back_with(subject.registration)
+        dates = [each for each in shown if may_owe_transfer(each.registration)] or shown
         try:
             account = account_of(values.get("account_holder", ""), values.get("iban", ""))
-            await RefundFiles(self._core).enter(subject.entry.event, subject.registration, account)
+            await RefundFiles(self._core).enter_for_all(dates, account)
         except Problem as problem:
             return await self._own_page.page(call, subject, problem=problem, typed=values)
         return self._pages.redirect(call, f"/r/{subject.link}", "&done=refund_account")

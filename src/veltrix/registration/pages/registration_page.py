@@ -159,10 +159,12 @@ class RegistrationPages:
         language, now_ms = pages.language(call), core.ports.clock.now_ms()
         viewer = await self._viewer(subject, event, language, now_ms)
         back, fixed = None, False
-        if subject.seat is None and may_owe_transfer(registration):
-            found, fixed = await RefundFiles(core).account(event, registration)
+        by_transfer = [each for each in viewer.paid_dates if may_owe_transfer(each.registration)]
+        if subject.seat is None and by_transfer:
+            owed = [each for each in by_transfer if owed_by_transfer(each.registration) is not None]
+            found, fixed = await RefundFiles(core).account_of_all(owed or by_transfer)
             viewer.asks_account, viewer.refund_iban = True, "" if found is None else found.iban
-            back = None if owed_by_transfer(registration) is None else found or NO_ACCOUNT
+            back = (found or NO_ACCOUNT) if owed else None
         errors = {} if problem is None else faults_by_field(explain(problem.errors, language), language)
         it = viewer.view()
         trouble = MailTrouble.NONE

@@ -94,7 +94,8 @@ class PaymentView(NamedTuple):
     `undecided`: the organizer may still keep the `refund`. `way_back` says how it arrives, and `sent` what
     was sent back, when and to where. `account` is set while something has to be transferred. `to_giver`: a
     refund goes to whoever passed the ticket on. `door_instead`: a transfer may not arrive in time. If all
-    this is about several `dates` that were given back, these say when they are."""
+    this is about several `dates` that were given back, these say when they are. `several_ways`: their
+    money does not all go back in the same way."""
 
     total: str
     kept: bool
@@ -116,6 +117,7 @@ class PaymentView(NamedTuple):
     to_giver: bool
     door_instead: bool
     dates: list[str]
+    several_ways: bool
 
 
 class PermissionView(NamedTuple):
@@ -579,6 +581,7 @@ class RegistrationViewer:
             [day_and_time(each.event.spec.starts_local, language) for each in self.paid_dates]
             if len(dates) > 1
             else [],
+            len(owed_by_way(dates)) > 1,
         )
 
 

@@ -6,6 +6,7 @@ is recorded under an id that is made of the file's, so that repeating this recor
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from enum import StrEnum
 from typing import Final
 
@@ -17,6 +18,7 @@ from veltrix.domain.registration import PaymentState, Registration
 from veltrix.domain.transfers_back import Owed, owed_by_transfer
 from veltrix.ports.queries import Filter
 from veltrix.registration.commands.core import Core
+from veltrix.registration.commands.dates_together import DateTogether
 from veltrix.registration.http.problems import Problem
 from veltrix.registration.records.records import Record, Records
 from veltrix.registration.records.refund_accounts import BankAccount, SealedAccount
@@ -103,6 +105,20 @@ class RefundFiles:
         if waiting is None:
             return await accounts.of(event.organizer, owed), False
         return (await accounts.opened(event.id, {owed.id: waiting[1]})).get(owed.id), True
+
+    async def account_of_all(self, dates: Sequence[DateTogether]) -> tuple[BankAccount | None, bool]:
+        """The same for one or more dates that are shown as one sum. If their accounts differ, it is one that
+        is missing, or else one that can be changed."""
+        found = [await self.account(each.event, each.registration) for each in dates]
+        if len({account for account, _ in found}) == 1:
+            return found[0][0], any(fixed for _, fixed in found)
+        return min(found, key=lambda each: (each[0] is not None, each[1]))
+
+    async def enter_for_all(self, dates: Sequence[DateTogether], account: BankAccount) -> None:
+        """Store an account for those of the dates that are in no file. Raises `Problem` if all are."""
+        free = [each for each in dates if each.registration.id not in await self.waiting(each.event)]
+        for each in free or dates:
+            await self.enter(each.event, each.registration, account)
 
     async def enter(self, event: Event, owed: Registration, account: BankAccount) -> None:
         """Store the account that somebody entered. Raises `Problem`."""
