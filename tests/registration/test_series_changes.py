@@ -7,8 +7,14 @@ from __future__ import annotations
 from tests.console.browsing import mails
 from tests.registration.house import a_house, person, strong_key
 from tests.registration.test_all_dates import PRICED, TIMES
+from tests.registration.test_bookings import book, booking
+from tests.registration.test_online_payment import a_shop, eventually, noticed
+from tests.registration.test_online_payment import begun as begun_payment
 from tests.registration.test_series import a_series, dates, settled
-from veltrix.domain.notices import fan_out
+from tests.registration.test_series_dates import registration
+from veltrix.domain.notices import NoticeKind, addressees, fan_out
+from veltrix.registration.http.problems import Problem
+from veltrix.registration.series.changes import SeriesChanges
 
 
 async def moved_later(house, series, place, **changes):
@@ -152,6 +158,43 @@ async def test_the_rest_of_a_series_is_cancelled_with_one_mail():
             True,
             False,
         )
+
+
+async def test_online_refunds_for_the_rest_of_a_series_have_no_mail_each(monkeypatch):
+    """The one mail says that the money goes back, which it also does if the first attempt breaks off."""
+    cancel, troubles = SeriesChanges._cancel, [Problem("overloaded")]
+
+    async def breaks_off(self, running, date, *, cancelled):
+        if troubles:
+            await self._requests.ask(running, "POST", f"/v1/events/{date.event}/cancel", key="first")
+            raise troubles.pop()
+        await cancel(self, running, date, cancelled=cancelled)
+
+    monkeypatch.setattr(SeriesChanges, "_cancel", breaks_off)
+    async with a_shop(**TIMES) as (house, provider, event):
+        series = await a_series(house, event=event)
+        events = [each["event"] for each in await dates(house, series)][3:]
+        made = (await book(house, booking(events))).json()
+        payment = await begun_payment(house, made["dates"][0]["link"])
+        assert provider.pay(payment["id"])
+        await noticed(house, payment["id"])
+
+        async def confirmed():
+            return [subject for _, subject, _ in letters(house) if "3 dates" in subject]
+
+        await eventually(confirmed)
+        body = {"event": events[0], "what": "cancel", "refund": True}
+        assert (await house.organizer.post(f"/v1/series/{series}/changes", json=body)).status_code == 201
+        await settled(house, series)
+
+        async def returned():
+            found = [await registration(house, each["link"]) for each in made["dates"]]
+            return not any(each["payment"]["paid_minor"] for each in found)
+
+        await eventually(returned)
+        facts = await house.ledger.facts(0, 0, 1000)
+        assert NoticeKind.REFUNDED not in {told.kind for each in facts for told in addressees(each.fact)}
+        assert "What was paid for these dates goes back" in " ".join(letters(house)[-1][2].split())
 
 
 async def test_a_date_knows_when_it_was_before():

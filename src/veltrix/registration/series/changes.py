@@ -18,6 +18,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from veltrix.domain import limits
+from veltrix.domain.commands import ReturnMoney
 from veltrix.domain.event import EventSpec, EventStatus, OfSeries, Told
 from veltrix.domain.registration import ACTIVE, Registration
 from veltrix.ports.access import ApiKey
@@ -72,13 +73,14 @@ class FirstDate(NamedTuple):
 
 class BookedDate(NamedTuple):
     """A date that somebody has booked, the link of their registration, and when it was before. `guest`: they
-    have a ticket of somebody else's `registration`."""
+    have a ticket of somebody else's `registration`. `refunds`: what was paid for it goes back."""
 
     view: EventView
     link: str
     before: str
     registration: Registration
     guest: bool = False
+    refunds: bool = False
 
 
 Tell = Callable[[str, str, str, str, What, Sequence[BookedDate], str], Awaitable[None]]
@@ -255,7 +257,12 @@ class SeriesChanges:
         order, state, path = running.job.order, running.job.state, f"/v1/events/{date.event}"
         cancels = order["what"] == What.CANCEL
         view = await self._core.ports.queries.event(date.event)
-        if view is None or view.event.status not in _CHANGES:
+        if view is None:
+            return False
+        cancelled = cancels and _cancelled_by_series(
+            view
+        )  # by an attempt that may not have returned the money
+        if view.event.status not in _CHANGES and not cancelled:
             return False
         state["before"].setdefault(date.event, view.event.spec.starts_local)
         told = OfSeries(order["series"], Told.CANCELLATION if cancels else Told.CHANGE)
@@ -265,16 +272,13 @@ class SeriesChanges:
             offer = view.event.spec.full_refund
             patch["full_refund_until"] = None if offer is None else time_of(offer.until_ms)
         try:
-            await self._requests.ask(running, "PATCH", path, patch, key=f"change-{date.number}", series=told)
+            if not cancelled:
+                key = f"change-{date.number}"
+                await self._requests.ask(running, "PATCH", path, patch, key=key, series=told)
             if order["what"] == What.OPEN:
                 await self._requests.ask(running, "POST", f"{path}/open", key=f"open-{date.number}")
             if cancels:
-                await self._requests.ask(running, "POST", f"{path}/cancel", key=f"cancel-{date.number}")
-                if order["refund"]:
-                    body = {"action": "return_money", "at_once": True}
-                    await self._requests.ask(
-                        running, "POST", f"{path}/actions", body, key=f"refund-{date.number}"
-                    )
+                await self._cancel(running, date, cancelled=cancelled)
         except Problem as problem:
             if problem.status >= 500 or problem.status == 429:
                 raise
@@ -289,10 +293,31 @@ class SeriesChanges:
             await self._maker.change_date(running.organizer, order["series"], date.number, changed)
         return True
 
+    async def _cancel(self, running: Running, date: SeriesDate, *, cancelled: bool) -> None:
+        """Cancel a date unless it is, and give the money back if that was ordered. Raises `Problem`."""
+        path, refunds = f"/v1/events/{date.event}", running.job.order["refund"]
+        if refunds:
+            await self._announce_refunds(running, date.event)
+        if not cancelled:
+            await self._requests.ask(running, "POST", f"{path}/cancel", key=f"cancel-{date.number}")
+        if refunds:
+            body = {"action": "return_money", "at_once": True}
+            await self._requests.ask(running, "POST", f"{path}/actions", body, key=f"refund-{date.number}")
+
+    async def _announce_refunds(self, running: Running, event: str) -> None:
+        """Let no refund of an online payment for this date have a mail: the one about all dates says it."""
+        after = -1
+        while page := await self._page(event, after):
+            after = page[-1].arrival
+            await running.give_way()
+            for found in page:
+                await self._core.announce(running.organizer, found, ReturnMoney(found.id), told=True)
+
     async def _tell(self, running: Running, series: Series, tell: Tell) -> None:
         """Send each person one mail about all their dates. Whoever repeats it sends none twice."""
         people: dict[str, tuple[str, str, list[BookedDate]]] = {}
-        before = running.job.state["before"]
+        before, what = running.job.state["before"], What(running.job.order["what"])
+        refunds = what is What.CANCEL and bool(running.job.order["refund"])
         for date in series.dates:
             if date.event not in before:
                 continue
@@ -309,14 +334,13 @@ class SeriesChanges:
                         mine = people.setdefault(
                             data.person.email.lower(), (data.person.name, data.person.locale, [])
                         )
-                        mine[2].append(BookedDate(view, link, before[date.event], found))
+                        mine[2].append(BookedDate(view, link, before[date.event], found, refunds=refunds))
                     for seat in found.seats:
                         guest = data.seats.get(seat.number)
                         if seat.active and guest is not None and guest.email:
                             link = links.page(signer.seat_link(found.id, seat.number, seat.holder))
                             mine = people.setdefault(guest.email.lower(), (guest.name, guest.locale, []))
                             mine[2].append(BookedDate(view, link, before[date.event], found, guest=True))
-        what = What(running.job.order["what"])
         for email, (name, locale, dates) in people.items():
             await running.give_way()
             await tell(running.organizer, email, name, locale, what, dates, running.id)
@@ -324,6 +348,13 @@ class SeriesChanges:
     async def _page(self, event: str, after: int) -> list[Any]:
         wanted = Filter(event, ACTIVE)
         return await self._core.ports.queries.registrations(wanted, after, limits.PAGE_MAX_ROWS)
+
+
+def _cancelled_by_series(view: EventView) -> bool:
+    """Whether a date was cancelled with the later ones."""
+    series = view.event.spec.series
+    told = series is not None and series.told is Told.CANCELLATION
+    return told and view.event.status is EventStatus.CANCELLED
 
 
 def _ended(calendar: Calendar, at: str) -> Calendar:
