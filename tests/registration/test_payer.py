@@ -146,3 +146,13 @@ async def test_a_moved_event_promises_the_money_to_who_paid():
         said = balance_of(found, moved, "en", house.clock.now_ms()).terms
         assert "Whoever paid for them gets the full price back." in said
         assert "you get" not in said
+
+
+async def test_mails_after_the_event_do_not_speak_of_giving_back():
+    """Such as that with a corrected invoice."""
+    async with a_shop(**STEPS) as (house, provider, event):
+        registration, _, _ = await paid(house, provider, event)
+        found = await house.service.core.ports.queries.registration(registration)
+        held = (await house.service.core.event_cache.latest(event)).event
+        assert balance_of(found, held, "en", house.clock.now_ms()).terms
+        assert not balance_of(found, held, "en", held.spec.ends_ms()).terms

@@ -142,6 +142,8 @@ def _terms(registration: Registration, event: Event, language: str, now_ms: int)
         until = minute(spec.full_refund.until_ms, spec.time_zone, language)
         name = "full_refund_giver" if registration.payment.goes_to_giver() else "full_refund"
         return str(texts(language, "pages")[name].format(time=until))
+    if now_ms >= spec.ends_ms():
+        return ""
     return refund_terms(promised_to(spec, registration), now_ms, spec.time_zone, language)
 
 
