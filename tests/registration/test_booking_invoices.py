@@ -350,3 +350,23 @@ async def test_whoever_gets_a_single_ticket_of_a_later_date_gets_no_invoice_for_
         assert not (await house.public.get(f"/v1/registrations/{link}/invoices")).json()["may_ask"]
         (holds,) = (await house.public.get(f"/v1/registrations/{first}/invoices")).json()["items"]
         assert (holds["total_minor"], holds["outdated"]) == (3 * CARD, False)
+
+
+async def test_a_date_that_somebody_does_not_have_any_more_moves_without_a_new_invoice():
+    """What is left of its price is on the invoice, with the day that it had."""
+    async with a_shop() as (house, _, _event):
+        events, (first, second, _) = await at_the_door(house)
+        await house.organizer.post(
+            f"/v1/registrations/{first}/dates/payments", json={"amount_minor": 3 * CARD}
+        )
+        await house.organizer.post(f"/v1/registrations/{second}/cancel", json={})
+        await house.organizer.post(f"/v1/registrations/{second}/payments", json={"amount_minor": -1000})
+
+        async def corrected():
+            return len(await invoices(house, first)) == 3
+
+        await eventually(corrected)
+        later = {"starts_at": "2032-02-03T19:00", "ends_at": "2032-02-03T21:00"}
+        assert (await house.organizer.patch(f"/v1/events/{events[1]}", json=later)).status_code == 200
+        await house.organizer.post(f"/v1/registrations/{first}/invoices", json={"buyer": COMPANY})
+        assert await corrected()

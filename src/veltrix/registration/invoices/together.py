@@ -95,12 +95,12 @@ def _is_outdated(event: Event, first: Registration, language: str, others: Other
 
 
 def has_present_days(holds: Invoice, spec: EventSpec, first: Registration, others: OtherLines) -> bool:
-    """Whether an invoice says when its dates take place now."""
+    """Whether an invoice says when its dates take place now, as far as somebody still has them."""
     starts, ends = service_time(spec, first)
     if not others.lines:
         return (holds.starts, holds.ends) == (starts, ends)
     days = {seat: line.day for line in others.lines for seat in line.seats}
-    return all(line.day == days.get(line.seats[0], starts[:_DAY]) for line in holds.lines)
+    return all(line.day == days.get(line.seats[0], starts[:_DAY]) for line in holds.lines if not line.kept)
 
 
 def _repeats_the_past(spec: EventSpec, first: Registration, dates: Dates, others: OtherLines) -> bool:
