@@ -5,7 +5,7 @@ by hand.
 from __future__ import annotations
 
 from tests.console.browsing import mails
-from tests.registration.house import a_house, person, strong_key
+from tests.registration.house import a_house, notices_of, person, strong_key
 from tests.registration.test_all_dates import PRICED, TIMES
 from tests.registration.test_bookings import book, booking
 from tests.registration.test_online_payment import a_shop, eventually, noticed
@@ -195,6 +195,24 @@ async def test_online_refunds_for_the_rest_of_a_series_have_no_mail_each(monkeyp
         facts = await house.ledger.facts(0, 0, 1000)
         assert NoticeKind.REFUNDED not in {told.kind for each in facts for told in addressees(each.fact)}
         assert "What was paid for these dates goes back" in " ".join(letters(house)[-1][2].split())
+
+
+async def test_cash_that_goes_back_for_the_rest_of_a_series_has_no_mail_each():
+    """It is owed for each date."""
+    async with a_house() as house:
+        series = await a_series(house, event=await house.open_event(**TIMES, **PRICED))
+        events = [each["event"] for each in await dates(house, series)][3:]
+        links = [
+            each["link"] for each in (await book(house, booking(events, payment="at_door"))).json()["dates"]
+        ]
+        first = (await registration(house, links[0]))["id"]
+        await house.organizer.post(f"/v1/registrations/{first}/dates/payments", json={"amount_minor": 7500})
+        body = {"event": events[0], "what": "cancel", "refund": True}
+        assert (await house.organizer.post(f"/v1/series/{series}/changes", json=body)).status_code == 201
+        await settled(house, series)
+        assert [(await registration(house, each))["payment"]["due_minor"] for each in links] == [-2500] * 3
+        assert NoticeKind.REFUND_OWED not in await notices_of(house)
+        assert not any(fan_out(each.fact) for each in await house.ledger.facts(0, 0, 1000))
 
 
 async def test_a_date_knows_when_it_was_before():

@@ -404,6 +404,8 @@ class Told(StrEnum):
 
     CHANGE = "change"
     CANCELLATION = "cancellation"
+    REFUNDS = "refunds"
+    """The cancellation, and that what was paid goes back. Since rules version 9."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -275,7 +275,7 @@ def fan_out(fact: Fact) -> NoticeKind | None:
         return NoticeKind.REMINDER
     series = None if fact.event_after is None else fact.event_after.spec.series
     if fact.kind is FactKind.EVENT_CANCELLED:
-        told = series is not None and series.told is Told.CANCELLATION
+        told = series is not None and series.told in (Told.CANCELLATION, Told.REFUNDS)
         return None if told else NoticeKind.EVENT_CANCELLED
     if fact.kind is not FactKind.EVENT_CHANGED or fact.event_after is None:
         return None

@@ -11,11 +11,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from veltrix.domain.commands import Command, Transfer
-from veltrix.domain.event import Event, EventStatus
-from veltrix.domain.facts import FactKind
+from veltrix.domain.commands import Command, ReturnMoney, Transfer
+from veltrix.domain.event import Event, EventStatus, Told
+from veltrix.domain.facts import MONEY_RETURNS, REFUND_OWED, FactKind
 from veltrix.domain.outcomes import Decided
-from veltrix.domain.rules import by_organizer, givers, guests
+from veltrix.domain.rules import by_organizer, givers, guests, online
 from veltrix.domain.rules.common import find_any_registration
 from veltrix.domain.rules.context import Context
 from veltrix.domain.rules.version_8 import STEPS_8
@@ -65,7 +65,18 @@ def _following(context: Context, body: Transfer) -> Decided:
     return found if isinstance(found, Decided) else by_organizer.with_address(context, body, found)
 
 
+def return_money(context: Context, body: ReturnMoney) -> Decided:
+    """As before. If a series has told of the money of all cancelled dates, no date tells of its own."""
+    decided, event = online.return_money(context, body), context.event.event
+    series = event.spec.series
+    if event.status is EventStatus.CANCELLED and series is not None and series.told is Told.REFUNDS:
+        for fact in decided.facts:
+            fact.reason = MONEY_RETURNS if fact.reason == REFUND_OWED else fact.reason
+    return decided
+
+
 STEPS_9: dict[type[Command], Callable[[Context, Command], Decided]] = {
     **STEPS_8,
     Transfer: transfer,  # type: ignore[dict-item] # each step takes the command it is filed under
+    ReturnMoney: return_money,  # type: ignore[dict-item]
 }

@@ -21,6 +21,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import ReturnMoney
 from veltrix.domain.event import EventSpec, EventStatus, OfSeries, Told
 from veltrix.domain.registration import ACTIVE, Registration
+from veltrix.domain.rules.version_9 import VERSION_9
 from veltrix.ports.access import ApiKey
 from veltrix.ports.queries import EventView, Filter
 from veltrix.registration.bodies.events import EventIn, editable, spec_of
@@ -265,7 +266,7 @@ class SeriesChanges:
         if view.event.status not in _CHANGES and not cancelled:
             return False
         state["before"].setdefault(date.event, view.event.spec.starts_local)
-        told = OfSeries(order["series"], Told.CANCELLATION if cancels else Told.CHANGE)
+        told = OfSeries(order["series"], await self._told(date.event, order) if cancels else Told.CHANGE)
         by = datetime.fromisoformat(date.at) - datetime.fromisoformat(state["at"])
         patch = {} if cancels else with_changes(state["body"], order["fields"], by)
         if not order.get("full_refund", True):  # else the API offers it where a date moves
@@ -292,6 +293,12 @@ class SeriesChanges:
 
             await self._maker.change_date(running.organizer, order["series"], date.number, changed)
         return True
+
+    async def _told(self, event: str, order: Mapping[str, Any]) -> Told:
+        """What the one mail about cancelled dates says, as far as their rules know of that."""
+        partition = (await self._core.event_cache.find(event)).partition
+        refunds = order["refund"] and await self._core.rules.adopted(partition, VERSION_9)
+        return Told.REFUNDS if refunds else Told.CANCELLATION
 
     async def _cancel(self, running: Running, date: SeriesDate, *, cancelled: bool) -> None:
         """Cancel a date unless it is, and give the money back if that was ordered. Raises `Problem`."""
@@ -353,7 +360,7 @@ class SeriesChanges:
 def _cancelled_by_series(view: EventView) -> bool:
     """Whether a date was cancelled with the later ones."""
     series = view.event.spec.series
-    told = series is not None and series.told is Told.CANCELLATION
+    told = series is not None and series.told in (Told.CANCELLATION, Told.REFUNDS)
     return told and view.event.status is EventStatus.CANCELLED
 
 
