@@ -52,7 +52,7 @@ async def test_the_invoice_comes_with_the_order_and_with_the_confirmation(shared
         files = files_of(order)
         assert list(files) == ["PARTY-0001.pdf"]
         shown = words(files["PARTY-0001.pdf"])
-        for text in ("Example Engines Ltd", "PO 7781", "Ada", "DE02 1203", "€119.00 by", "Reference"):
+        for text in ("Example Engines Ltd", "PO 7781", "Ada", "DE02 1203", "€119.00 before", "Reference"):
             assert text in shown
         assert "Invoice PARTY-0001" in order.get_body(("plain",)).get_content()
         [registration] = (await organizer.get(f"/v1/events/{event}/registrations")).json()["items"]

@@ -32,12 +32,17 @@ LINK = """(async () => {
 })()"""
 
 
-def in_frame(tab, script):
-    """The value of a script in the page's frame."""
+def in_frame(tab, script, tries=3):
+    """The value of a script in the page's frame. A frame that loads its page ends what ran in it before."""
     (frame,) = tab._ask("Page.getFrameTree", {})["frameTree"]["childFrames"]
     world = tab._ask("Page.createIsolatedWorld", {"frameId": frame["frame"]["id"]})["executionContextId"]
     wanted = {"expression": script, "awaitPromise": True, "returnByValue": True, "userGesture": True}
-    answer = tab._ask("Runtime.evaluate", wanted | {"contextId": world})
+    try:
+        answer = tab._ask("Runtime.evaluate", wanted | {"contextId": world})
+    except AssertionError as error:
+        if tries == 1 or "context" not in str(error):
+            raise
+        return in_frame(tab, script, tries - 1)
     assert "exceptionDetails" not in answer, answer
     return answer["result"].get("value")
 
