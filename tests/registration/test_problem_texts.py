@@ -87,7 +87,6 @@ def test_no_text_of_the_pages_is_idle():
         "payer_refund_",
         "pay_transfer_",
         "several_whole_",
-        "booking_mail_",
     ]
     idle = [key for key in texts("en", "pages") if key not in used and not key.startswith(tuple(families))]
     assert idle == []

@@ -165,7 +165,7 @@ class BookingMails:
     def _confirmed(self, booked: Booked, language: str) -> LetterText:
         """All dates, each with the link to its ticket."""
         words = texts(language, "pages")
-        one = "_one" if len(booked) == _SINGLE else ""  # the others were given back or cancelled
+        one = len(booked) == _SINGLE  # the others were given back or cancelled
         differ = len(_places(booked, language)) > 1
         links = [
             LetterLink(
@@ -184,9 +184,13 @@ class BookingMails:
         )
         return LetterText(
             language,
-            words[f"booking_mail{one}"].format(count=len(booked), title=_titles(booked, language)),
-            words[f"booking_mail_lead{one}"] + practice,
-            words[f"booking_mail_total{one}"].format(total=_total(booked, language))
+            words["booking_mail_one" if one else "booking_mail"].format(
+                count=len(booked), title=_titles(booked, language)
+            ),
+            words["booking_mail_lead_one" if one else "booking_mail_lead"] + practice,
+            words["booking_mail_total_one" if one else "booking_mail_total"].format(
+                total=_total(booked, language)
+            )
             if costs
             else words["booking_mail_note"],
             links,
