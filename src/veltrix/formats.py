@@ -213,6 +213,11 @@ def local_time(ms: int, zone: str) -> str:
     return _moment(ms, zone).isoformat(timespec="seconds")
 
 
+def local_day(ms: int, zone: str) -> date:
+    """The day of an instant in a time zone."""
+    return _moment(ms, zone).date()
+
+
 def _moment(ms: int, zone: str) -> datetime:
     return (_EPOCH + timedelta(milliseconds=ms)).astimezone(ZoneInfo(zone))
 

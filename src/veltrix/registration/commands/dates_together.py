@@ -133,10 +133,12 @@ class DatesTogether:
 
 def _has_refund(found: Registration) -> bool:
     """Whether a date that somebody paid was given back."""
-    payment = found.payment
-    if found.status is not RegistrationStatus.CANCELLED or payment is UNSET:
-        return False
-    return bool(payment.paid_minor or payment.returned)
+    return found.status is RegistrationStatus.CANCELLED and was_paid(found)
+
+
+def was_paid(found: Registration) -> bool:
+    """Whether money came for it, also if that has gone back by now."""
+    return found.payment is not UNSET and bool(found.payment.paid_minor or found.payment.returned)
 
 
 async def not_called_off(core: Core, dates: Sequence[Registration]) -> list[Registration]:

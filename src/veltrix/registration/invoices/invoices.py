@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
-from datetime import datetime
-from zoneinfo import ZoneInfo
 
 import msgspec
 from msgspec import UNSET
@@ -25,7 +23,7 @@ from veltrix.domain.registration import (
     RegistrationStatus,
 )
 from veltrix.domain.rules.version_7 import VERSION_7
-from veltrix.formats import amount, language_of
+from veltrix.formats import amount, language_of, local_day
 from veltrix.registration.bodies.personal_data import decrypt_registrations
 from veltrix.registration.bodies.registrations import Buyer, RegisterBody, check_lines
 from veltrix.registration.bodies.responses import attendee_of
@@ -288,9 +286,9 @@ def _account(spec: EventSpec, reference: str = "") -> Account | None:
 
 def _paid_on(spec: EventSpec, found: Registration) -> str:
     """The day of the last payment; empty if it is not known."""
-    zone, money = ZoneInfo(spec.time_zone), () if found.payment is UNSET else found.payment.money or ()
+    money = () if found.payment is UNSET else found.payment.money or ()
     days = [
-        each.day or datetime.fromtimestamp(each.at_ms / 1000, zone).date().isoformat()
+        each.day or local_day(each.at_ms, spec.time_zone).isoformat()
         for each in money
         if each.at_ms is not UNSET
     ]

@@ -5,15 +5,14 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import datetime
 from typing import Final, NamedTuple
-from zoneinfo import ZoneInfo
 
 from msgspec import UNSET
 
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.invoicing import other_lines, rate_sums, tax_in
 from veltrix.domain.registration import Invoice, Registration
+from veltrix.formats import local_day
 from veltrix.registration.invoices.content import InvoiceTexts, gift_minor, lacks_address
 from veltrix.registration.invoices.sales import Movement, with_sales
 from veltrix.registration.organizer.job_operations import OpenInvoice, TaxSum
@@ -115,7 +114,7 @@ class Month:
 
     def add_change(self, event: Event, found: Registration, instead: str, at_ms: int) -> None:
         """Somebody took another date, and their money went along. Until then, it paid for this one."""
-        month = datetime.fromtimestamp(at_ms / 1000, ZoneInfo(event.spec.time_zone)).strftime("%Y-%m")
+        month = local_day(at_ms, event.spec.time_zone).isoformat()[:_MONTH]
         if month >= self.name:
             self._given_up[instead] = found, month
 
@@ -246,9 +245,8 @@ class Month:
 
     def _owner(self, key: _Key | None) -> str | None:
         """The registration whose invoice money is for."""
-        if isinstance(
-            key, _PassedOn
-        ):  # one of the first date has its own part of the invoice, if it is on it
+        if isinstance(key, _PassedOn):
+            # One of the first date has its own part of the invoice, if it is on it.
             first = self._together.get(key.booking)
             return None if first is None or first.event == key.event else self._buyer(first.id)
         if isinstance(key, tuple):

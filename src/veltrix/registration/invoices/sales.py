@@ -9,16 +9,15 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
-from datetime import UTC, datetime
 from types import MappingProxyType
 from typing import NamedTuple
-from zoneinfo import ZoneInfo
 
 from msgspec import UNSET
 
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.invoicing import sold_by_rate
 from veltrix.domain.registration import Money, Registration, RegistrationStatus
+from veltrix.formats import local_day
 
 
 class Movement(NamedTuple):
@@ -130,7 +129,7 @@ def _movements_of(event: Event, registration: Registration) -> Iterator[Movement
     back is still one payment. In practice, no money moved."""
     if registration.payment is UNSET or registration.is_practice:
         return
-    zone, refunds = ZoneInfo(event.spec.time_zone), registration.payment.returned or ()
+    zone, refunds = event.spec.time_zone, registration.payment.returned or ()
     came: dict[Money, int] = {}
     parts = [
         *(registration.payment.money or ()),
@@ -141,7 +140,7 @@ def _movements_of(event: Event, registration: Registration) -> Iterator[Movement
         came[of] = came.get(of, 0) + money.amount_minor
     for each, amount_minor in [*came.items(), *((each, -each.amount_minor) for each in refunds)]:
         if each.at_ms is not UNSET:
-            recorded = datetime.fromtimestamp(each.at_ms / 1000, UTC).astimezone(zone).date().isoformat()
+            recorded = local_day(each.at_ms, zone).isoformat()
             yield Movement(
                 event,
                 registration,

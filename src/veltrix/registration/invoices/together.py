@@ -34,6 +34,7 @@ from veltrix.domain.registration import (
     PaymentState,
     Registration,
 )
+from veltrix.domain.rules.settling import payment_of
 from veltrix.domain.rules.version_8 import VERSION_8
 from veltrix.domain.rules.version_9 import VERSION_9
 from veltrix.ports.access import ApiKey
@@ -78,10 +79,6 @@ def _numbers_apart(first: Registration) -> int:
     return OTHER_DATES_BEFORE_9 if any(line.seats[0] < OTHER_DATES for line in lines) else OTHER_DATES
 
 
-def _paid_minor(found: Registration) -> int:
-    return 0 if found.payment is UNSET else found.payment.paid_minor
-
-
 def _is_outdated(event: Event, first: Registration, language: str, others: OtherLines) -> bool:
     """Whether the dates cost something else than the invoice says, or it thanks for money that is gone."""
     holds = open_invoice(first)
@@ -91,7 +88,10 @@ def _is_outdated(event: Event, first: Registration, language: str, others: Other
     if holds is None or not others.lines:
         return False
     own_minor = total_of(without_seats(holds.lines, passed_seats(first)))
-    return _paid_minor(first) + others.paid_minor < own_minor and holds.total_minor() <= holds.paid_minor
+    return (
+        payment_of(first).paid_minor + others.paid_minor < own_minor
+        and holds.total_minor() <= holds.paid_minor
+    )
 
 
 def has_present_days(holds: Invoice, spec: EventSpec, first: Registration, others: OtherLines) -> bool:
@@ -183,7 +183,7 @@ class Together:
         for other, numbers in dates:
             event = (await self._core.event_cache.latest(other.event)).event
             own = without_seats(invoice_lines(event, other, language, rules_version), passed_seats(other))
-            paid_minor += min(_paid_minor(other), total_of(own))
+            paid_minor += min(payment_of(other).paid_minor, total_of(own))
             for line in own:
                 seats = tuple(numbers[seat] for seat in line.seats)
                 lines.append(replace(line, seats=seats, day=event.spec.starts_local[:_DAY]))

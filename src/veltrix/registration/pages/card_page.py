@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from datetime import datetime
 from typing import Final, NamedTuple
 
 from veltrix.addresses import canonical_email
@@ -24,7 +23,7 @@ from veltrix.domain.cards import (
 )
 from veltrix.domain.event import EventStatus
 from veltrix.domain.registration import PaymentState, Registration, RegistrationStatus
-from veltrix.formats import amount, day_and_time, language_of, local_time, long_day, minute
+from veltrix.formats import amount, day_and_time, language_of, local_day, long_day, minute
 from veltrix.ports.queries import EventView
 from veltrix.registration.bodies.personal_data import decrypt_registrations
 from veltrix.registration.bodies.registrations import Contact, check_contact
@@ -290,4 +289,4 @@ class CardPages:
 
 
 def _day(at_ms: int, zone: str, language: str) -> str:
-    return long_day(datetime.fromisoformat(local_time(at_ms, zone)).date(), language)
+    return long_day(local_day(at_ms, zone), language)

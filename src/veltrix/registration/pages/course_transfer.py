@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from datetime import datetime
 from typing import NamedTuple
-from zoneinfo import ZoneInfo
 
 from msgspec import UNSET
 
 from veltrix.domain.event import BankTransfer, EventSpec
 from veltrix.domain.payment_reference import payment_reference
 from veltrix.domain.registration import PaymentMethod
-from veltrix.formats import amount, calendar_day
+from veltrix.formats import amount, calendar_day, local_day
 from veltrix.registration.commands.dates_together import DateTogether, owed_together
 from veltrix.registration.pages.registration_view import grouped
 from veltrix.texts import texts
@@ -57,4 +55,4 @@ def transfer_view(dates: Sequence[DateTogether], language: str, now_ms: int) -> 
 
 def day_of(at_ms: int, spec: EventSpec, language: str) -> str:
     """The day of a moment where the event is."""
-    return calendar_day(datetime.fromtimestamp(at_ms / 1000, ZoneInfo(spec.time_zone)).date(), language)
+    return calendar_day(local_day(at_ms, spec.time_zone), language)

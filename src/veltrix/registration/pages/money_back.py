@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
+from datetime import date
 
 from msgspec import UNSET
 
 from veltrix.domain.registration import Money, MoneySource, Payment, PaymentMethod, Registration
-from veltrix.formats import amount, local_time
+from veltrix.formats import amount, local_day
 from veltrix.texts import texts
 
 
@@ -41,10 +42,10 @@ def coming_back(owed: Mapping[str, int], currency: str, language: str) -> str:
 
 def by_day(returned: Iterable[Money], zone: str) -> list[Money]:
     """What was sent back, with one sum for each way and day, at the time of its last part."""
-    sums = dict[tuple[MoneySource, str], Money]()
+    sums = dict[tuple[MoneySource, date], Money]()
     for each in sorted(returned, key=lambda part: part.at_ms or 0):
         if each.at_ms is not UNSET:
-            key = each.source, local_time(each.at_ms, zone)[:10]
+            key = each.source, local_day(each.at_ms, zone)
             before_minor = sums[key].amount_minor if key in sums else 0
             sums[key] = replace(each, amount_minor=before_minor + each.amount_minor)
     return list(sums.values())

@@ -6,9 +6,9 @@ from collections.abc import Sequence
 
 from msgspec import UNSET
 
-from veltrix.domain.registration import Registration
 from veltrix.formats import day_and_time, language_of, minute
 from veltrix.registration.commands.core import Core
+from veltrix.registration.commands.dates_together import was_paid
 from veltrix.registration.organizer.mail_trouble import MailTrouble, mail_trouble
 from veltrix.registration.pages.event_view import when
 from veltrix.registration.pages.letters import LetterLink, Letters, LetterText
@@ -58,7 +58,7 @@ class SeriesMails:
                 )
                 detail = " ".join(filter(None, (detail, _refund(each, language, now_ms))))
             links.append(LetterLink(each.link, words["series_mail_button"], title, detail))
-        refunds = any(each.refunds and _was_paid(each.registration) for each in dates)
+        refunds = any(each.refunds and was_paid(each.registration) for each in dates)
         text = LetterText(
             language,
             words[f"series_mail_{what.value}"].format(title=spec.title.best(language)),
@@ -67,11 +67,6 @@ class SeriesMails:
             links,
         )
         await self._letters.send(organizer, email, name, text, once=f"{once} series")
-
-
-def _was_paid(found: Registration) -> bool:
-    """Whether money came for it, also if that has gone back by now."""
-    return found.payment is not UNSET and bool(found.payment.paid_minor or found.payment.returned)
 
 
 def _refund(date: BookedDate, language: str, now_ms: int) -> str:

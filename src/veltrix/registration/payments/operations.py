@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from datetime import date, datetime
+from datetime import date
 from typing import Annotated, Final
-from zoneinfo import ZoneInfo
 
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
@@ -18,6 +17,7 @@ from veltrix.domain.registration import MoneySource, Registration
 from veltrix.domain.rules.version_6 import MONEY_SOURCES
 from veltrix.domain.rules.version_7 import VERSION_7
 from veltrix.domain.rules.version_8 import VERSION_8
+from veltrix.formats import local_day
 from veltrix.ports.access import Scope
 from veltrix.registration.bodies.registrations import check_line
 from veltrix.registration.bodies.responses import Changed
@@ -94,7 +94,7 @@ async def bank_day(core: Core, entry: CachedEvent, found: Registration, day: str
 
 
 def _day_at(entry: CachedEvent, at_ms: int) -> str:
-    return datetime.fromtimestamp(at_ms / 1000, ZoneInfo(entry.event.spec.time_zone)).date().isoformat()
+    return local_day(at_ms, entry.event.spec.time_zone).isoformat()
 
 
 def _is_day(text: str) -> bool:

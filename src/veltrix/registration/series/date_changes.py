@@ -9,10 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from dataclasses import replace
-from datetime import datetime
 from http import HTTPStatus
 from typing import Any, Final
-from zoneinfo import ZoneInfo
 
 import msgspec
 from msgspec import UNSET
@@ -35,6 +33,7 @@ from veltrix.domain.registration import (
 )
 from veltrix.domain.rules.bookings import BOOKINGS, is_incomplete
 from veltrix.domain.rules.version_8 import VERSION_8
+from veltrix.formats import local_day
 from veltrix.ports.queries import EventView, Filter
 from veltrix.registration.bodies.personal_data import RegistrationData, decrypt_registrations
 from veltrix.registration.bodies.registrations import Buyer, RegisterBody
@@ -270,13 +269,10 @@ class DateChanges:
         core, entry = self._core, await self._core.event_cache.find(to)
         if not await core.rules.adopted(entry.partition, VERSION_8):
             return []
-        zone, now_ms = ZoneInfo(entry.event.spec.time_zone), core.ports.clock.now_ms()
-
-        def day(at_ms: int) -> str:
-            return datetime.fromtimestamp(at_ms / 1000, zone).date().isoformat()
-
-        days = [each.day or day(each.at_ms or now_ms) for each in money_of(found)]
-        return ["" if each == day(now_ms) else each for each in days]
+        zone, now_ms = entry.event.spec.time_zone, core.ports.clock.now_ms()
+        today = local_day(now_ms, zone).isoformat()
+        days = [each.day or local_day(each.at_ms or now_ms, zone).isoformat() for each in money_of(found)]
+        return ["" if each == today else each for each in days]
 
     async def _carry(
         self, running: Running, found: Registration, money: Sequence[tuple[MoneySource, int, str]]
