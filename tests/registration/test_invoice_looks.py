@@ -63,5 +63,5 @@ async def test_a_buyer_abroad_reads_the_sellers_country():
             registration = await house.service.core.ports.queries.registration(made)
             [(invoice, texts)] = await house.service.invoices.read(registration)
             assert ("Germany" in sheet_of(invoice, texts).data["seller"]) == named
-            earlier = msgspec.structs.replace(texts, both_countries=False)
+            earlier = msgspec.structs.replace(texts, look=None)
             assert "Germany" not in sheet_of(invoice, earlier).data["seller"]

@@ -73,8 +73,7 @@ class InvoiceTexts(msgspec.Struct, omit_defaults=True):
     For an invoice that came with the order, `places` has them in the order of the tickets instead.
     `deductible`: a receipt says which part of the price is a gift. `at_door`: it is paid there.
     `paid_on` is the day of the last payment for a receipt; with `WITH_IT`, that of the first document.
-    `both_countries`: a buyer abroad reads the seller's country too. Documents of version 0.5 and before have
-    neither that nor a `look`.
+    Documents of version 0.5 and before have no `look`, and keep the words of their time.
     """
 
     seller: Party
@@ -88,7 +87,6 @@ class InvoiceTexts(msgspec.Struct, omit_defaults=True):
     places: list[str] = []
     at_door: bool = False
     paid_on: str = ""
-    both_countries: bool = False
     look: Look | None = None
 
 

@@ -324,5 +324,4 @@ def _texts(details: InvoiceDetails, buyer: Buyer, contact: str) -> InvoiceTexts:
         details.deductible,
         details.exempt,
         details.note,
-        both_countries=True,
     )

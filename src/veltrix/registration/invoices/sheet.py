@@ -48,7 +48,7 @@ class _Sheet:
     def drawing(self) -> Drawing:
         invoice, said, words = self._invoice, self._said, self._words
         kind, abroad = self._kind(), said.buyer.country != said.seller.country
-        seller = self._address(said.seller, with_country=abroad and said.both_countries)
+        seller = self._address(said.seller, with_country=abroad and said.look is not None)
         electronic = self.electronic()
         data: dict[str, Any] = {
             "title": f"{kind} {invoice.name}",

@@ -80,10 +80,10 @@ class PayPages:
     async def _opened(self, subject: Subject) -> Record[PaymentRecord] | None:
         """The payment that the button on this page has begun. It may be only for other dates."""
         organizer, payments = subject.entry.event.organizer, self._payments
+        if own := await payments.opened(organizer, subject.registration):
+            return own
         owed = await payments.purchases.owed_with(organizer, subject.registration, all_dates=True)
-        return await payments.opened(organizer, subject.registration) or await payments.opened(
-            organizer, owed[0]
-        )
+        return await payments.opened(organizer, owed[0])
 
     async def begin(
         self, call: Call, subject: Subject, request: Request, *, at_door: bool = False

@@ -260,9 +260,8 @@ class SeriesChanges:
         view = await self._core.ports.queries.event(date.event)
         if view is None:
             return False
-        cancelled = cancels and _cancelled_by_series(
-            view
-        )  # by an attempt that may not have returned the money
+        # An earlier attempt may have cancelled it, and not have returned the money.
+        cancelled = cancels and _cancelled_by_series(view)
         if view.event.status not in _CHANGES and not cancelled:
             return False
         state["before"].setdefault(date.event, view.event.spec.starts_local)
