@@ -260,6 +260,23 @@ async def corrected_later(house, first):
     return await invoices(house, first)
 
 
+async def looked_at(house, path):
+    """Ask for a change, and wait until the platform has seen it and leaves the booking alone for a while."""
+
+    async def document():
+        (found,) = await house.documents.due("booking", 2**52, 1)
+        return found
+
+    before, quiet_ms = await document(), house.clock.now_ms() + 60_000
+    assert (await house.organizer.post(path, json={})).status_code == 200
+
+    async def rests():
+        found = await document()
+        return found.version > before.version and found.due_ms >= quiet_ms
+
+    await eventually(rests)
+
+
 @pytest.mark.parametrize("what", ["given back", "called off"])
 async def test_a_course_that_ends_has_one_cancellation(monkeypatch, what):
     """Its dates end one after the other, and there are no invoices for what is left in between."""
@@ -268,7 +285,7 @@ async def test_a_course_that_ends_has_one_cancellation(monkeypatch, what):
         monkeypatch.setattr(limits, "INVOICE_QUIET_S", 60.0)
         paths = [f"/v1/events/{each}/cancel" for each in events]
         for path in paths if what == "called off" else [f"/v1/registrations/{first}/dates/cancel"]:
-            assert (await house.organizer.post(path, json={})).status_code == 200
+            await looked_at(house, path)
         assert await corrected_later(house, first) == [(False, 3 * CARD), (True, 3 * CARD)]
 
 
