@@ -1,4 +1,4 @@
-# Builds a release when a tag such as v0.6.0 is pushed: the files of `make release`, and the image for both
+# Builds a release when a tag such as v0.7.0 is pushed: the files of `make release`, and the image for both
 # architectures. The repository's variables REGISTRY and IMAGE say where the image goes, such as
 # registry.example.org and registry.example.org/events/veltrix.
 name: Release

@@ -12,7 +12,13 @@ import pytest
 from tests.cluster.running import Cluster, open_event, sound
 from tests.e2e.running import key_of, person, until
 
-RELEASES = {"0.5.0": "71786f79", "0.4.0": "faa9ed0c", "0.3.0": "8dbccd07", "0.1.0": "c2122e2"}
+RELEASES = {
+    "0.6.0": "4818f6e2",
+    "0.5.0": "71786f79",
+    "0.4.0": "faa9ed0c",
+    "0.3.0": "8dbccd07",
+    "0.1.0": "c2122e2",
+}
 PEOPLE_AT_ONCE = 3
 
 

@@ -13,7 +13,7 @@ from tests.docs.server.machine import build_wheel, needs_root, run_as_root
 from tests.docs.test_server import commands
 from tests.released.stored import RELEASES, Asked, unexplained
 
-RELEASE = "71786f79"  # 0.5.0
+RELEASE = "4818f6e2"  # 0.6.0
 SETTINGS = """
 [data]
 directory = "/var/lib/veltrix"
@@ -72,9 +72,9 @@ def test_the_last_release_is_updated_and_put_back(tmp_path):
     said = run_as_root(tmp_path, "\n".join(steps))
     before, after, back = [answers(tmp_path / f"{name}.json") for name in ("before", "after", "back")]
     assert [line.split()[1] for line in said.splitlines() if line.startswith("veltrix 0")] == [
-        "0.5.0",
         "0.6.0",
-        "0.5.0",
+        "0.7.0",
+        "0.6.0",
     ]
     assert "PASS" in said
     assert sum(answer.get("pages", []) != [] for answer in before.values() if isinstance(answer, dict)) > 0

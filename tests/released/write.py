@@ -1,6 +1,6 @@
 """Writes the folder of a release: what it offers first, and data that it stored, for later versions to open.
 
-`make released NAME=0.6.0` runs this on the commit of the release; commit the folder that it makes below
+`make released NAME=0.7.0` runs this on the commit of the release; commit the folder that it makes below
 tests/released. The data are made by using the platform (tests/filling): an embedded one, and a cluster on
 engines of its own.
 """
