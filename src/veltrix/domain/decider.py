@@ -32,7 +32,17 @@ from veltrix.domain.event import EventStatus
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.identifiers import arrival_number
 from veltrix.domain.outcomes import KEY_SEPARATOR, Decided, Decision, Outcome, Refusal
-from veltrix.domain.rules import door, events, since_4, until_3, version_6, version_7, version_8, version_9
+from veltrix.domain.rules import (
+    door,
+    events,
+    since_4,
+    until_3,
+    version_6,
+    version_7,
+    version_8,
+    version_9,
+    version_10,
+)
 from veltrix.domain.rules.context import Context, refused
 from veltrix.domain.rules.invoices import correct_invoice
 from veltrix.domain.seating import TICKETING, promotions
@@ -85,6 +95,7 @@ RULES: dict[int, dict[type[Command], Step]] = {
     version_7.VERSION_7: {**events.STEPS_2, **version_7.STEPS_7, **_ADOPTING, **_CORRECTING},
     version_8.VERSION_8: {**events.STEPS_2, **version_8.STEPS_8, **_ADOPTING, **_CORRECTING},
     version_9.VERSION_9: {**events.STEPS_2, **version_9.STEPS_9, **_ADOPTING, **_CORRECTING},
+    version_10.VERSION_10: {**events.STEPS_2, **version_10.STEPS_10, **_ADOPTING, **_CORRECTING},
 }
 """All rules versions that logs may contain. Add a new one, but never change or remove an old one."""
 
