@@ -49,6 +49,9 @@ async def test_a_paid_event_asks_what_buyers_must_know_before_it_opens():
         assert SELLER.items() <= branding.items()
         other = (await house.organizer.post("/v1/events", json=PAID | {"slug": "next"})).json()["id"]
         assert "Who sells" not in await ada.open(f"/console/events/{other}/opening")
+        assert 'value="yes" checked' not in ada.page.text
+        await house.organizer.patch(f"/v1/events/{other}", json={"returning_until": 24})
+        assert 'value="yes" checked' in await ada.open(f"/console/events/{other}/opening")
         assert (await house.organizer.post(f"/v1/events/{other}/open")).status_code == 200
 
 

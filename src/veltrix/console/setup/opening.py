@@ -98,6 +98,7 @@ class OpeningPages:
         known = _invoice_seller(details) | {
             "tax": _TAX if taxed else "",
             "percent": f"{taxed:g}" if taxed else "",
+            "returning": _returning(event),
             "returning_until": hours_of(event["returning_until"]),
             **steps_of(event),
         }
@@ -159,6 +160,13 @@ def _invoice_seller(details: dict[str, Any]) -> dict[str, str]:
     town = " ".join(filter(None, (details.get("postal_code"), details.get("city"))))
     address = ", ".join(filter(None, (details.get("street"), town)))
     return {"name": details.get("name", ""), "address": address}
+
+
+def _returning(event: dict[str, Any]) -> str:
+    """Whether tickets can be given back, if the settings say more about it than a new event's do."""
+    if not event["returning"]:
+        return "no"
+    return "yes" if event["refund_steps"] or event["returning_until"] is not None else ""
 
 
 def _usual_tax(event: dict[str, Any]) -> float:
