@@ -8,7 +8,7 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from tests.console.browsing import mails
-from tests.registration.house import a_house, notices_of, person, strong_key
+from tests.registration.house import EVENT, a_house, notices_of, person, strong_key
 from tests.registration.test_invoices import SELLER, invoiced, words
 from tests.registration.test_online_payment import begun, eventually
 from tests.registration.test_series import a_series, settled
@@ -327,6 +327,8 @@ async def test_no_card_is_sold_for_cancelled_dates():
             assert "No further dates are planned" in (await house.public.get(page)).text
         form = {"key": strong_key(), "name": "Bo", "email": "bo@example.org"}
         assert (await house.public.post(f"/e/{sale}", data=form)).status_code == 409
+        refused = await house.register(sale, person("Bo", category="visits-3"))
+        assert refused.status_code == 409, refused.text
 
 
 async def test_a_card_leads_to_all_dates():
@@ -426,3 +428,85 @@ async def test_a_card_for_practice_says_what_it_does_not_do():
         page = (await house.public.get(f"/r/{link}?lang=en&all=1")).text
         assert "3 of 3 visits left" in page
         assert ("It books no dates." in page, 'name="event"' in page) == (True, False)
+
+
+async def changed(house, series, **change):
+    """Change all later dates; the event that sells the cards afterwards."""
+    answer = await house.organizer.post(f"/v1/series/{series}/changes", json=change)
+    assert answer.is_success, answer.text
+    return await sale_of(house, series)
+
+
+async def sale_of(house, series):
+    """The event that sells the cards, once nothing changes any more."""
+    await settled(house, series)
+    sale = (await house.organizer.get(f"/v1/series/{series}/cards")).json()["event"]
+    return (await house.organizer.get(f"/v1/events/{sale}")).json()
+
+
+def evening(percent, *parts):
+    """A ticket for 20.00 with this VAT, and parts with their amounts and rates."""
+    parts = [{"title": "Clay", "amount_minor": amount, "tax_percent": rate} for amount, rate in parts]
+    price = {"amount_minor": 2000, "currency": "EUR"}
+    return [
+        {"key": "evening", "title": "Evening", "price": price, "tax_percent": percent, "tax_parts": parts}
+    ]
+
+
+def taxes(sale):
+    """The rate of the first card, and the amount and rate of each part."""
+    card = sale["categories"][0]
+    return card["tax_percent"], *((each["amount_minor"], each["tax_percent"]) for each in card["tax_parts"])
+
+
+@pytest.mark.parametrize("all_drafts", [True, False])
+async def test_a_card_for_drafts_is_sold_with_the_vat_that_they_open_with(all_drafts):
+    """Not before, when nobody has said what buyers must know."""
+    async with a_house() as house:
+        times = {"starts_at": "2031-03-18T19:00", "ends_at": "2031-03-18T21:00"}
+        body = EVENT | AT_DOOR | times | {"categories": evening(0)}
+        first = (await house.organizer.post("/v1/events", json=body)).json()["id"]
+        series = await a_series(house, event=first)
+        made = await house.organizer.post(f"/v1/series/{series}/cards", json=OFFER)
+        assert (made.json()["open"], (await sale_of(house, series))["status"]) == (False, "draft")
+        await house.organizer.patch(f"/v1/events/{first}", json={"categories": evening(19, (500, 7))})
+        await house.organizer.post(f"/v1/events/{first}/open")
+        if all_drafts:
+            await changed(house, series, event=first, what="open")
+        sale = await sale_of(house, series)
+        assert (sale["status"], taxes(sale)) == ("open", (19, (750, 7)))
+
+
+async def test_cards_follow_their_dates_unless_they_were_changed_by_hand():
+    """Whoever has one is not told, and keeps their invoice."""
+    async with a_house() as house:
+        await house.organizer.put("/v1/invoice-details", json=SELLER)
+        series, sale = await a_sale(house, categories=evening(19, (500, 7)))
+        first = (await dates_of(house, series))[0]["event"]
+        assert taxes(await sale_of(house, series)) == (19, (750, 7))
+        buyer = person("Ada", category="visits-3")
+        ada = (await house.register(sale, buyer)).json()["registration"]["id"]
+        await house.organizer.post(
+            f"/v1/registrations/{ada}/payments", json={"amount_minor": 3000, "source": "by_hand"}
+        )
+        await invoiced(house, ada)
+        account = {"account_holder": "Clay Club", "iban": "DE02120300000000202051"}
+        form = {"version": 2, "questions": [{"key": "level", "kind": "text", "label": "Your level"}]}
+        patch = {"title": "Clay", "categories": evening(7), "payment": {"transfer": account}, "form": form}
+        now = await changed(house, series, event=first, patch=patch)
+        assert (taxes(now), now["title"]["values"]["en"][:5]) == ((7,), "Clay:")
+        assert (now["payment"]["at_door"], now["payment"]["transfer"]["account_holder"]) == (
+            False,
+            "Clay Club",
+        )
+        assert [each["key"] for each in now["form"]["questions"]] == ["level", "begin"]
+        await house.organizer.patch(f"/v1/series/{series}", json={"rule": "FREQ=WEEKLY;COUNT=8"})
+        assert (await sale_of(house, series))["ends_at"] == "2031-05-06T19:00"
+        own = {"title": "Ten evenings", "categories": [now["categories"][0] | {"tax_percent": 10}]}
+        assert (await house.organizer.patch(f"/v1/events/{sale}", json=own)).is_success
+        now = await changed(house, series, event=first, patch={"title": "Wheel", "categories": evening(19)})
+        assert (taxes(now), now["title"]["values"]["en"]) == ((10,), "Ten evenings")
+        assert len((await house.organizer.get(f"/v1/registrations/{ada}/invoices")).json()["items"]) == 1
+        assert NoticeKind.EVENT_CHANGED not in await notices_of(house)
+        assert (await house.organizer.delete(f"/v1/series/{series}")).is_success
+        assert (await house.organizer.get(f"/v1/events/{sale}")).json()["status"] == "closed"

@@ -3,8 +3,7 @@ any ticket. It belongs to the series, and is none of its dates."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from datetime import timedelta
+from collections.abc import Mapping
 from typing import Annotated, Any, Final
 
 import msgspec
@@ -12,30 +11,27 @@ from msgspec import Meta
 
 from veltrix.domain import limits
 from veltrix.domain.cards import cards_of, state_of, visits_left, visits_of
-from veltrix.domain.event import EventStatus, OfSeries, QuestionKind, Text
-from veltrix.domain.languages import best_tag
+from veltrix.domain.event import EventStatus, OfSeries
 from veltrix.domain.registration import RegistrationStatus
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Filter
 from veltrix.registration.bodies.prices import PriceIn
 from veltrix.registration.bodies.responses import Price
-from veltrix.registration.cards.operations import BEGIN
+from veltrix.registration.cards.likeness import CardLikeness, fields_of_sale, tax_of_card
+from veltrix.registration.cards.words import in_all_languages, summary_of_card
 from veltrix.registration.commands.core import Core
 from veltrix.registration.http.operations import EVENTS, Operation, Shape
 from veltrix.registration.http.problems import FaultAt, Problem, invalid_body
 from veltrix.registration.http.requests import Answer, Call, json_answer
 from veltrix.registration.organizer.jobs import Jobs, JobStatus, Running
 from veltrix.registration.records.brandings import StoredBranding
-from veltrix.registration.series.maker import SeriesMaker, key_of, now_there, title_of
-from veltrix.registration.series.records import Series
-from veltrix.registration.series.rules import LOCAL, ends
-from veltrix.texts import LANGUAGES, texts
+from veltrix.registration.series.maker import SeriesMaker, key_of, now_there
+from veltrix.registration.series.records import CardModel, Series
+from veltrix.registration.series.rules import LOCAL
 
 KIND: Final = "series-card"
 _POOL: Final = "cards"
 _CARDS_MAX: Final = 100_000
-_YEARS: Final = timedelta(days=5 * 365)
-"""How long cards for a series without an end are sold."""
 _SLUGS_TRIED: Final = 20
 _TAKEN: Final = ("slug_taken", "key_reused")
 
@@ -62,7 +58,7 @@ class OfferedCard(msgspec.Struct):
 
 class CardSaleOut(msgspec.Struct):
     """The cards of a series. `event` sells them, on its page `url`; both are null before the first offer. The
-    numbers are those of all cards that somebody has."""
+    numbers are those of all cards that somebody has. `open`: people can buy one now."""
 
     event: str | None
     url: str | None
@@ -71,6 +67,7 @@ class CardSaleOut(msgspec.Struct):
     visits: int
     used: int
     left: int
+    open: bool = False
 
 
 _decoder = msgspec.json.Decoder(CardOffer)
@@ -84,6 +81,7 @@ class CardSales:
         self._jobs = jobs
         self._store = maker.store
         self._requests = maker.requests
+        self._likeness = CardLikeness(core, jobs, maker)
         jobs.add_kind(KIND, self.step)
 
     @Operation(
@@ -111,7 +109,7 @@ class CardSales:
         "Sell a card with several visits",
         EVENTS,
         "People buy it once, and choose the dates later. The first card of a series makes an event that "
-        "sells them, with the ways to pay of the series.",
+        "sells them while dates are open, with their VAT and their ways to pay.",
         scope=Scope.WRITE,
         by_event=True,
         keyed=True,
@@ -125,14 +123,12 @@ class CardSales:
         body = await call.json(_decoder, self._core.settings.body_max_bytes)
         organizer, series_id = call.organizer_key.organizer, call.params["series"]
         series = (await self._store.find(organizer, series_id)).value
-        tickets = {
-            each["key"]: each for each in series.template["categories"] if each.get("addon_to") is None
-        }
-        ticket = tickets.get(body.ticket or next(iter(tickets)))
-        if ticket is None:
+        tickets = (await self._likeness.model(series)).tickets
+        ticket = body.ticket or next(iter(tickets))
+        if ticket not in tickets:
             raise invalid_body(FaultAt("/ticket", "no_choice"))
-        tax_percent = ticket.get("tax_percent", 0)
-        order = {"series": series_id, "ticket": ticket["key"], "tax_percent": tax_percent} | {
+        tax = tax_of_card(tickets[ticket], body.price.amount_minor)
+        order = {"series": series_id, "ticket": ticket, **tax} | {
             name: msgspec.to_builtins(getattr(body, name)) for name in ("visits", "months", "price")
         }
         once = call.idempotency_key() or self._core.random_bytes.token(16).hex()
@@ -151,7 +147,7 @@ class CardSales:
         made = CardSaleOut(None, None, [], 0, 0, 0, 0)
         if view is None:
             return made
-        spec = view.event.spec
+        spec, made.open = view.event.spec, view.event.status is EventStatus.OPEN
         made.event, made.url = (
             view.event.id,
             f"{self._core.settings.base_url}/e/{view.event.organizer}/{spec.slug}",
@@ -184,12 +180,13 @@ class CardSales:
         series = (await self._store.find(organizer, order["series"])).value
         view = await self._core.ports.queries.event(series.card) if series.card else None
         if view is None or view.event.status in (EventStatus.CANCELLED, EventStatus.ENDED):
-            event = await self._created(running, order["series"], series)
+            model = await self._likeness.model(series)
+            event = await self._created(running, order["series"], series, model)
 
             def change(now: Series) -> Series:
-                return msgspec.structs.replace(now, card=event)
+                return msgspec.structs.replace(now, card=event, card_model=model)
 
-            await self._store.change(organizer, order["series"], change)
+            await self._likeness.follow(await self._store.change(organizer, order["series"], change))
             return None
         category = _category(series, order, f"visits-{order['visits']}-{running.id[-6:]}")
         if view.event.spec.category(category["key"]) is None:
@@ -201,9 +198,9 @@ class CardSales:
             )
         return None
 
-    async def _created(self, running: Running, series_id: str, series: Series) -> str:
+    async def _created(self, running: Running, series_id: str, series: Series, model: CardModel) -> str:
         """A new event that sells the first card."""
-        body = self._body(series, running.job.order)
+        body = self._body(series, model, running.job.order)
         slug = f"{body['slug'][: limits.SLUG_MAX_CHARS - len('-card-00')]}-card"
         for turn in range(_SLUGS_TRIED):
             wanted = slug if not turn else f"{slug}-{turn + 1}"
@@ -219,78 +216,37 @@ class CardSales:
             event: str = made["id"]
             look = StoredBranding(same_as=series_id)
             await self._core.brandings.save(running.organizer, event, look)
-            await self._requests.ask(running, "POST", f"/v1/events/{event}/open", key="open")
+            if model.on_sale:
+                await self._requests.ask(running, "POST", f"/v1/events/{event}/open", key="open")
             return event
         raise Problem("slug_taken")
 
-    def _body(self, series: Series, order: Mapping[str, Any]) -> dict[str, Any]:
-        """The request for the event. It asks what the dates ask, so that nobody has to answer again for
-        each."""
-        template, now = series.template, now_there(series, self._core.ports.clock.now_ms())
-        last = max((each.starts for each in series.dates), default="")
-        until = f"{now + _YEARS:{LOCAL}}"
-        if ends(series.calendar, series.zone) and last > f"{now:{LOCAL}}":
-            until = last
-        form = template.get("form") or {}
-        questions = [each for each in form.get("questions", ()) if not each.get("categories")]
-        begin = {"key": BEGIN, "kind": QuestionKind.BOOLEAN.value, "label": _words(lambda t: t["begin"])}
-        payment = template.get("payment") or {"at_door": True}
-        if payment.get("transfer") or payment.get("online"):  # a card is used before anybody comes
-            payment = payment | {"at_door": False}
-        return {
-            "slug": template["slug"],
-            "title": _title(Text(**title_of(template))),
-            "description": _words(lambda t: t["about"]),
+    def _body(self, series: Series, model: CardModel, order: Mapping[str, Any]) -> dict[str, Any]:
+        """The request for the event."""
+        now = f"{now_there(series, self._core.ports.clock.now_ms()):{LOCAL}}"
+        return fields_of_sale(model, now) | {
+            "slug": series.template["slug"],
+            "description": in_all_languages("about"),
             "time_zone": series.zone,
-            "starts_at": f"{now:{LOCAL}}",
-            "ends_at": until,
+            "starts_at": now,
             "pools": [{"key": _POOL, "capacity": _CARDS_MAX}],
             "categories": [_category(series, order, f"visits-{order['visits']}")],
             "seats_per_registration": 1,
-            "payment": payment,
             "passing_on": False,
             "returning": False,
             "reminders": [],
-            "languages": template.get("languages") or [],
-            "form": {"questions": [*questions, begin]},
         }
 
 
-def _title(series: Text) -> dict[str, Any]:
-    """The title of the event: in the languages of the series' title, and in all others that pages have."""
-    tags = [*series.values, *(each for each in LANGUAGES if best_tag((each,), series.values) is None)]
-    values = {tag: _of(tag)["title"].format(title=series.best(tag)) for tag in tags}
-    return {"default": series.default, "values": values}
-
-
 def _category(series: Series, order: Mapping[str, Any], key: str) -> dict[str, Any]:
-    """The category that a card is sold as. It names the ticket of its visits, if there are several kinds."""
-    terms, ticket = {name: order[name] for name in ("visits", "months", "ticket")}, order["ticket"]
-    name, months = series.ticket_name(ticket), order["months"]
-    summary = {
-        each: _of(each)["summary"].format(months=months)
-        if name is None
-        else _of(each)["summary_of"].format(months=months, ticket=name.best(each))
-        for each in LANGUAGES
-    }
+    """The category that a card is sold as."""
     return {
         "key": key,
-        "title": _words(lambda t: t["kind"].format(visits=order["visits"])),
-        "summary": {"default": LANGUAGES[0], "values": summary},
+        "title": in_all_languages("kind", visits=order["visits"]),
+        "summary": summary_of_card(order["months"], series.ticket_name(order["ticket"])),
         "price": order["price"],
         "tax_percent": order["tax_percent"],
+        "tax_parts": order.get("tax_parts", []),
         "pools": [_POOL],
-        "card": terms,
+        "card": {name: order[name] for name in ("visits", "months", "ticket")},
     }
-
-
-def _of(language: str) -> Mapping[str, str]:
-    """What is written about cards, for readers of a language."""
-    known = language.partition("-")[0]
-    words: Mapping[str, str] = texts(known if known in LANGUAGES else LANGUAGES[0], "series")["card"]
-    return words
-
-
-def _words(chosen: Callable[[Mapping[str, str]], str]) -> dict[str, Any]:
-    """A text in every language."""
-    return {"default": LANGUAGES[0], "values": {each: chosen(_of(each)) for each in LANGUAGES}}

@@ -346,7 +346,10 @@ class Events:
     @_status_operation("open", "Open or reopen registration")
     async def open(self, call: Call) -> Answer:
         """Open a draft, or reopen a closed event."""
-        return await self._command(call, "open", OpenEvent())
+        core, answer = self._core, await self._command(call, "open", OpenEvent())
+        if core.date_changed is not None and answer.status == 200:
+            await core.date_changed((await owned(core, call)).event)
+        return answer
 
     @_status_operation("close", "Close registration")
     async def close(self, call: Call) -> Answer:

@@ -448,7 +448,7 @@ def _for_reader(
         returning = returning_terms(spec, language, now_ms, call.course)
         shown = shown._replace(closed=closed, returning=returning)
     if call.few_dates == 0:
-        shown = shown._replace(closed=shown.closed or texts(language, "pages")["card_no_more"])
+        shown = shown._replace(closed=texts(language, "pages")["card_no_more"])
     if call.caution == NOT_SET_UP:
         ways = [each for each in shown.ways_to_pay if each.value != PaymentMethod.ONLINE]
         shown = shown._replace(ways_to_pay=ways)

@@ -251,7 +251,7 @@ class SeriesChanges:
             opens = now.open or order["what"] == What.OPEN
             return msgspec.structs.replace(now, template=template, dates=dates, open=opens)
 
-        await self._store.change(running.organizer, order["series"], change)
+        await self._maker.dates_changed(await self._store.change(running.organizer, order["series"], change))
 
     async def _one(self, running: Running, series: Series, date: SeriesDate) -> bool:
         """Change, open or cancel one date; False if that is not possible any more."""

@@ -8,7 +8,7 @@ is due: every registration process looks for such series.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import partial
 from typing import Any, Final
@@ -84,6 +84,7 @@ class SeriesMaker:
         self._core = core
         self._jobs = jobs
         self.requests = self._requests = JobRequests(core, jobs, router)
+        self.follow_with_cards: Callable[[Record[Series]], Awaitable[None]] | None = None
         jobs.add_kind(KIND, self.step)
         core.date_changed = self._changed
 
@@ -120,6 +121,13 @@ class SeriesMaker:
             order = {"series": record.id, "tidy": tidy}
             once = f"{record.id} {changed.document.version}"
             await self._jobs.start(key_of(organizer, record.id), KIND, order, once=once)
+        if changed is not None:
+            await self.dates_changed(changed)
+
+    async def dates_changed(self, record: Record[Series]) -> None:
+        """Let the cards of a series have what is new about its dates."""
+        if self.follow_with_cards is not None:
+            await self.follow_with_cards(record)
 
     async def _warned(self, organizer: str, series_id: str, series: Series, now_ms: int) -> Series:
         """Warn the organizer of dates that too few have booked, once of each."""
@@ -138,12 +146,17 @@ class SeriesMaker:
         return msgspec.structs.replace(series, warned=[*series.warned, *few][-limits.SERIES_DATES_MAX :])
 
     async def _changed(self, event: Event) -> None:
-        """Remember when a date begins that somebody moved, or that it is cancelled."""
+        """Remember when a date begins that somebody moved, or that it is cancelled. Cards follow, also when
+        it was opened."""
         series = event.spec.series
         found = None if series is None else await self._store.records.get(event.organizer, series.id)
         date = None if found is None else found.value.of_event(event.id)
-        if found is not None and date is not None and date.like(event) != date:
+        if found is None or date is None:
+            return
+        if date.like(event) != date:
             await self.change_date(event.organizer, found.id, date.number, lambda each: each.like(event))
+            found = await self._store.find(event.organizer, found.id)
+        await self.dates_changed(found)
 
     async def change_date(
         self, organizer: str, series_id: str, number: int, change: Callable[[SeriesDate], SeriesDate]

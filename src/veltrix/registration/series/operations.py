@@ -8,6 +8,7 @@ from typing import Any, Final
 import msgspec
 
 from veltrix.domain import limits
+from veltrix.domain.commands import CloseEvent
 from veltrix.domain.event import EventStatus
 from veltrix.domain.identifiers import EVENT, SERIES, command_id, is_id
 from veltrix.merging import merge_patch
@@ -20,6 +21,7 @@ from veltrix.registration.http.cursors import page_size, read_cursor, write_curs
 from veltrix.registration.http.operations import CURSOR, EVENTS, LIMIT, Operation, Param, Shape
 from veltrix.registration.http.problems import FaultAt, Problem, invalid_body, invalid_query
 from veltrix.registration.http.requests import Answer, Call, fault_of, json_answer, whole_to_int
+from veltrix.registration.organizer.system_commands import SystemCommands
 from veltrix.registration.records.records import Record
 from veltrix.registration.series.bodies import (
     SeriesDatePage,
@@ -205,7 +207,7 @@ class SeriesOperations:
         "deleteSeries",
         "Dissolve a series",
         EVENTS,
-        "Its events stay, as single events.",
+        "Its events stay, as single events. Cards for it are sold no more.",
         scope=Scope.WRITE,
         by_event=True,
         answers={204: None},
@@ -215,9 +217,18 @@ class SeriesOperations:
         """Forget a series."""
         call.query()
         organizer, series = call.organizer_key.organizer, call.params["series"]
-        await self._store.find(organizer, series)
+        await self._stop_selling((await self._store.find(organizer, series)).value.card)
         await self._store.remove(organizer, series)
         return Answer(204)
+
+    async def _stop_selling(self, sale: str) -> None:
+        """Close the event that sells cards, if there is one. Raises `Problem`."""
+        view = await self._core.ports.queries.event(sale) if sale else None
+        if view is None or view.event.status is not EventStatus.OPEN:
+            return
+        entry, once = await self._core.event_cache.latest(sale), f"dissolve/{view.event.version}"
+        if await SystemCommands(self._core).settled(entry, CloseEvent(), "series", once) is None:
+            raise Problem("overloaded").retry_after(5)
 
     @Operation(
         "GET",

@@ -69,14 +69,25 @@ class Warn(msgspec.Struct, forbid_unknown_fields=True):
     days: Annotated[int, Meta(ge=1, le=limits.SERIES_WARN_DAYS_MAX)]
 
 
+class CardModel(msgspec.Struct):
+    """What the event that sells cards takes from the dates: some `fields` of its request, the price and VAT
+    of the `tickets` by their keys, when the `last` date begins, if there is one, and whether any is sold
+    alone."""
+
+    fields: dict[str, Any]
+    tickets: dict[str, dict[str, Any]]
+    last: str
+    on_sale: bool
+
+
 class Series(msgspec.Struct):
     """A series. New dates are made as `template` says, the request for an event at the time `model` of the
     calendar. The branding of its id is that of all its dates.
 
     `open`: new dates take registrations at once. `changeable_until`: so many hours before the start, people
     can change to another date; None is never. `warned` are the numbers of dates that nobody is warned of
-    again. `card` is the event that sells cards for the dates. `only_together`: the public books all
-    dates, or none.
+    again. `card` is the event that sells cards for the dates; it was made like `card_model`, which has
+    changed `card_changes` times. `only_together`: the public books all dates, or none.
     """
 
     template: dict[str, Any]
@@ -90,6 +101,8 @@ class Series(msgspec.Struct):
     warned: list[int] = []
     card: str = ""
     only_together: bool = False
+    card_model: CardModel | None = None
+    card_changes: int = 0
 
     @property
     def zone(self) -> str:
