@@ -2,6 +2,7 @@
 
 import re
 from html import unescape
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -453,3 +454,15 @@ async def test_a_date_that_ended_with_others_does_not_say_that_they_stay():
             assert (await house.organizer.post(path, json={}, headers=key)).is_success
             said.append("You keep the others." in (await house.public.get(f"/r/{each['link']}")).text)
         assert said == [True, False]
+
+
+async def test_booking_a_course_reads_each_date_a_few_times(monkeypatch):
+    """Not once for every other date."""
+    async with a_house() as house:
+        series = await a_series(house, rule="FREQ=DAILY;COUNT=40", only_together=True)
+        events = [each["event"] for each in await dates_of(house, series)]
+        queries = house.service.core.ports.queries
+        read = AsyncMock(wraps=queries.event)
+        monkeypatch.setattr(queries, "event", read)
+        assert (await book(house, booking(events))).status_code == 200
+        assert len(events) == 40 < read.await_count < 10 * 40

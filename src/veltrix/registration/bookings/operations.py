@@ -183,7 +183,6 @@ class BookingOperations:
 
     async def _entries(self, call: Call, body: BookingBody) -> list[CachedEvent]:
         """The events, all of one organizer. Raises `Problem`."""
-        core = self._core
         entries = [await self._core.event_cache.find(each.event) for each in body.dates]
         organizer = entries[0].event.organizer
         if call.key is not None:
@@ -201,13 +200,20 @@ class BookingOperations:
             seen.add(date.event)
         if faults:
             raise invalid_body(*faults)
-        for entry in () if call.key is not None else entries:
-            together = core.sold_together
-            if together is not None and not seen.issuperset(await together(entry.event)):
-                raise Problem("only_together")
+        if call.key is None:
+            await self._require_whole(entries)
         for entry in entries:
             self._core.gateway.admit(entry.partition, entry.event.id, newcomer=True)
         return entries
+
+    async def _require_whole(self, entries: list[CachedEvent]) -> None:
+        """Raise `Problem` if these events are only a part of a course."""
+        together, whole = self._core.sold_together, set[str]()
+        for entry in entries:
+            if together is not None and entry.event.id not in whole:
+                whole.update(await together(entry.event))
+        if not whole <= {each.event.id for each in entries}:
+            raise Problem("only_together")
 
     async def _envelope(
         self, call: Call, request: Request, entry: CachedEvent, body: BookingBody, index: int, booking: str

@@ -6,6 +6,7 @@ from __future__ import annotations
 import base64
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
+from typing import Protocol
 
 import msgspec
 
@@ -64,6 +65,13 @@ canonical = msgspec.json.Encoder(order="deterministic").encode
 """Encodes a request body in canonical form: without white space, keys sorted."""
 
 
+class SoldTogether(Protocol):
+    """Finds the dates of a course."""
+
+    async def __call__(self, event: Event, *, most: int = 0) -> Mapping[str, Event]:
+        """All of them by id, or the `most` earliest."""
+
+
 @dataclass(slots=True)
 class Request:
     """What a command's id is computed from. `made_key`: the server generated the Idempotency-Key."""
@@ -97,7 +105,7 @@ class RandomBytes:
 class Core:
     """The shared parts of one registration process."""
 
-    sold_together: Callable[[Event], Awaitable[Mapping[str, Event]]] | None = None
+    sold_together: SoldTogether | None = None
     """The events that the public books only together with this one, by id; see `is_alone`."""
 
     expect_visit: Callable[[str, Registration], Awaitable[None]] | None = None
@@ -226,17 +234,16 @@ class Core:
 
     async def is_alone(self, event: Event) -> bool:
         """Whether the public can book or give back an event alone. Some series are sold only as a whole."""
-        return not await self.course_of(event)
+        return await self.first_of_course(event) is None
 
-    async def course_of(self, event: Event) -> Sequence[Event]:
-        """All dates of a course that is sold only as a whole, the first one first; none if this event is sold
-        alone."""
+    async def first_of_course(self, event: Event) -> Event | None:
+        """The first date of a course that is sold only as a whole; None if this event is sold alone."""
         if event.spec.series is None or self.sold_together is None:
-            return ()
-        found = await self.sold_together(event)
+            return None
+        found = await self.sold_together(event, most=2)
         if not found.keys() - {event.id}:
-            return ()
-        return sorted(found.values(), key=lambda each: each.spec.starts_ms())
+            return None
+        return min(found.values(), key=lambda each: each.spec.starts_ms())
 
     async def takes_money(self, event: Event) -> bool:
         """Whether people can pay for real tickets of an event online now."""

@@ -334,8 +334,8 @@ class EventPages:
         await self._pages.brand(call, view.event.organizer, view.event.id)
         details = await self._details.offered(view.event.organizer)
         call.invoices = None if details is None else (details.country, details.receipts)
-        course = await self._core.course_of(view.event)
-        call.course = Course.beginning_with(course[0].spec) if course else None
+        first = await self._core.first_of_course(view.event)
+        call.course = None if first is None else Course.beginning_with(first.spec)
         call.few_dates = await self._lists.series.few_dates(view.event)
         terms = view.event.spec.payment
         if terms is not None and terms.online is not None:

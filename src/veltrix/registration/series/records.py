@@ -172,16 +172,18 @@ class SeriesStore:
         dates = {each.event: record.id for record in found for each in record.value.dates if each.event}
         return dates | {record.value.card: record.id for record in found if record.value.card}
 
-    async def sold_together(self, event: Event) -> Mapping[str, Event]:
+    async def sold_together(self, event: Event, *, most: int = 0) -> Mapping[str, Event]:
         """The events of all dates that the public books only together with this one, by id; none if it is
         sold alone. Those to come that are drafts count too, so that nobody gets half a course, and one that
-        is not made yet stands for itself under no id."""
+        is not made yet stands for itself under no id. With `most`, only the earliest are read."""
         of_series = event.spec.series
         series = None if of_series is None else await self.recent(event.organizer, of_series.id)
         if series is None or not series.only_together or series.of_event(event.id) is None:
             return {}
         now_ms, found = self._core.ports.clock.now_ms(), dict[str, Event]()
-        for each in series.dates:
+        for each in sorted(series.dates, key=lambda date: date.starts):
+            if most and len(found) == most:
+                break
             if each.left_out:
                 continue
             if not each.event:
