@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from typing import Any, Final
 
 from veltrix.console.common.events import is_paid
 from veltrix.console.common.forms import new_key
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.setup.later_values import new_values
+from veltrix.formats import amount
 from veltrix.ports.access import Scope
 from veltrix.registration.http.problems import Problem
 from veltrix.registration.http.requests import Answer
@@ -49,6 +51,8 @@ class LaterDatePages:
         path, what = f"/v1/series/{visitor.call.params['series']}", _what(fields)
         event: dict[str, Any] = await visitor.api.get(f"/v1/events/{fields.get('event', '')}")
         found = await visitor.api.get(f"{path}/changes", event=event["id"], what=what)
+        paid = is_paid(event)
+        back, unsent = await _going_back(visitor, found["dates"]) if what == "cancel" and paid else ("", "")
         return visitor.page(
             "later_dates.html",
             problem,
@@ -58,7 +62,9 @@ class LaterDatePages:
             found=found,
             fields=fields,
             new=new_values(visitor, event, found),
-            paid=any(each["price"]["amount_minor"] for each in event["categories"]),
+            paid=paid,
+            back=back,
+            unsent=unsent,
             key=new_key(visitor),
         )
 
@@ -70,6 +76,25 @@ async def change_dates(visitor: Visitor, series: str, fields: Fields) -> Answer:
     body = {"event": fields.get("event", ""), "what": _what(fields), "also": also, "refund": refund}
     await visitor.api.post(f"/v1/series/{series}/changes", body, key=fields.get("key", ""))
     return visitor.go(f"/console/series/{series}", f"later_{body['what']}")
+
+
+async def _going_back(visitor: Visitor, dates: list[dict[str, Any]]) -> tuple[str, str]:
+    """What goes back if these dates are cancelled, and what cannot be sent. Both are empty while a date is
+    still being counted."""
+    back, unsent = Counter[str](), Counter[str]()
+    for path in (f"/v1/events/{each['event']}" for each in dates if each["event"]):
+        summary = await visitor.api.get(f"{path}/summary")
+        if not summary["complete"]:
+            return "", ""
+        if (sums := summary["payments"]) and sums["payers"]:
+            unsent_minor = (await visitor.api.get(f"{path}/unsent-refunds"))["unsent_minor"]
+            back[sums["currency"]] += sums["returnable_minor"] - unsent_minor
+            unsent[sums["currency"]] += unsent_minor
+
+    def shown(sums: Counter[str]) -> str:
+        return " + ".join(amount(minor, currency, visitor.language) for currency, minor in (+sums).items())
+
+    return shown(back), shown(unsent)
 
 
 def _what(fields: Fields) -> str:

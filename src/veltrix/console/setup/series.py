@@ -8,7 +8,7 @@ from typing import Any, Final
 from zoneinfo import ZoneInfo
 
 from veltrix.console.common.course_prices import events_of_course, prices_for
-from veltrix.console.common.events import event_of, practises
+from veltrix.console.common.events import event_of, is_paid, practises
 from veltrix.console.common.forms import new_key, price_of
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.setup.series_calendar import Planned, fields_of, planned, rule_of
@@ -94,7 +94,7 @@ class SeriesPages:
         return await self._overview(visitor, {"visits": "10", "months": "12"})
 
     async def _overview(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> Answer:
-        """The page, with the form to sell a card."""
+        """The page, with the form to sell a card. The money of many dates is added up only on request."""
         series, given = await _series_of(visitor), parameters(visitor.call.scope)
         today = f"{self._now(series):%Y-%m-%d}"
         month = month_of(given.get("month", ""), (series["next_at"] or today)[:7])
@@ -117,6 +117,8 @@ class SeriesPages:
         usual = as_moved(
             _calendar_of(series), ((each["planned_at"], each["starts_at"]) for each in rows["items"])
         )
+        adds_up = "money" in given or len((await visitor.api.get(path, limit=_ROWS + 1))["items"]) <= _ROWS
+        sums = (await visitor.api.get(f"/v1/series/{series['id']}/money"))["items"] if adds_up else None
         return visitor.page(
             "series.html",
             problem,
@@ -125,6 +127,8 @@ class SeriesPages:
             cards=await visitor.api.get(f"/v1/series/{series['id']}/cards"),
             tickets=[] if series["only_together"] else tickets,  # a card would buy a part of a course
             series=series,
+            sums=sums,
+            event_costs=is_paid(event),
             practising=dated is not None and await practises(visitor, event),
             draft=draft and draft["event"],
             rule=calendar_text(usual, visitor.language),

@@ -20,6 +20,7 @@ from veltrix.registration.organizer.jobs import Jobs
 from veltrix.registration.pages.tickets_again import ask_for_tickets
 from veltrix.registration.registrations.exports import Exports
 from veltrix.registration.series.exports import SeriesExports
+from veltrix.registration.series.money import SeriesMoney
 
 
 def job_handlers(
@@ -43,5 +44,6 @@ def job_handlers(
         BulkActions(core, jobs, reports, requests, people, send, read_unsent),
         ExportJobs(core, jobs, files, exports, people),
         SeriesExports(core, exports, isolation),
+        SeriesMoney(core),
         ImportJobs(core, jobs, files, reports, requests, isolation),
     ]

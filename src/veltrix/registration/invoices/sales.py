@@ -7,17 +7,20 @@ The rest is owed back, and is the first that a refund takes.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from types import MappingProxyType
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from msgspec import UNSET
 
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.invoicing import sold_by_rate
-from veltrix.domain.registration import Money, Registration, RegistrationStatus
+from veltrix.domain.registration import Money, MoneySource, Registration, RegistrationStatus
 from veltrix.formats import local_day
+
+_TOGETHER_MS: Final = 60_000
+"""The parts of a payment without a reference are known by being recorded within this time."""
 
 
 class Movement(NamedTuple):
@@ -81,6 +84,24 @@ def with_sales(event: Event, found: Registration, history: Sequence[Registration
             after = _after_payment(sold, there_minor, since)
         yield each._replace(sold={rate: after[rate] - sold[rate] for rate in sorted({*after, *sold})})
         sold = after
+
+
+def as_on_the_account(movements: Iterable[Movement]) -> list[Movement]:
+    """The movements, with one for an amount that several dates of a booking shared: that of the first date.
+    A provider returns money for each date by itself."""
+    found, places = list[Movement](), dict[tuple[object, ...], int]()
+    for each in movements:
+        booking, currency = each.registration.booking, each.registration.seats[0].currency
+        key = booking, each.day, each.source, each.reference, currency, each.amount_minor > 0
+        at = places.get(key)
+        alone = booking is UNSET or (each.source == MoneySource.PROVIDER and each.amount_minor < 0)
+        if alone or at is None or (not each.reference and abs(each.at_ms - found[at].at_ms) > _TOGETHER_MS):
+            places[key] = len(found)
+            found.append(each)
+            continue
+        first = min(found[at], each, key=lambda one: one.event.spec.starts_ms())
+        found[at] = first._replace(amount_minor=found[at].amount_minor + each.amount_minor)
+    return found
 
 
 def _present(event: Event, found: Registration) -> _Charge:

@@ -9,7 +9,7 @@ from veltrix.domain.invoicing import rate_sums
 from veltrix.domain.payment_reference import payment_reference
 from veltrix.registration.invoices.content import gift_minor
 from veltrix.registration.invoices.month import Document, Month
-from veltrix.registration.invoices.sales import Movement
+from veltrix.registration.invoices.sales import Movement, as_on_the_account
 from veltrix.registration.organizer.job_operations import OpenInvoice
 from veltrix.registration.spreadsheets.xlsx_export import Sheet
 from veltrix.registration.spreadsheets.xlsx_writer import Column, Kind, WriteOrder
@@ -49,7 +49,8 @@ def sheets_of(month: Month, language: str) -> Iterator[Sheet]:
         return Sheet(WriteOrder(made, "UTC", title=words[title]), _once(rows))
 
     yield sheet("documents", _DOCUMENTS, [row for each in month.documents for row in _rows(each, language)])
-    yield sheet("money", _MONEY, [_row(each, month, language, payments) for each in month.movements])
+    moved = as_on_the_account(month.movements)
+    yield sheet("money", _MONEY, [_row(each, month, language, payments) for each in moved])
     taxes = [
         [
             words[f"{of}_taxes"],
