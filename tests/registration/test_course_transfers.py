@@ -94,7 +94,7 @@ async def test_a_banks_file_pays_for_all_dates_once():
 
 
 async def test_a_course_that_is_given_back_has_one_sum_and_one_account():
-    """Also if only a part was paid, and when the refund of the first date is in a file or sent."""
+    """Also if only a part was paid, and when the refund is in a file or sent."""
     async with a_school() as house:
         rules = {"returning": True, "refund_steps": [{"hours": 0, "percent": 50}]}
         own, ids, desk = await booked(house, rules)
@@ -102,11 +102,11 @@ async def test_a_course_that_is_given_back_has_one_sum_and_one_account():
         own = own.partition("?")[0]
         await house.public.post(f"{own}/dates/cancel", data={"key": strong_key()})
         page = (await house.public.get(own)).text
-        assert sums(page) == {"The organizer keeps": "€47.50", "Paid": "€85.00", "You get back": "€37.50"}
+        assert sums(page) == {"The organizer keeps": "€75.00", "Paid": "€85.00", "You get back": "€10.00"}
 
         account = {"account_holder": "Ada Lovelace", "iban": "DE02120300000000202051"}
         assert (await house.public.post(f"{own}/refund-account", data=account)).status_code == 303
-        for each in ids[:3]:
+        for each in ids[:4]:
             known = await house.organizer.get(f"/v1/registrations/{each}/refund-account")
             assert account["iban"] in known.text
 
@@ -115,8 +115,7 @@ async def test_a_course_that_is_given_back_has_one_sum_and_one_account():
         assert "cannot be changed any more" in (await house.public.get(own)).text
         assert (await house.organizer.post(f"{files}/{file}/sent")).is_success
         page = (await house.public.get(own)).text
-        assert (sums(page)["Sent back"], sums(page)["You get back"]) == ("€12.50", "€25.00")
-        assert "to the account DE02 … 2051" in page
+        assert (sums(page)["Sent back"], sums(page).get("You get back")) == ("€10.00", None)
 
 
 async def test_the_page_names_each_way_in_which_a_course_comes_back():
@@ -184,13 +183,13 @@ async def test_a_transfer_has_the_day_of_the_bank(text):
             assert [money.get("day") for money in found["payment"]["money"]] == ["2031-01-04"]
 
 
-async def test_the_books_name_the_invoice_with_the_money_of_every_date():
+async def test_the_books_name_the_invoice_with_the_money_of_all_dates():
     """It is stored with the first one."""
     async with a_school() as house:
         own, _, desk = await booked(house, invoice="true")
         await desk.send(f"{reference_on((await house.public.get(own)).text)};150,00")
         (invoice,), money, _, _ = await sheets_of_month(house)
-        assert [row[3] for row in money] == [invoice[0]] * 6
+        assert [row[3] for row in money] == [invoice[0]]
 
 
 async def test_the_organizer_reminds_of_the_whole_sum_and_records_it():

@@ -155,11 +155,13 @@ class ExpireHold:
 
 @dataclass(frozen=True, slots=True)
 class Cancel:
-    """Cancel a registration, or only the seat with that number. `moved`: the person takes another date."""
+    """Cancel a registration, or only the seat with that number. `moved`: the person takes another date.
+    `fee_minor`: it is a date of a course, and bears so much of the fee for all (since rules version 10)."""
 
     registration: str
     seat: int | None = None
     moved: bool | UnsetType = UNSET
+    fee_minor: int | UnsetType = UNSET
 
 
 @dataclass(frozen=True, slots=True)
@@ -332,11 +334,13 @@ class ClosePayment:
 class ReturnMoney:
     """Decide that everything goes back that was paid for places which a registration no longer has; of a
     cancelled event, for all its places. With `percent`, that part of the price of the places that it has:
-    they stay valid, and cost less. With `keep`, nothing more goes back of places that it no longer has."""
+    they stay valid, and cost less. With `keep`, nothing more goes back of places that it no longer has.
+    `told`: one mail about several dates says it (since rules version 10)."""
 
     registration: str
     percent: int | UnsetType = UNSET
     keep: bool | UnsetType = UNSET
+    told: bool | UnsetType = UNSET
 
 
 @dataclass(frozen=True, slots=True)

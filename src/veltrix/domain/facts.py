@@ -102,6 +102,9 @@ REFUND_OWED: Final = "refund_owed"
 MONEY_KEPT: Final = "money_kept"
 """The reason of a change by which the organizer decided to keep money that was to go back."""
 
+KEPT_TOGETHER: Final = "kept_together"
+"""The same for one of several dates. It leads to no notice: one mail is about all."""
+
 CARD_USED: Final = "card_used"
 """The reason of a change by which a visit was taken from a card, or given back to it. It leads to no
 notice."""

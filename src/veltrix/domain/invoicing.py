@@ -131,6 +131,14 @@ def is_shared(found: Registration) -> bool:
     return holds is not None and bool(other_lines(holds, found))
 
 
+def was_shared(found: Registration) -> bool:
+    """Whether an invoice for several dates was cancelled without a new one, as they were all given back."""
+    last = found.invoices[-1] if found.invoices else None
+    if last is None or not last.cancels or found.status is not RegistrationStatus.CANCELLED:
+        return False
+    return bool(other_lines(last, found))
+
+
 def passed_seats(found: Registration) -> list[int]:
     """The seats that were passed on, and whose lines are corrected by the registrations that they became."""
     return [seat.number for seat in found.seats if seat.passed_on is True]

@@ -28,6 +28,7 @@ from veltrix.domain.facts import (
     DATE_CHANGED,
     ERASURE,
     INVOICE_ISSUED,
+    KEPT_TOGETHER,
     MISTAKEN,
     MONEY_KEPT,
     MONEY_RETURNS,
@@ -163,6 +164,7 @@ _SILENT: Final = frozenset(
         PAYMENT_OPENED,
         PASSED_ON,
         MONEY_RETURNS,
+        KEPT_TOGETHER,
         CARD_USED,
         CARD_CORRECTED,
     }

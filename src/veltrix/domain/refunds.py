@@ -229,7 +229,8 @@ def with_rest_kept(
         if left_minor and (is_gone or not seat.active) and _is_undecided(seat):
             back_minor = 0
             if promised is not None:
-                back_minor = seat.promised_minor or refund_minor(seat.price_minor, promised, seat.currency)
+                own = seat.promised_minor
+                back_minor = refund_minor(seat.price_minor, promised, seat.currency) if own is UNSET else own
             kept_minor = min(left_minor, seat.price_minor - back_minor)
             seats[index] = replace(seat, kept_minor=kept_minor)
             left_minor -= kept_minor

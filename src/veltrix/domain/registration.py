@@ -231,7 +231,7 @@ class Seat:
     was given to somebody who has a registration of their own. `checked_in_ms` is the first check-in, and
     `visits` has one entry for each check-in list that the ticket was checked in on. `kept_minor` is set once
     it is decided what comes back for a seat: so much of its price is kept, and the rest goes back. Before,
-    `promised_minor` goes back in any case: it was promised when the organizer cancelled the seat. `claimed`:
+    `promised_minor` goes back in any case: it was promised when the seat was cancelled. `claimed`:
     it was not given to its attendee by somebody else, although `holder` has risen. `renewed`: the holder
     versions that replaced only its code, and not its link.
     """

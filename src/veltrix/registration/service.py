@@ -360,6 +360,7 @@ class RegistrationService:
             operations.changes.tell = SeriesMails(core, letters).tell
             mails = BookingMails(core, letters)
             self._bookings.tell, self.all_dates.tell = mails.tell, mails.tell_done
+            self.all_dates.tell_money = mails.tell_money
             self.following.tell = mails.tell_address
             self._online_payments.purchases.tell = mails.tell_done
             self._online_payments.refunds.tell = PayerMails(core, letters).tell
@@ -641,5 +642,5 @@ def _payment_handlers(
         bank_import,
         BankUploads(core, files, bank_import),
         PaymentQuestionOperations(core, questions, transfers),
-        RefundFileOperations(core, registrations),
+        RefundFileOperations(core, registrations, all_dates),
     ]

@@ -19,7 +19,7 @@ _ACTIVE: Final = ("confirmed", "held", "waitlisted")
 _HARMLESS: Final = ("open_event", "confirm_person", "remind_person")
 _OF_PERSON: Final = (
     "confirm", "cancel", "cancel_all", "release", "transfer", "move", "remind", "erase", "keep", "return",
-    "take_back",
+    "take_back", "keep_all", "return_all",
 )  # fmt: skip
 
 
@@ -67,7 +67,7 @@ def ask(  # noqa: PLR0913 - each is a part of the page that some question has
 def person_question(view: dict[str, Any], fields: Fields) -> str | None:
     """The question before an action on a person's page, if it needs one."""
     action = fields.get("action", "")
-    if action == "paid" and fields.get("refund"):
+    if action in ("paid", "paid_all") and fields.get("refund"):
         return "refund"
     if action == "give_back":
         return "give_back"

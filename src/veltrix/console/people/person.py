@@ -31,16 +31,21 @@ _SETTLED: Final[dict[str, tuple[str, dict[str, Any]]]] = {
     "enough": ("payments", {"amount_minor": 0, "accept_less": True}),
     "keep": ("money-returns", {"keep": True}),
     "return": ("money-returns", {}),
+    "keep_all": ("dates/money-returns", {"keep": True}),
+    "return_all": ("dates/money-returns", {}),
 }
 """What ends a difference between what was paid and what it costs: the request, without the registration."""
 _DONE: Final = {
     "give_back": "given_back",
     "return": "given_back",
+    "return_all": "given_back",
     "tickets": "sent",
     "remind": "message_sent",
     "erase": "erased",
 }
 """The text that confirms an action, where there is a better one than "saved"."""
+_TOLD: Final = {"remind": 1, "keep": 1, "keep_all": 1, "return_all": 1, "paid_all": 1, "erase": 0}
+"""How many people get a mail, where that is not everybody with a ticket."""
 _ACTIVE: Final = ("confirmed", "held", "waitlisted")
 
 
@@ -112,9 +117,7 @@ class PersonPages:
             refused = fields.get("action") == "give_back" and not _can_go_back(visitor, view, fields)
             if view["contact"] and not refused and (question := person_question(view, fields)):
                 event, who = await event_of(visitor), view["contact"]["name"]
-                people = {"remind": 1, "keep": 1, "erase": 0}.get(
-                    fields["action"], told_of(view, fields.get("seat", ""))
-                )
+                people = _TOLD.get(fields["action"], told_of(view, fields.get("seat", "")))
                 money, choice = _typed_money(visitor, view, fields), _choice(visitor, view, fields)
                 if event["status"] == "cancelled" and question in ("refund", "give_back"):
                     choice = ""  # no ticket stays
@@ -204,7 +207,10 @@ class PersonPages:
         less = {"accept_less": "cost_less" in fields}
         payment = {"amount_minor": amount, "reference": fields.get("reference", "")} | less
         payment |= {name: fields[name] for name in ("source", "day") if fields.get(name)}
-        path = f"{base}/payments" if fields["action"] == "paid" else f"{base}/dates/payments"
+        for_all = fields["action"] == "paid_all"
+        if not for_all and isinstance(amount, int) and amount > 0:  # late money is for all that is gone
+            for_all = (await visitor.api.get(f"{base}/dates")).get("given_up", False)
+        path = f"{base}/dates/payments" if for_all else f"{base}/payments"
         await visitor.api.post(path, payment, key=fields.get("key", ""))
 
     @staticmethod

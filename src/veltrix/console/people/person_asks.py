@@ -44,7 +44,11 @@ async def asks_of(
     it = view["registration"]
     if view["contact"] is None:
         return []
-    asks = list(_for_all_dates(visitor, it, together)) or list(_money(visitor, event, it, online, now_ms))
+    asks = (
+        list(_for_all_dates(visitor, it, together))
+        or ([] if _failed(it, online) else list(_back_for_all_dates(visitor, together)))
+        or list(_money(visitor, event, it, online, now_ms))
+    )
     if it["status"] not in _ACTIVE:
         return asks
     words = visitor.text["asks"]
@@ -78,6 +82,35 @@ def _for_all_dates(visitor: Visitor, it: dict[str, Any], together: dict[str, Any
         ways = (Way(words["remind"], "remind"), Way(words["arrived_all"], "paid_all", fields=whole))
         text = f"{words['due_together']} {words['arrived_told']}"
         yield Ask(words["due"].format(amount=amount(*shown)), text, ways)
+
+
+def _back_for_all_dates(visitor: Visitor, together: dict[str, Any]) -> Iterator[Ask]:
+    """The one decision, or the one refund, for dates that were given back. What is on its way online needs
+    neither."""
+    refund, words = together.get("refund"), visitor.text["asks"]
+    if refund is None or (refund["online"] and not refund["undecided"]):
+        return
+    owed, kept, promised = (
+        (minor, together["currency"], visitor.language)
+        for minor in (
+            refund["refund_minor"],
+            refund["keepable_minor"],
+            refund["refund_minor"] - refund["keepable_minor"],
+        )
+    )
+    whole = ("amount", plain_amount(*owed))
+    ways = [
+        Way(words["give_online"], "return_all", fields=(whole,))
+        if refund["online"]
+        else Way(words["given_back"], "paid_all", fields=(whole, ("refund", "1")))
+    ]
+    said = [words["due_together"], words["online_text" if refund["online"] else "give_back_text"]]
+    if refund["keepable_minor"]:
+        ways.append(Way(words["keep"], "keep_all", fields=(("amount", plain_amount(*kept)),)))
+    if refund["undecided"] and refund["keepable_minor"] < refund["refund_minor"]:
+        said.append(words["promised"].format(amount=amount(*promised)))
+    title = words["undecided" if refund["undecided"] else "give_back"].format(amount=amount(*owed))
+    yield Ask(title, " ".join(said), tuple(ways))
 
 
 def _money(

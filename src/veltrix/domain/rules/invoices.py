@@ -1,4 +1,4 @@
-"""The steps of rules versions 7 to 9 for invoices.
+"""The steps of rules versions 7 to 10 for invoices.
 
 Somebody asks for the first one, when they register or later. From then on, a decision that changes what the
 registration has to pay also corrects its invoice: by a cancellation, and mostly by a new one. An invoice for
@@ -29,6 +29,7 @@ from veltrix.domain.invoicing import (
     passed_seats,
     says_the_same,
     total_of,
+    was_shared,
     without_seats,
 )
 from veltrix.domain.outcomes import Decided, Refusal
@@ -59,6 +60,10 @@ request of Veltrix itself is for whoever had the invoice before."""
 IN_PARTS: Final = 9
 """The rules version from which on a correction leaves the lines of tickets that were passed on to their new
 registrations. Before, both cancelled them."""
+
+AFTER_GIVING_BACK: Final = 10
+"""The rules version from which on what is kept has the day that it had on the document before, and an invoice
+for several dates waits for a request also after it was cancelled."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,6 +117,8 @@ def correct_invoice(event: EventState, fact: Fact, now_ms: int, rules_version: i
         return
     last = after.invoices[-1]
     if rules_version >= CORRECTED_ON_REQUEST and is_shared(after):
+        return
+    if rules_version >= AFTER_GIVING_BACK and was_shared(after):
         return
     others = _NO_OTHERS if last.cancels or rules_version >= CORRECTED_ON_REQUEST else _copied(last)
     charged = invoice_lines(event.event, after, last.language, rules_version)
@@ -202,11 +209,8 @@ def _write(event: EventState, after: Registration, now_ms: int, head: _Head, rul
     spec, written, number = event.event.spec, list(after.invoices or ()), event.invoices + 1
     date, holds = _local_date(spec, now_ms), open_invoice(after)
     lines, others = invoice_lines(event.event, after, head.language, rules_version), head.others
-    starts, ends = service_time(spec, after)
-    if others.lines:
-        lines = (*(replace(line, day=starts[: len("2031-03-18")]) for line in lines), *others.lines)
-        days = [line.day for line in lines if line.day is not UNSET]
-        starts, ends = min(days), max(days)
+    before = written[-1] if written and rules_version >= AFTER_GIVING_BACK else None
+    lines, starts, ends = _dated(lines, others.lines, service_time(spec, after), before)
     if rules_version >= IN_PARTS:
         lines, holds = without_seats(lines, head.elsewhere), _part_of(holds, head.elsewhere)
     if holds is not None:
@@ -246,6 +250,32 @@ def _write(event: EventState, after: Registration, now_ms: int, head: _Head, rul
     after.invoices = tuple(written) or UNSET
     if written:
         after.invoice_wish = UNSET
+
+
+def _dated(
+    own: tuple[InvoiceLine, ...],
+    others: tuple[InvoiceLine, ...],
+    service: tuple[str, str],
+    before: Invoice | None,
+) -> tuple[tuple[InvoiceLine, ...], str, str]:
+    """All lines, and when the service starts and ends. What is kept stays at its time in the document
+    `before`: a date may have moved since somebody gave it back."""
+    had = {seat: line.day for line in (() if before is None else before.lines) for seat in line.seats}
+
+    def day_of(line: InvoiceLine, present: str) -> str:
+        return (had.get(line.seats[0]) if line.kept else None) or present
+
+    if others:
+        lines = (*(replace(line, day=service[0][: len("2031-03-18")]) for line in own), *others)
+        days = [day_of(line, line.day or "") for line in lines]
+        return (
+            tuple(replace(each, day=day) for each, day in zip(lines, days, strict=True)),
+            min(days),
+            max(days),
+        )
+    if before is not None and own and all(line.kept for line in own):
+        return own, day_of(own[0], before.starts), day_of(own[0], before.ends)
+    return own, *service
 
 
 def _part_of(holds: Invoice | None, elsewhere: Sequence[int]) -> Invoice | None:

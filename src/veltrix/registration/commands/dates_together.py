@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
 from msgspec import UNSET
 
 from veltrix.addresses import same_email
+from veltrix.domain.course_fees import course_fees
 from veltrix.domain.event import Event, EventStatus
-from veltrix.domain.refunds import back_minor, may_return, undecided_minor
+from veltrix.domain.refunds import back_minor, may_return, sure_minor, undecided_minor
 from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
+from veltrix.domain.rules.version_10 import VERSION_10
 from veltrix.registration.bodies.personal_data import decrypt_payloads
 from veltrix.registration.commands.core import Core
 from veltrix.registration.records.bookings import Booking, booking_records, taken_dates
@@ -76,16 +78,39 @@ class DatesTogether:
 
     async def given_back_with(self, found: Registration) -> list[DateTogether]:
         """The dates whose money people read of as one sum: this one, and if it was given back, the others of
-        which that is true, as far as their refunds are decided alike."""
-        if not _has_refund(found):
-            return [DateTogether(found, (await self._core.event_cache.find(found.event)).event)]
-        return [
+        which that is true, as far as their refunds are decided alike. Of a course that nobody has a date of
+        any more, these are all: it does not matter for which of them the money was recorded."""
+        own = DateTogether(found, (await self._core.event_cache.find(found.event)).event)
+        if found.status is not RegistrationStatus.CANCELLED:
+            return [own]
+        dates = await self.of(found)
+        gone = [
             each
-            for each in await self.of(found)
-            if _has_refund(each.registration)
+            for each in dates
+            if each.registration.status is RegistrationStatus.CANCELLED
             and each.registration.seats[0].currency == found.seats[0].currency
-            and bool(undecided_minor(each.registration)) == bool(undecided_minor(found))
         ]
+        paid = [each for each in gone if was_paid(each.registration)]
+        if paid and not any(each.stands for each in dates) and not await self._core.is_alone(own.event):
+            return gone
+        undecided = bool(undecided_minor(found))
+        alike = [each for each in paid if bool(undecided_minor(each.registration)) == undecided]
+        return alike if was_paid(found) else [own]
+
+    async def fees(self, dates: Sequence[DateTogether], now_ms: int) -> dict[str, int]:
+        """What each of these dates bears of the fee if they are given back now: see `course_fees`. Empty
+        unless they are a course whose rules know of that."""
+        core = self._core
+        fees = course_fees([(each.event.spec, each.registration) for each in dates], now_ms)
+        if not fees or await core.is_alone(dates[0].event) or not await self.have_rules(dates, VERSION_10):
+            return {}
+        return fees
+
+    async def have_rules(self, dates: Sequence[DateTogether], version: int) -> bool:
+        """Whether all these dates are decided by this rules version, or a newer one."""
+        core = self._core
+        partitions = {(await core.event_cache.find(each.event.id)).partition for each in dates}
+        return all([await core.rules.adopted(each, version) for each in sorted(partitions)])
 
     async def ever_with(self, organizer: str, found: Registration) -> list[str]:
         """The ids of a registration, of those that were booked with it, and of all taken instead."""
@@ -131,11 +156,6 @@ class DatesTogether:
         return found
 
 
-def _has_refund(found: Registration) -> bool:
-    """Whether a date that somebody paid was given back."""
-    return found.status is RegistrationStatus.CANCELLED and was_paid(found)
-
-
 def was_paid(found: Registration) -> bool:
     """Whether money came for it, also if that has gone back by now."""
     return found.payment is not UNSET and bool(found.payment.paid_minor or found.payment.returned)
@@ -174,15 +194,26 @@ def may_give_back(date: DateTogether, now_ms: int) -> bool:
     return found.status is not RegistrationStatus.CONFIRMED or may_return(event.spec, found, now_ms)
 
 
-def back_together(dates: Sequence[DateTogether], now_ms: int) -> int:
-    """What comes back if somebody gives these dates back now, as far as that is known."""
-    found = [
-        back_minor(
-            each.event.spec, each.registration, {seat.number for seat in each.registration.seats}, now_ms
-        )
-        for each in dates
-    ]
-    return sum(each[0] for each in found if each is not None)
+def back_together(dates: Sequence[DateTogether], fees: Mapping[str, int], now_ms: int) -> tuple[int, int]:
+    """What comes back if somebody gives these dates back now, and what is kept, as far as that is known.
+    `fees`: see `DatesTogether.fees`."""
+    paid, kept = 0, 0
+    for found, event in dates:
+        known = back_minor(event.spec, found, {seat.number for seat in found.seats}, now_ms)
+        if known is not None:
+            paid += sum(known)
+            kept += min(sum(known), fees.get(found.id, known[1]))
+    return paid - kept, kept
+
+
+def refund_together(dates: Sequence[DateTogether]) -> int:
+    """What is owed back for these dates."""
+    return sum(max(0, -each.due_minor) for each in dates)
+
+
+def keepable_together(dates: Sequence[DateTogether]) -> int:
+    """What of that the organizer can still decide to keep."""
+    return sum(undecided_minor(found) - sure_minor(event.spec, found) for found, event in dates)
 
 
 def owed_together(dates: Sequence[DateTogether]) -> int:

@@ -24,6 +24,7 @@ from veltrix.domain.invoicing import (
     passed_seats,
     says_the_same,
     total_of,
+    was_shared,
     without_seats,
 )
 from veltrix.domain.registration import (
@@ -98,7 +99,7 @@ def has_present_days(holds: Invoice, spec: EventSpec, first: Registration, other
     """Whether an invoice says when its dates take place now, as far as somebody still has them."""
     starts, ends = service_time(spec, first)
     if not others.lines:
-        return (holds.starts, holds.ends) == (starts, ends)
+        return (holds.starts, holds.ends) == (starts, ends) or all(line.kept for line in holds.lines)
     days = {seat: line.day for line in others.lines for seat in line.seats}
     return all(line.day == days.get(line.seats[0], starts[:_DAY]) for line in holds.lines if not line.kept)
 
@@ -228,6 +229,8 @@ class Together:
         wish, holds = first.invoice_wish, open_invoice(first)
         if holds is not None and (first.held_since(holds.holder) == 1 or is_shared(first)):
             prefix, language, box = holds.prefix, holds.language, box_of(first)
+        elif first.invoices and was_shared(first):  # a fee may be kept of money that came later
+            prefix, language, box = first.invoices[-1].prefix, first.invoices[-1].language, box_of(first)
         elif wish is UNSET or booking.stage is BookingStage.RELEASED:
             return 0
         elif wish.receipt and await self.is_unpaid(first):

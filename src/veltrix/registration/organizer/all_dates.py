@@ -1,4 +1,5 @@
-"""Does something for all dates that somebody booked together: takes one payment for them, or gives them back.
+"""Does something for all dates that somebody booked together: takes one payment for them, gives them back,
+or decides about their money.
 
 Other processes may decide some of the dates, and any process may die. So it is a background job, which first
 saves what each date gets, and then tells each of them. Nobody has to send the rest again.
@@ -14,11 +15,12 @@ import msgspec
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.commands import Actor, Cancel, Command, Envelope, RecordPayment
+from veltrix.domain.commands import Actor, Cancel, Command, Envelope, RecordPayment, ReturnMoney
+from veltrix.domain.course_fees import never_paid_minor
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.refunds import back_minor
-from veltrix.domain.registration import MoneySource, Registration
+from veltrix.domain.refunds import back_minor, undecided_minor
+from veltrix.domain.registration import MoneySource, Registration, RegistrationStatus
 from veltrix.domain.rules.version_7 import VERSION_7
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.registration.bodies.responses import decision_ref
@@ -38,6 +40,7 @@ from veltrix.registration.records.records import Record
 KIND: Final = "all-dates"
 PAY: Final = "pay"
 GIVE_BACK: Final = "give_back"
+DECIDE: Final = "decide"
 _ROUTE: Final = "all dates"
 _BY_REGISTRANT: Final = "registrant"
 
@@ -70,6 +73,9 @@ class AllDates:
         """Mails somebody what was done: the organizer, the job, the dates, what was paid for them (0 if
         they were given back, and negative if it was a mistake), and what is left to pay for all that they
         have. It may be called twice for the same."""
+        self.tell_money: Callable[[str, str, Sequence[DateTogether], int], Awaitable[None]] | None = None
+        """The same for dates that somebody has given up: the organizer, what the mail is sent once for, the
+        dates, and what was sent back for them; 0 if the organizer has decided what they get."""
         jobs.add_kind(KIND, self.step)
 
     async def pay(self, key: ApiKey, found: Registration, payment: SharedPayment, once: str) -> None:
@@ -95,6 +101,12 @@ class AllDates:
             key = ApiKey(found.id, organizer, frozenset({Scope.WRITE}), "", 0)
         await self._done(key, found, order, once)
 
+    async def decide(self, key: ApiKey, found: Registration, once: str, *, keep: bool) -> None:
+        """Keep what is undecided of the dates that were given back with this one, or let it go back. Raises
+        `Problem`."""
+        order = {"do": DECIDE, "registration": found.id, "keep": keep, "operation": "returnMoney"}
+        await self._done(key, found, order, once)
+
     async def _done(self, key: ApiKey, found: Registration, order: dict[str, Any], once: str) -> None:
         job = await self._jobs.start(key, KIND, order, event=found.event, once=once)
         job = await self._jobs.rested(job, limits.WAIT_MAX_S)
@@ -106,6 +118,8 @@ class AllDates:
         found = await self._core.ports.queries.registration(order["registration"])
         if found is None:
             raise Problem("unknown_registration")
+        if order["do"] == DECIDE:
+            return await self._decide(running, found)
         dates = await self.dates.of(found)
         if "parts" not in state:
             if order["do"] == PAY:
@@ -114,6 +128,8 @@ class AllDates:
                 state["parts"] = [
                     each for each in parts if each[1] or order["accept_less"] or each[0] == named
                 ]
+                refunds = order["amount_minor"] < 0 and not order["undo"]
+                state["told"] = refunds and len(dates) > 1 and is_given_up(dates)
             else:
                 theirs, now_ms = [each for each in dates if each.stands], self._core.ports.clock.now_ms()
                 by_registrant = order.get("by") == _BY_REGISTRANT
@@ -127,20 +143,42 @@ class AllDates:
                 if going and not left:
                     raise Problem(Refusal.EVENT_ENDED.value)
                 state["parts"] = [(each.registration.id, 0) for each in left]
+                state["fees"] = await self.dates.fees(left, now_ms)
             return 0
         if order["do"] == PAY:
             after = await self._pay(running, found, state["parts"])
         else:
             after = await self._give_back(running, state["parts"])
         paid_minor = order.get("amount_minor", 0)
-        refunds = paid_minor < 0 and not order["undo"]  # each date has a mail about its own
-        if self.tell is not None and len(state["parts"]) > 1 and not refunds:
+        refunds = paid_minor < 0 and not order["undo"]  # dates that somebody has tell of their own
+        if self.tell_money is not None and state.get("told"):
+            await self.tell_money(running.organizer, running.id, dates, -paid_minor)
+        elif self.tell is not None and len(state["parts"]) > 1 and not refunds:
             dates = [
                 each._replace(registration=after.get(each.registration.id, each.registration))
                 for each in dates
             ]
             told = [each for each in dates if each.registration.id in after]
             await self.tell(running.organizer, running.id, told, paid_minor, owed_together(dates))
+        return None
+
+    async def _decide(self, running: Running, found: Registration) -> int | None:
+        """Find the dates that the decision is for, or tell them. One mail is about all."""
+        state, keep = running.job.state, running.job.order["keep"]
+        if "dates" not in state:
+            dates = await self.dates.given_back_with(found)
+            undecided = any(undecided_minor(each.registration) for each in dates)
+            state["dates"] = [each.registration.id for each in dates if undecided]
+            return 0
+        after, told = list[DateTogether](), len(state["dates"]) > 1
+        for registration in state["dates"]:
+            each = await self._found(registration)
+            command = ReturnMoney(each.id, keep=keep or UNSET, told=told or UNSET)
+            await self._core.announce(running.organizer, each, command, told=told)
+            each = _after(await self._tell(running, each, command, registration), each)
+            after.append(DateTogether(each, (await self._core.event_cache.find(each.event)).event))
+        if self.tell_money is not None and told:
+            await self.tell_money(running.organizer, running.id, after, 0)
         return None
 
     async def _pay(
@@ -151,9 +189,9 @@ class AllDates:
         order, rest_minor, after = running.job.order, 0, dict[str, Registration]()
         for number, (registration, amount_minor) in enumerate(parts):
             found = await self._found(registration)
-            settled = await self._tell(
-                running, found, self._payment(order, found, amount_minor, len(parts)), f"{number}"
-            )
+            command = self._payment(order, found, amount_minor, len(parts))
+            command = replace(command, told=running.job.state.get("told") or UNSET)
+            settled = await self._tell(running, found, command, f"{number}")
             if settled.decision.outcome is Outcome.ACCEPTED:
                 after[registration] = _after(settled, found)
                 continue
@@ -181,7 +219,8 @@ class AllDates:
         refusal, after = Refusal.NOT_ACTIVE.value, dict[str, Registration]()
         for registration, _ in parts:
             found = await self._found(registration)
-            command = Cancel(found.id, moved=True if len(parts) > 1 else UNSET)
+            fee_minor = running.job.state.get("fees", {}).get(registration, UNSET)
+            command = Cancel(found.id, moved=True if len(parts) > 1 else UNSET, fee_minor=fee_minor)
             told = len(parts) > 1 and await self._tells_refund(running, found)
             await self._core.announce(running.organizer, found, command, told=told)
             settled = await self._tell(running, found, command, registration)
@@ -239,6 +278,11 @@ def _after(settled: Settled, before: Registration) -> Registration:
     return before if own is None else own
 
 
+def is_given_up(dates: Sequence[DateTogether]) -> bool:
+    """Whether all these dates were given back."""
+    return all(each.registration.status is RegistrationStatus.CANCELLED for each in dates)
+
+
 def split(
     dates: Sequence[DateTogether], first: str, amount_minor: int, *, undo: bool
 ) -> list[tuple[str, int]]:
@@ -247,7 +291,10 @@ def split(
     currency = next(each.registration for each in dates if each.registration.id == first).seats[0].currency
     dates = [each for each in dates if each.registration.seats[0].currency == currency]
     parts, left_minor = {first: 0}, abs(amount_minor)
-    if amount_minor >= 0:
+    if amount_minor > 0 and is_given_up(dates):  # it is recorded late, and pays their fees first
+        missing = [(each, never_paid_minor(each.registration)) for each in dates]
+        rounds = [[(each, minor[turn]) for each, minor in missing] for turn in (0, 1)]
+    elif amount_minor >= 0:
         rounds = [[(each, each.due_minor if each.stands else 0) for each in dates]]
     else:  # what is owed goes back first, and then what was paid last
         owed = [(each, 0 if undo else -each.due_minor) for each in dates]

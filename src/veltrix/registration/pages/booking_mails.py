@@ -64,6 +64,14 @@ class BookingMails:
         paid = partial(self._paid, paid_minor=paid_minor, due_minor=due_minor)
         await self._send(organizer, booked, paid if paid_minor else self._given_back, job)
 
+    async def tell_money(
+        self, organizer: str, once: str, dates: Sequence[DateTogether], sent_minor: int
+    ) -> None:
+        """Mail somebody that so much was sent back for dates that they do not have any more, or with 0 what
+        the organizer has decided about their money."""
+        booked = [(each.registration, each.event.spec) for each in dates]
+        await self._send(organizer, booked, partial(self._money, sent_minor=sent_minor), once)
+
     async def tell_address(self, organizer: str, once: str, dates: Sequence[DateTogether]) -> None:
         """Mail somebody whose address was corrected the new links to their card and their dates to come."""
         now_ms = self._core.ports.clock.now_ms()
@@ -123,6 +131,7 @@ class BookingMails:
     def _paid(self, booked: Booked, language: str, paid_minor: int, due_minor: int) -> LetterText:
         """That money has arrived or was taken back, and what is left to pay."""
         words, currency = texts(language, "pages"), booked[0][0].seats[0].currency
+        note = words["booking_paid_gone"] if all(each.status not in ACTIVE for each, _ in booked) else ""
         return LetterText(
             language,
             words["booking_paid" if paid_minor > 0 else "booking_unpaid"].format(
@@ -131,7 +140,9 @@ class BookingMails:
             words["booking_paid_lead" if paid_minor > 0 else "booking_unpaid_lead"].format(
                 amount=amount(abs(paid_minor), currency, language), dates=_days(booked, language)
             ),
-            words["booking_paid_due"].format(due=amount(due_minor, currency, language)) if due_minor else "",
+            words["booking_paid_due"].format(due=amount(due_minor, currency, language))
+            if due_minor
+            else note,
             [LetterLink(self._page(booked[0][0]), words["booking_page"])],
         )
 
@@ -144,6 +155,18 @@ class BookingMails:
             words["booking_gone"].format(title=_titles(booked, language)),
             words["booking_gone_lead"].format(dates=_days(gone, language)),
             _coming_back(gone, language) or words["booking_gone_note"],
+            [LetterLink(self._page(booked[0][0]), words["booking_page"])],
+        )
+
+    def _money(self, booked: Booked, language: str, sent_minor: int) -> LetterText:
+        """What was sent back, or what is kept and what comes back."""
+        words, name = texts(language, "pages"), "booking_sent" if sent_minor else "booking_decided"
+        sent = amount(sent_minor, booked[0][0].seats[0].currency, language)
+        return LetterText(
+            language,
+            words[name].format(title=_titles(booked, language)),
+            words[f"{name}_lead"].format(amount=sent, dates=_days(booked, language)),
+            "" if sent_minor else _coming_back(booked, language),
             [LetterLink(self._page(booked[0][0]), words["booking_page"])],
         )
 
@@ -233,12 +256,14 @@ def _days(booked: Booked, language: str) -> str:
 
 
 def _coming_back(gone: Booked, language: str) -> str:
-    """What comes back for dates that were given back, and how; empty if nothing does, or the organizer still
-    decides."""
+    """What is kept of dates that were given back, what comes back, and how; empty if nothing was paid, or the
+    organizer still decides."""
     dates = [each for each, _ in gone]
     if not dates or any(undecided_minor(each) for each in dates):
         return ""
-    return coming_back(owed_by_way(dates), dates[0].seats[0].currency, language)
+    currency, kept_minor = dates[0].seats[0].currency, sum(each.kept_minor() for each in dates)
+    kept = texts(language, "pages")["back_kept"].format(amount=amount(kept_minor, currency, language))
+    return f"{kept if kept_minor else ''} {coming_back(owed_by_way(dates), currency, language)}".strip()
 
 
 def _total(booked: Booked, language: str) -> str:

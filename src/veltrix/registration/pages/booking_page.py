@@ -97,9 +97,9 @@ class OtherDate(NamedTuple):
 class TogetherView(NamedTuple):
     """The other dates of the same booking, and what all cost together. `due` is still to be paid, and
     `online` is the button for one payment, if there is one. `returns` are the dates that can be given back
-    together, and `back` is what comes back for them. `whole`: none can be given back alone, and `terms` say
-    until when all can be. `transfer` says where one transfer for all goes, if that is how they are paid.
-    `others_stay`: no other date has ended."""
+    together, `back` is what comes back for them, and `kept` what does not. `whole`: none can be given back
+    alone, and `terms` say until when all can be. `transfer` says where one transfer for all goes, if that is
+    how they are paid. `others_stay`: no other date has ended."""
 
     dates: list[OtherDate]
     total: str
@@ -107,6 +107,7 @@ class TogetherView(NamedTuple):
     online: str
     returns: list[str]
     back: str
+    kept: str
     whole: bool
     terms: str
     transfer: TransferView | None
@@ -330,10 +331,10 @@ class BookingPages:
         sums = (
             sum(each.registration.total_minor() for each in yours),
             owed_together(found),
-            back_together(returned, now_ms),
+            *back_together(returned, await self._all.dates.fees(returned, now_ms), now_ms),
         )
         currency = registration.seats[0].currency
-        total, due, back = (amount(each, currency, language) if each else "" for each in sums)
+        total, due, back, kept = (amount(each, currency, language) if each else "" for each in sums)
         whole = len(yours) > 1 and not await self._core.is_alone(subject.entry.event)
         if whole and yours[0] not in returned:  # the course has begun
             returned, back = [], ""
@@ -348,7 +349,7 @@ class BookingPages:
         moved = may_return_moved(own.event.spec, registration, now_ms)  # it can be given back alone
         stay = all(each.stands for each in found if each.registration.id != registration.id)
         return TogetherView(
-            dates, total, due, online, returns, back, whole and not moved, terms, transfer, stay
+            dates, total, due, online, returns, back, kept, whole and not moved, terms, transfer, stay
         )
 
     async def _pay_button(self, own: Registration, dates: Sequence[DateTogether], language: str) -> str:

@@ -42,7 +42,7 @@ from veltrix.ports.queries import PoolView
 from veltrix.refund_terms import refund_terms
 from veltrix.registration.bodies.personal_data import RegistrationData
 from veltrix.registration.bodies.responses import arrival_text, is_unknown
-from veltrix.registration.commands.dates_together import DateTogether
+from veltrix.registration.commands.dates_together import DateTogether, keepable_together
 from veltrix.registration.links import Links
 from veltrix.registration.pages.event_view import date_cancelled, paragraphs, transfer_is_late
 from veltrix.registration.pages.money_back import by_day, coming_back, owed_by_way, way_back
@@ -317,15 +317,23 @@ class RegistrationViewer:
         if due_minor < 0:
             owed = owed_by_way(each.registration for each in self.paid_dates)
             way = next(iter(owed), way_back(payment))
-            said: str = text["owed_undecided" if undecided_minor(registration) else f"owed_{way}"]
-            if len(owed) > 1 and not undecided_minor(registration):
+            undecided = self._is_undecided()
+            said: str = text["owed_undecided" if undecided else f"owed_{way}"]
+            if len(owed) > 1 and not undecided:
                 said = coming_back(owed, registration.seats[0].currency, self._language)
-            if minor := sum(sure_minor(each.event.spec, each.registration) for each in self.paid_dates):
+            minor = sure_minor(self._event.spec, registration)
+            if undecided and len(self.paid_dates) > 1:
+                minor = -due_minor - keepable_together(self.paid_dates)
+            if minor:
                 shown = amount(minor, registration.seats[0].currency, self._language)
                 said += " " + text["at_least"].format(amount=shown)
             return f"{said} {text['back_to_giver']}" if payment.goes_to_giver() else said
         cancelled = self._event.status is EventStatus.CANCELLED
         return text["owed_undecided"] if cancelled and returnable_minor(registration, cancelled=True) else ""
+
+    def _is_undecided(self) -> bool:
+        """Whether the organizer still decides about some of the money that the page shows."""
+        return any(undecided_minor(each.registration) for each in self.paid_dates)
 
     def _sent(self, returned: Sequence[Money]) -> Iterator[str]:
         """What was sent back. It is not known when from before rules version 7."""
@@ -564,7 +572,7 @@ class RegistrationViewer:
             shown(returned_minor),
             shown(due_minor),
             shown(-due_minor),
-            undecided_minor(registration) > 0,
+            self._is_undecided(),
             "" if payment is UNSET else self._way_back(payment, due_minor),
             list(self._sent(returned)),
             at_door and self._now_ms < spec.ends_ms(),

@@ -1,4 +1,5 @@
-"""Operations on all dates that somebody booked together: read them, pay for them, and give them back."""
+"""Operations on all dates that somebody booked together: read them, pay for them, give them back, and decide
+about their money."""
 
 from __future__ import annotations
 
@@ -9,11 +10,18 @@ from msgspec import UNSET, UnsetType
 
 from veltrix.domain.event import Text
 from veltrix.domain.outcomes import Refusal
+from veltrix.domain.refunds import is_owed_by_organizer, undecided_minor
 from veltrix.domain.registration import RegistrationStatus
 from veltrix.ports.access import Scope
 from veltrix.registration.bodies.payments import TextOut
 from veltrix.registration.commands.core import Core
-from veltrix.registration.commands.dates_together import is_shown, owed_together
+from veltrix.registration.commands.dates_together import (
+    DateTogether,
+    is_shown,
+    keepable_together,
+    owed_together,
+    refund_together,
+)
 from veltrix.registration.http.operations import (
     BY_REF,
     BY_REF_CHANGING,
@@ -25,7 +33,7 @@ from veltrix.registration.http.operations import (
 from veltrix.registration.http.problems import Problem
 from veltrix.registration.http.requests import Answer, Call, json_answer
 from veltrix.registration.http.who import Who
-from veltrix.registration.organizer.all_dates import AllDates, SharedPayment
+from veltrix.registration.organizer.all_dates import AllDates, SharedPayment, is_given_up
 from veltrix.registration.payments.operations import PaymentBody, earlier_day, read_payment
 from veltrix.registration.registrations.actions import Registrations, Subject
 
@@ -45,16 +53,35 @@ class DateTogetherOut(msgspec.Struct):
     link: str | UnsetType = UNSET
 
 
+class DatesRefundOut(msgspec.Struct):
+    """What is owed back for several dates that were given back. `undecided`: you have not decided about all
+    of it, and can keep `keepable_minor`. `online`: all of it was paid online, and goes back that way."""
+
+    refund_minor: int
+    undecided: bool
+    keepable_minor: int
+    online: bool
+
+
+class DatesReturnBody(msgspec.Struct, forbid_unknown_fields=True):
+    """Give back what is not decided yet. With `keep`, keep it instead, except what was promised."""
+
+    keep: bool = False
+
+
 class DatesTogetherOut(msgspec.Struct):
     """The dates that somebody booked together, the earliest first, and what they cost. `due_minor` is still
-    to be paid for those that they have."""
+    to be paid for those that they have. `given_up`: there were several, and all were given back."""
 
     dates: list[DateTogetherOut]
     currency: str
     total_minor: int
     due_minor: int
+    given_up: bool | UnsetType = UNSET
+    refund: DatesRefundOut | UnsetType = UNSET
 
 
+_return = msgspec.json.Decoder(DatesReturnBody)
 _BODY: Final = Shape(DatesTogetherOut, meaning="The dates")
 
 
@@ -136,6 +163,28 @@ class DateOperations:
         await self._all.give_back(key, subject.registration, self._once(call))
         return json_answer(await self._shown(call, subject))
 
+    @Operation(
+        "POST",
+        "/v1/registrations/{ref}/dates/money-returns",
+        "returnDatesMoney",
+        "Decide about the money of all dates that were cancelled together",
+        ORGANIZER,
+        "As `returnMoney` does for one. People get one mail about all.",
+        scope=Scope.WRITE,
+        keyed=True,
+        body=(Shape(DatesReturnBody, example={"keep": True}),),
+        body_required=False,
+        answers={200: Shape(DatesTogetherOut, meaning="The dates after the decision")},
+        problems=(*BY_REF, "organizers_only", "upgrade_in_progress", "overloaded"),
+    )
+    async def decide(self, call: Call) -> Answer:
+        """Keep the money, or let it go back."""
+        body = await call.json(_return, self._core.settings.body_max_bytes, empty=b"{}")
+        subject = await self._registrations.subject(call)
+        await self._check_sees_all(call, subject)
+        await self._all.decide(call.organizer_key, subject.registration, self._once(call), keep=body.keep)
+        return json_answer(await self._shown(call, subject))
+
     def _once(self, call: Call) -> str:
         return call.idempotency_key() or self._core.random_bytes.token(16).hex()
 
@@ -150,7 +199,7 @@ class DateOperations:
         """The dates that whoever asks may see, as they are now."""
         signer, queries = self._core.signer, self._core.ports.queries
         own = await queries.registration(subject.registration.id) or subject.registration
-        found = await self._all.dates.of(own)
+        found = theirs = await self._all.dates.of(own)
         if subject.link is None and call.key is not None:
             found = [each for each in found if call.key.sees(each.event.id)]
         dates = []
@@ -173,7 +222,22 @@ class DateOperations:
             dates.append(shown)
         total_minor = sum(each.registration.total_minor() for each in found if each.stands)
         currency = own.seats[0].currency
-        return DatesTogetherOut(dates, currency, total_minor, owed_together(found))
+        made = DatesTogetherOut(dates, currency, total_minor, owed_together(found))
+        if len(found) == len(theirs) > 1:
+            made.given_up = is_given_up(found) or UNSET
+            made.refund = _refund_out(await self._all.dates.given_back_with(own))
+        return made
+
+
+def _refund_out(dates: list[DateTogether]) -> DatesRefundOut | UnsetType:
+    if len(dates) == 1 or not refund_together(dates):
+        return UNSET
+    return DatesRefundOut(
+        refund_together(dates),
+        any(undecided_minor(each.registration) for each in dates),
+        keepable_together(dates),
+        not any(is_owed_by_organizer(each.registration) for each in dates),
+    )
 
 
 def _text(text: Text) -> TextOut:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Sequence
 from copy import deepcopy
 from datetime import datetime
 from typing import Annotated, Final
@@ -15,7 +16,7 @@ from veltrix.domain.commands import RecordPayment
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.payment_reference import payment_reference
-from veltrix.domain.registration import MoneySource
+from veltrix.domain.registration import MoneySource, Registration
 from veltrix.domain.rules.version_6 import MONEY_SOURCES
 from veltrix.domain.transfers_back import CURRENCY, owed_by_transfer
 from veltrix.ports.access import Scope
@@ -24,6 +25,7 @@ from veltrix.registration.bodies.personal_data import decrypt_registrations
 from veltrix.registration.bodies.registrations import check_line
 from veltrix.registration.bodies.responses import time_of
 from veltrix.registration.commands.core import Core
+from veltrix.registration.commands.dates_together import DateTogether
 from veltrix.registration.commands.event_cache import CachedEvent
 from veltrix.registration.events.events import owned
 from veltrix.registration.http.cursors import page_size, read_cursor, write_cursor
@@ -39,6 +41,7 @@ from veltrix.registration.http.operations import (
 from veltrix.registration.http.problems import FaultAt, Problem, invalid_body
 from veltrix.registration.http.requests import Answer, Call, json_answer
 from veltrix.registration.http.who import Who
+from veltrix.registration.organizer.all_dates import AllDates
 from veltrix.registration.payments.bank_import import decided
 from veltrix.registration.payments.credit_transfers import Sender, Transfer, credit_transfers
 from veltrix.registration.payments.refund_files import Entry, FileState, RefundFile, RefundFiles
@@ -73,7 +76,8 @@ class RefundAccountOut(msgspec.Struct):
 
 class TransferRefund(msgspec.Struct):
     """Money that should go back by bank transfer. `name` is null if the person was erased, and `account` if
-    it is not known yet. `file`: the refund is in this file, which is not marked as sent."""
+    it is not known yet. `file`: the refund is in this file, which is not marked as sent, of the event
+    `file_event`. It is one transfer for `date_count` dates that were booked together."""
 
     registration: str
     name: str | None
@@ -81,6 +85,8 @@ class TransferRefund(msgspec.Struct):
     currency: str
     account: BankAccountOut | None
     file: str | None
+    file_event: str | None
+    date_count: int
 
 
 class TransferRefundPage(msgspec.Struct):
@@ -122,7 +128,8 @@ _FILE: Final = {200: Shape(RefundFileOut, meaning="The file")}
 class RefundFileOperations:
     """Handlers of refunds by bank transfer."""
 
-    def __init__(self, core: Core, registrations: Registrations) -> None:
+    def __init__(self, core: Core, registrations: Registrations, all_dates: AllDates) -> None:
+        self._all = all_dates
         self._core = core
         self._registrations = registrations
         self._files = RefundFiles(core)
@@ -133,7 +140,8 @@ class RefundFileOperations:
         "listTransferRefunds",
         "List the money that should go back by bank transfer",
         ORGANIZER,
-        "Euros that came by transfer and paid for nothing, or no longer.",
+        "Euros that came by transfer and paid for nothing, or no longer. Dates that were booked together"
+        " have one sum, which is listed with each of them, and gets into one file.",
         scope=Scope.READ,
         query=(CURSOR, LIMIT),
         answers={200: Shape(TransferRefundPage, meaning="A page of refunds")},
@@ -144,22 +152,20 @@ class RefundFileOperations:
         query, core = call.query("cursor", "limit"), self._core
         event = (await owned(core, call)).event
         after = read_cursor(query, "transfer-refunds", event.id, int)
-        found, following = await self._files.owed(event, -1 if after is None else after, page_size(query))
-        people = [each.registration for each in found]
-        opened = await decrypt_registrations(core.ports.vault, people)
-        accounts = core.refund_accounts
-        waiting = await self._files.waiting(event)
-        sealed = await accounts.sealed(event.organizer, people)
-        sealed |= {each.id: waiting[each.id][1] for each in people if each.id in waiting}
-        known = await accounts.opened(event.id, sealed)
+        found, following = await self._files.owed(
+            event, call.organizer_key.sees, -1 if after is None else after, page_size(query)
+        )
+        opened = await decrypt_registrations(core.ports.vault, [each.registration for each in found])
         items = [
             TransferRefund(
                 each.registration.id,
                 None if data.person is None else data.person.name,
                 each.amount_minor,
                 CURRENCY,
-                _account_out(known.get(each.registration.id)),
-                waiting[each.registration.id][0] if each.registration.id in waiting else None,
+                _account_out(each.account),
+                None if each.waiting is None else each.waiting.file,
+                None if each.waiting is None else each.waiting.event,
+                len(each.entries),
             )
             for each, data in zip(found, opened, strict=True)
         ]
@@ -229,7 +235,7 @@ class RefundFileOperations:
         await call.json(_make, self._core.settings.body_max_bytes, empty=b"{}")
         entry = await owned(self._core, call)
         _sender(entry)
-        made = await self._files.make(entry.event)
+        made = await self._files.make(entry.event, call.organizer_key.sees)
         if made is None:
             raise Problem("no_refund_by_file")
         return json_answer(_file_out(made))
@@ -276,9 +282,10 @@ class RefundFileOperations:
             raise Problem("refund_file_closed")
         sender = _sender(entry)
         accounts = {each.registration: each.account for each in record.value.entries}
-        opened = await self._core.refund_accounts.opened(event.id, accounts)
+        events = {each.registration: each.event or event.id for each in record.value.entries}
+        opened = await self._files.opened(events, accounts)
         title = event.spec.title.best("")
-        transfers = [await self._transfer(each, opened, title) for each in record.value.entries]
+        transfers = [await self._transfer(*each, opened, title) for each in record.value.transfers().items()]
         now = datetime.fromtimestamp(self._core.ports.clock.now_ms() / 1000, ZoneInfo(event.spec.time_zone))
         name = f'attachment; filename="{record.id}.xml"'
         headers = [(b"content-disposition", name.encode()), (b"cache-control", b"no-store")]
@@ -307,11 +314,11 @@ class RefundFileOperations:
         if record.value.state is FileState.SENDING:
             value, gate = deepcopy(record.value), asyncio.Semaphore(_AT_ONCE)
 
-            async def recorded(each: Entry) -> None:
+            async def recorded(refunds: Sequence[Entry]) -> None:
                 async with gate:
-                    each.refused = not await self._record(call, entry, record.id, each)
+                    await self._record(call, record.id, refunds)
 
-            await asyncio.gather(*map(recorded, value.entries))
+            await asyncio.gather(*map(recorded, value.transfers().values()))
             value.state, value.sent_ms = FileState.SENT, self._core.ports.clock.now_ms()
             record = await self._files.change(record, value) or await self._found(entry, call)
         return json_answer(_file_out(record))
@@ -338,7 +345,9 @@ class RefundFileOperations:
 
     async def _found(self, entry: CachedEvent, call: Call) -> Record[RefundFile]:
         found = await self._files.get(entry.event, call.params["file"])
-        if found is None:
+        if found is None or not all(
+            call.organizer_key.sees(each.event) for each in found.value.entries if each.event
+        ):
             raise Problem("not_found")
         return found
 
@@ -349,27 +358,46 @@ class RefundFileOperations:
             raise Problem("unavailable").retry_after(1)
         return changed
 
-    async def _transfer(self, entry: Entry, opened: dict[str, BankAccount], title: str) -> Transfer:
+    async def _transfer(
+        self, listed: str, entries: Sequence[Entry], opened: dict[str, BankAccount], title: str
+    ) -> Transfer:
         """A refund as the bank wants it. Raises `Problem` if it is not owed any more."""
-        found = await self._core.ports.queries.registration(entry.registration)
-        owed = None if found is None else owed_by_transfer(found)
-        account = opened.get(entry.registration)
-        if found is None or owed is None or owed.amount_minor < entry.amount_minor or account is None:
-            raise Problem("refund_file_outdated")
-        reference = payment_reference(found)
-        text = f"{reference} {title}"
-        return Transfer(account.holder, account.iban, entry.amount_minor, reference, text)
-
-    async def _record(self, call: Call, entry: CachedEvent, file: str, refund: Entry) -> bool:
-        """Record a refund, once. False if the money had gone back otherwise."""
-        found, event = await self._core.ports.queries.registration(refund.registration), entry.event
-        assert found is not None, "registrations stay"
-        command = RecordPayment(
-            found.id, found.person, -refund.amount_minor, refund.money or file, MoneySource.TRANSFER
+        for entry in entries:
+            owed = owed_by_transfer(await self._registration(entry.registration))
+            if owed is None or owed.amount_minor < entry.amount_minor or entry.registration not in opened:
+                raise Problem("refund_file_outdated")
+        account, reference = (
+            opened[entries[0].registration],
+            payment_reference(await self._registration(listed)),
         )
-        identity = command_id((event.organizer, "refund file", event.id, found.id, file))
-        settled = await decided(self._core, call, entry, identity, command)
-        return settled.decision.outcome is Outcome.ACCEPTED
+        amount_minor = sum(each.amount_minor for each in entries)
+        return Transfer(account.holder, account.iban, amount_minor, reference, f"{reference} {title}")
+
+    async def _record(self, call: Call, file: str, refunds: Sequence[Entry]) -> None:
+        """Record the refunds of one transfer, once, and note those whose money had gone back otherwise. One
+        mail is about all."""
+        core, organizer, told = self._core, call.organizer_key.organizer, len(refunds) > 1
+        dates = list[DateTogether]()
+        for refund in refunds:
+            found = await self._registration(refund.registration)
+            entry = await core.event_cache.find(found.event)
+            command = RecordPayment(
+                found.id, found.person, -refund.amount_minor, refund.money or file, MoneySource.TRANSFER,
+                told=told or msgspec.UNSET,
+            )  # fmt: skip
+            identity = command_id((organizer, "refund file", found.event, found.id, file))
+            settled = await decided(core, call, entry, identity, command)
+            refund.refused = settled.decision.outcome is not Outcome.ACCEPTED
+            dates.append(DateTogether(found, entry.event))
+        if told and self._all.tell_money is not None:
+            dates.sort(key=lambda each: each.event.spec.starts_ms())
+            sent_minor = sum(each.amount_minor for each in refunds)
+            await self._all.tell_money(organizer, f"{file} {refunds[0].listed}", dates, sent_minor)
+
+    async def _registration(self, registration: str) -> Registration:
+        found = await self._core.ports.queries.registration(registration)
+        assert found is not None, "registrations stay"
+        return found
 
 
 def account_of(holder: str, iban: str) -> BankAccount:
@@ -402,7 +430,7 @@ def _file_out(record: Record[RefundFile]) -> RefundFileOut:
     return RefundFileOut(
         record.id,
         value.state,
-        len(value.entries),
+        len(value.transfers()),
         value.amount_minor,
         CURRENCY,
         time_of(record.document.created_ms),

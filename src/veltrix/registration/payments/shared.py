@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from veltrix.domain.commands import RecordPayment
-from veltrix.domain.registration import MoneySource, Registration
+from veltrix.domain.registration import MoneySource, Registration, RegistrationStatus
 from veltrix.ports.access import ApiKey
 from veltrix.registration.commands.core import Core
 from veltrix.registration.commands.dates_together import DateTogether, owed_together
-from veltrix.registration.organizer.all_dates import AllDates, SharedPayment
+from veltrix.registration.organizer.all_dates import AllDates, SharedPayment, is_given_up
 from veltrix.registration.payments.questions import Payer
 from veltrix.registration.payments.suggestions import owes_minor
 from veltrix.registration.records.refund_accounts import BankAccount
@@ -32,7 +32,8 @@ class SharedTransfers:
             return False
         if await self._core.ports.queries.decision(identity) is not None:
             return True
-        if not owed_together(others):
+        is_late = found.status is RegistrationStatus.CANCELLED and is_given_up(others)
+        if not owed_together(others) and not is_late:
             return False
         payment = SharedPayment(
             "recordPayment", command.amount_minor, command.reference, MoneySource.TRANSFER,

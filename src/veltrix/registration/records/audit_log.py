@@ -50,7 +50,14 @@ _NAMED: Final = (
     "locale",
 )
 """Path parameters that say what was changed. Others may be secret or personal."""
-_NO_CHANGE: Final = ("previewAction", "saveDraft", "removeDraft", "recordDatesPayment", "cancelDatesTogether")
+_NO_CHANGE: Final = (
+    "previewAction",
+    "saveDraft",
+    "removeDraft",
+    "recordDatesPayment",
+    "cancelDatesTogether",
+    "returnDatesMoney",
+)
 """Operations that change nothing for others, or note each change themselves. Drafts are saved while somebody
 types."""
 _HEAD_BYTES: Final = 2_000

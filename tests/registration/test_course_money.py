@@ -1,0 +1,205 @@
+"""The money of a course is one sum: its fee, what the organizer decides, and the transfer back."""
+
+import re
+
+import pytest
+
+from tests.console.browsing import a_console, mails
+from tests.registration.house import strong_key
+from tests.registration.test_booking_invoices import a_course, invoices
+from tests.registration.test_course_transfers import a_school, booked, reference_on
+from tests.registration.test_courses import nothing_is_cached, sums  # noqa: F401 - it is used by itself
+from tests.registration.test_invoices import SELLER, sheets_of_month
+from tests.registration.test_online_payment import a_shop, eventually
+from veltrix.domain import limits
+
+HALF = {"returning": True, "refund_steps": [{"hours": 0, "percent": 50}]}
+ACCOUNT = {"account_holder": "Ada Lovelace", "iban": "DE02120300000000202051"}
+
+
+@pytest.fixture(autouse=True)
+def _corrected_soon(monkeypatch):
+    monkeypatch.setattr(limits, "INVOICE_QUIET_S", 0.5)
+
+
+async def paid(house, euros, rules=HALF, **more):
+    """Somebody has transferred so much for six dates of €25.00: their page, the ids of their dates, the desk
+    of the first one, and their reference."""
+    own, ids, desk = await booked(house, rules, **more)
+    reference = reference_on((await house.public.get(own)).text)
+    if euros:
+        await desk.send(f"{reference};{euros},00")
+    return own.partition("?")[0], ids, desk, reference
+
+
+async def given_back(house, own):
+    """The sums on the page of somebody who has given the course back."""
+    await house.public.post(f"{own}/dates/cancel", data={"key": strong_key()})
+    return sums((await house.public.get(own)).text)
+
+
+async def invoiced(house, first, total_minor):
+    """The invoice that holds, once it has this sum."""
+
+    async def written():
+        return (await invoices(house, first))[-1] == (False, total_minor)
+
+    await eventually(written)
+    return (await house.service.core.ports.queries.registration(first)).invoices[-1]
+
+
+def kept_on(page):
+    """The amount that the console offers to keep."""
+    return re.search(r'name="amount" value="([^"]+)"><button[^>]*value="keep_all"', page)[1]
+
+
+def last_mail(house):
+    """The text of the newest mail about several dates."""
+    return " ".join(mails(house)[-1][1].get_body(("plain",)).get_content().split())
+
+
+async def test_what_is_kept_names_the_days_that_somebody_had(monkeypatch):
+    """Also if dates move before the invoice is corrected. A later move needs no invoice."""
+    async with a_school() as house:
+        own, ids, _, _ = await paid(house, 150, invoice="true")
+        days = [line.day for line in (await invoiced(house, ids[0], 15000)).lines]
+        queries = house.service.core.ports.queries
+
+        async def move(registration, day):
+            event = (await queries.registration(registration)).event
+            times = {"starts_at": f"{day}T19:00", "ends_at": f"{day}T21:00"}
+            assert (await house.organizer.patch(f"/v1/events/{event}", json=times)).is_success
+
+        monkeypatch.setattr(limits, "INVOICE_QUIET_S", 60.0)
+        await given_back(house, own)
+        await move(ids[0], "2031-03-19")
+        await move(ids[1], "2031-03-26")
+        together = house.service.invoices.together
+        booking = await together._booking(await queries.registration(ids[0]))
+        await together.bill(booking)
+        assert [line.day for line in (await invoiced(house, ids[0], 7500)).lines] == days
+        await move(ids[2], "2031-04-02")
+        await together.bill(booking)
+        assert len(await invoices(house, ids[0])) == 3
+
+
+@pytest.mark.parametrize(("euros", "kept", "back"), [(60, "€60.00", None), (85, "€75.00", "€10.00")])
+async def test_the_fee_is_that_of_the_whole_course(euros, kept, back):
+    """As far as it was paid. Question, page, mail, invoice and books say the same."""
+    async with a_school() as house:
+        own, ids, _, _ = await paid(house, euros, invoice="true")
+        page = (await house.public.get(own)).text
+        assert re.findall(r"(€\S+) comes back in all", page) == ([back] if back else [])
+        assert f"<p>The organizer keeps {kept}.</p>" in page
+        shown = await given_back(house, own)
+        assert (shown["The organizer keeps"], shown.get("You get back")) == (kept, back)
+        assert (f"{back} comes back" if back else f"The organizer keeps {kept}") in last_mail(house)
+        await invoiced(house, ids[0], min(euros, 75) * 100)
+        assert [row[-1] for row in (await sheets_of_month(house))[2][4:]] == [0, 0, max(0, euros - 75), 0]
+
+
+@pytest.mark.parametrize(("before", "late"), [(0, 100), (60, 40)])
+async def test_the_fee_can_be_kept_of_a_transfer_that_is_recorded_late(before, late):
+    """The pages speak of the course, and one decision has one mail and one invoice."""
+    async with a_console() as (house, _, browser):
+        await house.organizer.put("/v1/invoice-details", json=SELLER)
+        own, ids, desk, reference = await paid(house, before, invoice="true")
+        await given_back(house, own)
+
+        async def corrected():
+            return len(await invoices(house, ids[0])) > 1
+
+        await eventually(corrected)
+        await desk.send(f"{reference} late;{late},00")
+        (question,) = await desk.questions()
+        assert (await desk.answer(question)).is_success
+        page = (await house.public.get(own)).text
+        assert ("Payment for these 6 dates" in page, "still has to decide" in page) == (True, True)
+        assert "At least €25.00 comes back" in page
+        ada, told = await browser(), len(mails(house))
+        page = await ada.open(f"/console/events/{desk.event}/people/{ids[0]}")
+        assert "for all dates" in page
+        assert kept_on(page) == f"{75 - before}.00"
+        await ada.send({"action": "keep_all", "amount": kept_on(page)})
+        assert "for all dates that were cancelled together" in ada.asked
+        shown = sums((await house.public.get(own)).text)
+        assert shown == {"The organizer keeps": "€75.00", "Paid": "€100.00", "You get back": "€25.00"}
+        assert "The organizer keeps €75.00. €25.00 comes back by bank transfer." in last_mail(house)
+        assert len(mails(house)) == told + 1
+        await invoiced(house, ids[0], 7500)
+        assert len(await invoices(house, ids[0])) == (5 if before else 3)
+
+
+@pytest.mark.parametrize(("keep", "back"), [(True, "€10.00"), (False, "€85.00")])
+async def test_one_decision_is_for_all_dates_that_the_organizer_cancelled(keep, back):
+    """What was promised counts for the whole course."""
+    async with a_console() as (house, _, browser):
+        own, ids, desk, _ = await paid(house, 85)
+        await house.organizer.post(f"/v1/registrations/{ids[0]}/dates/cancel")
+        ada = await browser()
+        page = await ada.open(f"/console/events/{desk.event}/people/{ids[0]}")
+        assert ("Decide what goes back of €85.00" in page, "€10.00 was promised" in page) == (True, True)
+        if keep:
+            await ada.send({"action": "keep_all", "amount": kept_on(page)})
+            assert ada.asked.startswith("Keep €75.00 of what Ada")
+        else:
+            assert (await house.organizer.post(f"/v1/registrations/{ids[-1]}/dates/money-returns")).is_success
+        assert sums((await house.public.get(own)).text)["You get back"] == back
+        await ada.send({"action": "paid_all", "amount": back[1:], "refund": "1"})
+        assert (back in ada.asked, f"{back} was sent back" in last_mail(house)) == (True, True)
+        assert "You get back" not in sums((await house.public.get(own)).text)
+
+
+@pytest.mark.parametrize(("euros", "back"), [(150, 75), (110, 35)])
+async def test_a_course_goes_back_with_one_transfer(euros, back):
+    """It is listed with the first date, also if that owes nothing, and is in no second file. One mail tells
+    of it, and the books have one row each way."""
+    async with a_school() as house:
+        own, ids, desk, reference = await paid(house, euros)
+        await given_back(house, own)
+        await house.public.post(f"{own}/refund-account", data=ACCOUNT)
+        first, api = f"/v1/events/{desk.event}", house.organizer
+        fifth = "/v1/events/" + (await house.service.core.ports.queries.registration(ids[4])).event
+        for path in (first, fifth):
+            (row,) = (await api.get(f"{path}/transfer-refunds")).json()["items"]
+            assert (row["amount_minor"], row["account"]) == (back * 100, ACCOUNT)
+        file = (await api.post(f"{first}/refund-files")).json()
+        assert (file["people"], file["amount_minor"]) == (1, back * 100)
+        assert (await api.post(f"{fifth}/refund-files")).json()["type"].endswith("no_refund_by_file")
+        xml = (await api.get(f"{first}/refund-files/{file['id']}")).text
+        assert (re.findall(r"<InstdAmt[^>]*>([^<]+)", xml), reference in xml) == ([f"{back}.00"], True)
+        told = len(mails(house))
+        for _ in range(2):
+            assert not (await api.post(f"{first}/refund-files/{file['id']}/sent")).json()["refused"]
+        assert sums((await house.public.get(own)).text)["Sent back"] == f"€{back}.00"
+        assert (len(mails(house)), f"€{back}.00 was sent back" in last_mail(house)) == (told + 1, True)
+        assert [row[-1] for row in (await sheets_of_month(house))[1]] == [euros, -back]
+
+
+async def test_the_series_and_its_cancellation_name_sums():
+    """Of all dates, and of those that are cancelled."""
+    async with a_console() as (house, _, browser):
+        _, ids, _, _ = await paid(house, 85)
+        second = (await house.service.core.ports.queries.registration(ids[1])).event
+        ada, series = await browser(), (await house.organizer.get("/v1/series")).json()["items"][0]["id"]
+        page = await ada.open(f"/console/series/{series}")
+        assert ("€85.00" in page, "€65.00" in page) == (True, True)
+        page = await ada.open(f"/console/series/{series}/later?what=cancel&event={second}")
+        assert "Give back what people have paid: €60.00" in page
+
+
+async def test_a_card_gets_everything_back_with_one_decision():
+    """Where nothing was promised."""
+    async with a_shop(partitions=3) as (house, provider, _):
+        links = await a_course(house, provider)
+        first = (await house.public.get(f"/v1/registrations/{links[0]}")).json()["registration"]["id"]
+        dates = f"/v1/registrations/{first}/dates"
+        refund = (await house.organizer.post(f"{dates}/cancel")).json()["refund"]
+        assert refund == {"refund_minor": 7500, "undecided": True, "keepable_minor": 7500, "online": True}
+        assert (await house.organizer.post(f"{dates}/money-returns")).is_success
+        assert "€75.00 comes back by itself" in last_mail(house)
+
+        async def returned():
+            return "refund" not in (await house.organizer.get(dates)).json()
+
+        await eventually(returned)
