@@ -23,12 +23,13 @@ CLOSED: Final = (b"x-door", b"closed")
 
 @dataclass(frozen=True, slots=True)
 class Helper:
-    """A request of a helper's phone: the event, the device, and the API as it may use it."""
+    """A request of a helper's phone: the event, the device, the API as it may use it, and its language."""
 
     entry: CachedEvent
     device: Record[DoorDevice]
     secret: str
     api: MemberApi
+    language: str
 
     @property
     def csrf(self) -> str:
@@ -56,7 +57,8 @@ class Devices:
             return None
         organizer, created_ms = entry.event.organizer, device.document.created_ms
         member = Member(device.id, organizer, Role.DOOR, created_ms, events=(event,))
-        return Helper(entry, device, secret, MemberApi(self._console.router(), member, call))
+        api = MemberApi(self._console.router(), member, call)
+        return Helper(entry, device, secret, api, self._console.language(call))
 
     async def required(self, call: Call) -> Helper:
         """The same for requests of the page. Raises `Problem`, also for requests of other sites."""

@@ -12,6 +12,7 @@ from veltrix.console.door.devices import Devices, Helper
 from veltrix.domain import limits
 from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.domain.outcomes import Refusal
+from veltrix.formats import day_and_time
 from veltrix.registration.bodies.registrations import instant
 from veltrix.registration.commands.core import Core
 from veltrix.registration.http.problems import Problem
@@ -139,6 +140,8 @@ class Scanner:
         other = problem.members.get("other_event")
         if other is not None:
             result.result, result.event = "other_event", other.title
+            if other.starts_at:
+                result.event += f" · {day_and_time(other.starts_at, helper.language)}"
         before = problem.members.get("checked_in")
         if before is not None:
             result.time = before.time

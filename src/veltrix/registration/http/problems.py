@@ -71,10 +71,11 @@ class EarlierCheckIn(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class OtherEvent(msgspec.Struct, frozen=True):
-    """The event that a ticket is for."""
+    """The event that a ticket is for. A date of a series has the local time when it begins."""
 
     id: str
     title: str
+    starts_at: str | UnsetType = UNSET
 
 
 class ProblemBody(msgspec.Struct, kw_only=True, omit_defaults=True):

@@ -138,10 +138,18 @@ class CheckIns:
             return proof
         problem = Problem("invalid_ticket")
         # Only the organizer's own events: others do not exist for them.
-        for view in await self._core.ports.queries.events(entry.event.organizer, "", _EVENTS_TRIED):
-            other = view.event
-            if scan.event in ("", other.id) and links.prove_ticket(other.id, scan.ticket) is not None:
-                problem.members["other_event"] = OtherEvent(other.id, other.spec.title.best(call.language))
+        queries, organizer = self._core.ports.queries, entry.event.organizer
+        views = (
+            [await queries.event(scan.event)]
+            if scan.event
+            else await queries.events(organizer, "", _EVENTS_TRIED)
+        )
+        for other in (each.event for each in views if each is not None):
+            if other.organizer == organizer and links.prove_ticket(other.id, scan.ticket) is not None:
+                title, starts = other.spec.title.best(call.language), other.spec.starts_local
+                problem.members["other_event"] = OtherEvent(
+                    other.id, title, starts if other.spec.is_date else UNSET
+                )
                 break
         raise problem
 
