@@ -18,7 +18,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.hmac import HMAC
 
-from veltrix.domain.registration import EncryptedPayload
+from veltrix.domain.registration import EncryptedPayload, Registration
 from veltrix.text import code_spellings, code_variants
 
 BOX_VERSION: Final = 1
@@ -60,12 +60,21 @@ class EntryBefore(msgspec.Struct):
     sequence: int
 
 
+class DateBefore(msgspec.Struct):
+    """The date instead of which somebody took another one: the local time when it `starts`, and whether it
+    was `booked` with others."""
+
+    starts: str
+    booked: bool
+
+
 class Person(msgspec.Struct, omit_defaults=True):
     """The personal data of a command. `attendees` and `seat_answers` have an entry for each seat.
 
     `quiet`: they get no mail about being registered. `listed`: they get one about all dates that they booked
     together instead. `entry`: what is in their calendar, and moves to this date. `of_contact`: the ticket was
-    passed on to them by the contact of its registration, and not by its attendee.
+    passed on to them by the contact of its registration, and not by its attendee. `instead_of`: the date that
+    they gave up for this one.
     """
 
     name: str
@@ -80,12 +89,19 @@ class Person(msgspec.Struct, omit_defaults=True):
     listed: bool = False
     entry: EntryBefore | None = None
     of_contact: bool = False
+    instead_of: DateBefore | None = None
 
     def entry_of(self, registration: str, sequence: int) -> tuple[str, int]:
         """The UID and SEQUENCE of their calendar entry, after the fact with this number."""
         if self.entry is None:
             return registration, sequence
         return self.entry.uid, self.entry.sequence + sequence
+
+    def booked_with_others(self, registration: Registration) -> bool:
+        """Whether other dates may belong to theirs. One that was taken instead has a booking in any case."""
+        if self.instead_of is not None and not self.instead_of.booked:
+            return False
+        return bool(registration.booking) and not registration.is_passed_on
 
 
 _encoder = msgspec.json.Encoder()

@@ -28,17 +28,17 @@ from tests.notification.mails import (
 )
 from tests.notification.stage import HOLDS, NOW_MS, SENDER, SIGNER, TEXTS, attendees, text
 from veltrix.domain.colours import shades_of
-from veltrix.domain.event import CardTerms, Category, Holds, OfSeries
+from veltrix.domain.event import BankTransfer, CardTerms, Category, Holds, OfSeries, PaymentTerms
 from veltrix.domain.facts import FactKind
 from veltrix.domain.notices import TEMPLATED, NoticeKind, category_of
-from veltrix.domain.registration import CardVisit, RegistrationStatus, Seat
+from veltrix.domain.registration import CardVisit, Payment, PaymentMethod, RegistrationStatus, Seat
 from veltrix.notification.mail.branding import MailBrandings
 from veltrix.notification.mail.built_in_texts import BuiltInTexts
 from veltrix.notification.mail.prepared_template import LAYOUTS, locale_of
 from veltrix.notification.mail.qr_codes import ticket_codes
 from veltrix.notification.mail.renderer import MailImpossible, Renderer
 from veltrix.ports.branding import NO_BRANDING, Branding
-from veltrix.sealing import AddressHashes, Person
+from veltrix.sealing import AddressHashes, DateBefore, Person
 
 ADA = Person("Ada Lovelace", "ada@example.org")
 ANNA = Person("Anna Müller", "anna@example.org", "de-AT")
@@ -281,6 +281,47 @@ def test_a_visit_goes_back_to_its_card(language, words, others):
     reader, of = Person("Ada", "ada@example.org", language), event(series=OfSeries("srs_1"))
     told = " ".join(rendered(notice_data(NoticeKind.EVENT_CANCELLED, reader, about, of=of)).text.split())
     assert (words in told, others in told) == (True, False)
+
+
+def said(kind, about=None, person=ADA, **changes):
+    """The text of a mail about a date of a series, in one line."""
+    of = event(series=OfSeries("srs_1"), **changes)
+    return " ".join(rendered(notice_data(kind, person, about, of=of)).text.split())
+
+
+def test_mails_about_a_visit_speak_of_its_card_and_not_of_money():
+    """It only goes back if the date was given back in time."""
+    visit, back = CardVisit("vis_1", "reg_card"), "visit goes back to your card"
+    assert "If you have paid" not in said(NoticeKind.EVENT_CANCELLED, registration(visit=visit))
+    assert "with your card" in said(NoticeKind.EVENT_CHANGED, registration(visit=visit))
+    gone = [
+        registration(RegistrationStatus.CANCELLED, visit=each) for each in (visit, replace(visit, spent=True))
+    ]
+    assert [back in said(NoticeKind.CANCELLED, each) for each in gone] == [True, False]
+
+
+def test_mails_about_a_date_that_moved_or_is_cancelled_name_both_ways():
+    """Another date, or the money."""
+    for kind in (NoticeKind.EVENT_CHANGED, NoticeKind.EVENT_CANCELLED):
+        assert re.search("take another date.* money", said(kind))
+
+
+@pytest.mark.parametrize("kind", [NoticeKind.CONFIRMED, NoticeKind.HELD])
+def test_the_mail_about_another_date_names_the_one_before(kind):
+    """No other mail tells that it is gone."""
+    moved = Person("Ada", "ada@example.org", instead_of=DateBefore("2027-09-24T10:00", booked=False))
+    assert "replaces the one on Friday, 24 September 2027, 10:00." in said(kind, person=moved)
+
+
+@pytest.mark.parametrize("method", [PaymentMethod.TRANSFER, PaymentMethod.AT_DOOR])
+def test_no_mail_asks_for_the_price_of_one_date_of_several(method):
+    """Their page has the sum and the reference for all. A single date that was taken instead has its own."""
+    terms = PaymentTerms(transfer=BankTransfer("Acme", "DE02120300000000202051", days=7), at_door=True)
+    about = registration(booking="bok_1", payment=Payment(method))
+    told = said(NoticeKind.REMINDER, about, payment=terms)
+    assert ("68.50" in told, "reference" in told, "for all dates" in told) == (False, False, True)
+    moved = Person("Ada", "ada@example.org", instead_of=DateBefore("2027-09-24T10:00", booked=False))
+    assert "68.50" in said(NoticeKind.REMINDER, about, moved, payment=terms)
 
 
 def test_dates_that_share_a_payment_expire_together():

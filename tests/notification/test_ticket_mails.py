@@ -209,14 +209,14 @@ async def test_who_pays_online_is_asked_for_no_transfer():
         assert "organizer confirms" not in each
 
 
-async def test_a_sum_for_one_date_of_a_booking_is_called_that(desk):
+async def test_a_mail_about_one_date_of_a_booking_leads_to_the_sum_for_all(desk):
     """The mail knows nothing of the others."""
     await desk.stage.ask(AdoptRules(VERSION_8))
     box = await desk.stage.box(desk.event, Person("Ada", address_of("Ada")))
     body = Register(person_of("Ada"), box, ("std",), 1, payment=PaymentMethod.AT_DOOR, booking="bok_1")
     [held] = await desk.stage.ask(body, desk.event)
     await desk.ask(ConfirmHold(held.fact.registration.id))
-    assert all("That is for this date." in each for each in shown((await desk.mails())["Ada"]))
+    assert all("to pay for all dates" in each for each in shown((await desk.mails())["Ada"]))
 
 
 async def test_how_to_pay_by_transfer(desk):

@@ -197,6 +197,8 @@ async def _ask_to_cancel(visitor: Visitor, event: Event, fields: Fields, now_ms:
     payers, choice = sums["payers"] - unsent["registrations"], "return_money"
     if _is_promised(event, now_ms):
         fields, choice = fields | {"return_money": "1"}, "return_promised"
+    elif _is_date(event):
+        note = f"{visitor.text['questions']['choices']['date_choice']} {note}".strip()
     return ask(visitor, event, fields, question, people, str(payers), money, choice, note=note)
 
 

@@ -29,7 +29,7 @@ _EVENT_VALUES: Final = frozenset(
     {
         *("title", "venue", "when", "zone", "date", "time", "end_date", "end_time", "addon", "series_date"),
         *("brand", "logo", "logo_width", "logo_height", "contact", "imprint", "privacy"),
-        "all_tickets",
+        *("all_tickets", "instead_of"),
         *("category", "price", "full", "tax", "holder", "iban", "bic", "note"),
     }
 )

@@ -160,6 +160,8 @@ class Variant(NamedTuple):
     `moved_from` is the local time when a date of a series began before it moved. `by_card`: the date was
     booked with a card. `for_dates`: it only brings an invoice for several dates, and shows none alone.
     `with_others`: the date may have been held with others, which have no mail of their own.
+    `visit_back`: the reader's card gets the visit back. `instead_of` is the local time of the date that they
+    gave up for this one.
     """
 
     kind: NoticeKind
@@ -171,6 +173,8 @@ class Variant(NamedTuple):
     by_card: bool = False
     for_dates: bool = False
     with_others: bool = False
+    visit_back: bool = False
+    instead_of: str = ""
 
 
 @dataclass(slots=True)
@@ -297,7 +301,9 @@ class PreparedTemplate:
             "practises": details.practises,
             "renewed": details.renewed,
             "series_date": self._series_date(variant),
+            "instead_of": self._in_words(variant.instead_of) if variant.instead_of else "",
             "by_card": variant.by_card,
+            "visit_back": variant.visit_back,
             "with_others": variant.with_others,
             "for_dates": variant.for_dates,
             "may_take_other": spec.series is not None and not variant.single and variant.status in ACTIVE,
@@ -314,7 +320,10 @@ class PreparedTemplate:
         spec = self._event.spec
         if not spec.is_date:
             return ""
-        return day_and_time(variant.moved_from or spec.starts_local, self.language).replace(NO_BREAK, " ")
+        return self._in_words(variant.moved_from or spec.starts_local)
+
+    def _in_words(self, local: str) -> str:
+        return day_and_time(local, self.language).replace(NO_BREAK, " ")
 
     def _headers(self, *, files: bool) -> str:
         """The headers after those of the recipient, and the begin of the content."""

@@ -10,7 +10,7 @@ from urllib.parse import quote
 from msgspec import UNSET
 
 from veltrix.addresses import canonical_email, mailable_email
-from veltrix.domain.cards import cards_of
+from veltrix.domain.cards import cards_of, has_visit
 from veltrix.domain.codes import find_code
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventSpec, EventStatus
@@ -94,18 +94,7 @@ class Renderer:
         event = data.event
         locale = self._locale(event, person.locale)
         custom = self._custom(notice, kind, person.locale[:_LOCALE_MAX_CHARS], event)
-        variant = Variant(kind, registration.status, single, locale)
-        if registration.visit:
-            variant = variant._replace(by_card=True)
-        if registration.booking and kind is NoticeKind.EXPIRED:
-            variant = variant._replace(with_others=True)
-        addons = [seat for seat in registration.seats if seat.addon is not UNSET]
-        if addons or single or data.giver or data.earlier or registration.payment is not UNSET:
-            variant = variant._replace(details=_details(kind, data))
-        if kind is NoticeKind.EVENT_CHANGED:
-            variant = variant._replace(moved_from=_moved_from(data.fact))
-        elif kind is NoticeKind.INVOICE:
-            variant = variant._replace(for_dates=_is_for_dates(registration, files))
+        variant = _variant(data, kind, locale, files, single=single)
         seats = [
             (index, seat)
             for index, seat in enumerate(registration.seats)
@@ -118,7 +107,7 @@ class Renderer:
         lines = [self._line(index, seat, data, kind, single=single) for index, seat in seats]
         if cards_of(event.spec, registration):  # their codes open no door
             lines = [line._replace(ticket="") for line in lines]
-        if addons:
+        if any(seat.addon is not UNSET for seat in registration.seats):
             lines = [line._replace(addons=_addons(line.number, data, kind)) for line in lines]
         personal = PersonalValues(
             notice=notice.id,
@@ -247,11 +236,40 @@ class Renderer:
         return Entry(uid, sequence, data.notice.created_ms, data.person.name, recipient)
 
 
+def _variant(
+    data: NoticeData, kind: NoticeKind, locale: str, files: Sequence[Attachment], *, single: bool
+) -> Variant:
+    """What the text of a mail depends on."""
+    registration, person = data.registration, data.person
+    variant = Variant(kind, registration.status, single, locale)
+    if registration.visit:
+        variant = variant._replace(by_card=True, visit_back=not single and _visit_back(registration, kind))
+    if person.instead_of is not None and kind in (NoticeKind.CONFIRMED, NoticeKind.HELD):
+        variant = variant._replace(instead_of=person.instead_of.starts)
+    if registration.booking and kind is NoticeKind.EXPIRED:
+        variant = variant._replace(with_others=True)
+    has_addons = any(seat.addon is not UNSET for seat in registration.seats)
+    if has_addons or single or data.giver or data.earlier or registration.payment is not UNSET:
+        variant = variant._replace(details=_details(kind, data))
+    if kind is NoticeKind.EVENT_CHANGED:
+        variant = variant._replace(moved_from=_moved_from(data.fact))
+    elif kind is NoticeKind.INVOICE:
+        variant = variant._replace(for_dates=_is_for_dates(registration, files))
+    return variant
+
+
 def _is_for_dates(registration: Registration, files: Sequence[Attachment]) -> bool:
     """Whether the last of these invoices has other dates than that of the registration."""
     last = max((each.number for each in files), default=0)
     return any(
         each.number == last and other_lines(each, registration) for each in registration.invoices or ()
+    )
+
+
+def _visit_back(registration: Registration, kind: NoticeKind) -> bool:
+    """Whether the card of whoever has a date gets its visit back."""
+    return not registration.is_passed_on and (
+        kind is NoticeKind.EVENT_CANCELLED or not has_visit(registration)
     )
 
 
@@ -363,6 +381,8 @@ def _balance(data: NoticeData, kind: NoticeKind, language: str) -> Balance | Non
     found = balance_of(data.registration, data.event, language, data.notice.created_ms)
     payment = data.registration.payment
     refunds = (payment.returned or ()) if payment else ()
+    if found is not None and data.person.booked_with_others(data.registration):
+        found = found._replace(booked=True)
     if found is None or kind is not NoticeKind.REFUNDED or len(refunds) < 2:
         return found
     return found._replace(refunded_minor=refunds[-1].amount_minor)

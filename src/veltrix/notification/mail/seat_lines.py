@@ -128,7 +128,6 @@ def balance_of(registration: Registration, event: Event, language: str, now_ms: 
         to_giver=total_minor < payment.paid_minor and payment.goes_to_giver(),
         undecided=undecided_minor(registration) > 0,
         sure_minor=sure_minor(event.spec, registration),
-        booked=bool(registration.booking),
         at_door=payment.method is PaymentMethod.AT_DOOR and now_ms < event.spec.ends_ms(),
     )
 
@@ -247,6 +246,9 @@ class SeatLines:
         self, balance: Balance, text: list[str], html: list[str], notice: str, pictures: list[str]
     ) -> None:
         """What it costs, what was paid, and how to pay the rest."""
+        if balance.booked and balance.due_minor > 0:
+            self._pay_together(balance, text, html)
+            return
         due_minor = balance.due_minor
         by_transfer = balance.method is PaymentMethod.TRANSFER
         only_kept = balance.kept_minor == balance.total_minor
@@ -266,9 +268,7 @@ class SeatLines:
         if due_minor > 0 and by_transfer and terms is not None and terms.transfer is not None:
             self._transfer(terms.transfer, balance, text, html, notice, pictures)
         account = ""
-        if due_minor > 0 and balance.booked:
-            account = texts(self._language, "pages")["several_mail_due"]
-        elif due_minor < 0 and balance.undecided:
+        if due_minor < 0 and balance.undecided:
             words = texts(self._language, "pages")
             account = words["refund_mail_if" if balance.asks_account else "owed_undecided"]
             if balance.sure_minor:
@@ -277,7 +277,24 @@ class SeatLines:
         elif balance.asks_account:
             account = texts(self._language, "pages")["refund_mail"]
         giver = texts(self._language, "pages")["back_to_giver"] if balance.to_giver else ""
-        for each in (account, giver, balance.terms):
+        self._say((account, giver, balance.terms), text, html)
+
+    def _pay_together(self, balance: Balance, text: list[str], html: list[str]) -> None:
+        """That something is still to be paid, without an amount or a reference: those of one date are not
+        what people pay for all, which only their page knows."""
+        words = texts(self._language, "pages")
+        if paid_minor := balance.paid_minor + balance.returned_minor:
+            self._sum("paid", amount(paid_minor, balance.currency, self._language), text, html)
+        if balance.returned_minor:
+            self._sum(
+                "returned", amount(balance.returned_minor, balance.currency, self._language), text, html
+            )
+        way = words["pay_at_door_only"] if balance.at_door else ""
+        self._say((f"{way} {words['several_mail_due']}".strip(), balance.terms), text, html)
+
+    def _say(self, sentences: Sequence[str], text: list[str], html: list[str]) -> None:
+        """A paragraph for each that is not empty."""
+        for each in sentences:
             if each:
                 said = self._texts.terms(self._language)
                 plain, rich = in_both(each, each.replace(NO_BREAK, " "))

@@ -18,7 +18,7 @@ from veltrix.domain.commands import Actor
 from veltrix.domain.event import Event, EventSpec
 from veltrix.domain.identifiers import SERIES
 from veltrix.domain.refunds import Course, may_return_moved
-from veltrix.domain.registration import ACTIVE, PaymentMethod, Registration
+from veltrix.domain.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus
 from veltrix.domain.rules.bookings import awaits_payment, is_incomplete
 from veltrix.formats import amount, day_and_time, money
 from veltrix.ports.queries import EventView
@@ -99,7 +99,8 @@ class TogetherView(NamedTuple):
     `online` is the button for one payment, if there is one. `returns` are the dates that can be given back
     together, `back` is what comes back for them, and `kept` what does not. `whole`: none can be given back
     alone, and `terms` say until when all can be. `transfer` says where one transfer for all goes, if that is
-    how they are paid. `others_stay`: no other date has ended."""
+    how they are paid. `others_stay`: no other date has ended. `pays_by` is the link with which the payment
+    begins, and `expired` are the dates whose hold ran out with this one."""
 
     dates: list[OtherDate]
     total: str
@@ -112,6 +113,8 @@ class TogetherView(NamedTuple):
     terms: str
     transfer: TransferView | None
     others_stay: bool
+    pays_by: str
+    expired: list[str]
 
 
 def _ways(
@@ -128,6 +131,12 @@ def _ways(
         each._replace(hint=hint, only=hint) if each.value == PaymentMethod.TRANSFER else each
         for each in event.ways_to_pay
     ]
+
+
+def _expired(own: Registration, dates: Sequence[DateTogether], language: str) -> list[str]:
+    """When the dates are whose hold ran out, if that of `own` and of others did."""
+    found = [each for each in dates if each.registration.status is own.status is RegistrationStatus.EXPIRED]
+    return [day_and_time(each.event.spec.starts_local, language) for each in found if len(found) > 1]
 
 
 def _starts_ms(date: EventView) -> int:
@@ -344,13 +353,15 @@ class BookingPages:
             this, first = (BookedSpec(each.registration, each.event.spec) for each in (own, yours[0]))
             terms = date_terms(this, first, now_ms, language)
         returns = returns if len(returns) > 1 else []
-        online = await self._pay_button(registration, found, language)
+        payer = registration if own.stands or not yours else yours[0].registration
+        online = await self._pay_button(payer, found, language)
         transfer = transfer_view(found, language, now_ms)
         moved = may_return_moved(own.event.spec, registration, now_ms)  # it can be given back alone
         stay = all(each.stands for each in found if each.registration.id != registration.id)
         return TogetherView(
-            dates, total, due, online, returns, back, kept, whole and not moved, terms, transfer, stay
-        )
+            dates, total, due, online, returns, back, kept, whole and not moved, terms, transfer, stay,
+            signer.link(payer.id, payer.holder), _expired(registration, found, language),
+        )  # fmt: skip
 
     async def _pay_button(self, own: Registration, dates: Sequence[DateTogether], language: str) -> str:
         """What one online payment pays now, and for how many dates; empty if there is none."""

@@ -13,6 +13,7 @@ from veltrix.addresses import canonical_email
 from veltrix.domain import limits
 from veltrix.domain.cards import (
     cards_of,
+    has_visit,
     may_withdraw,
     set_withdrawn,
     state_of,
@@ -65,6 +66,13 @@ class BookedVisit(NamedTuple):
     link: str
 
 
+class CardOfVisit(NamedTuple):
+    """The link to the card that a date was booked with, and what became of the visit, if anything."""
+
+    link: str
+    note: str
+
+
 @dataclass(slots=True)
 class CardView:
     """What the page shows. `begins`: dates before that day cannot be booked. `withdraw`: until when the buyer
@@ -109,6 +117,27 @@ class CardPages:
         self._store = store
         self._cards = cards
         own_page.add_part("card", self.part)
+        own_page.add_part("of_card", self.of_visit)
+
+    async def of_visit(self, call: Call, subject: Subject) -> CardOfVisit | None:
+        """What the page of a date says about its card; None unless the same person has both."""
+        core, found, event = self._core, subject.registration, subject.entry.event
+        visit = found.visit
+        if not visit or subject.seat is not None:
+            return None
+        card = await core.ports.queries.registration(visit.card)
+        if card is None or not await is_same_person(core, card, found):
+            return None
+        words, note = texts(self._pages.language(call), "pages"), ""
+        if card.status is RegistrationStatus.CONFIRMED:
+            returns = event.status is EventStatus.CANCELLED or not has_visit(found)
+            if returns and all(each.id != visit.id for each in state_of(card).uses):
+                note = words["card_visit_again"]
+            elif returns and core.ports.clock.now_ms() < event.spec.ends_ms():
+                note = words["card_visit_back"]
+            elif visit.spent:
+                note = words["card_visit_spent"]
+        return CardOfVisit(core.signer.link(card.id, card.holder), note)
 
     async def part(self, call: Call, subject: Subject) -> CardView | None:
         """What the page shows; None if the registration has no card."""

@@ -1,4 +1,4 @@
-"""Another date of the same series, on the page of a registration."""
+"""Another date of the same series, or the money for a cancelled one, on the page of a registration."""
 
 from __future__ import annotations
 
@@ -6,6 +6,11 @@ from typing import Any
 
 from msgspec import UNSET
 
+from veltrix.domain.commands import ReturnMoney
+from veltrix.domain.event import EventStatus
+from veltrix.domain.refunds import returnable_minor, undecided_minor
+from veltrix.domain.registration import ACTIVE
+from veltrix.domain.rules.version_7 import VERSION_7
 from veltrix.formats import amount, day_and_time, short_day_and_time
 from veltrix.registration.commands.core import Core
 from veltrix.registration.commands.dates_together import is_same_person
@@ -13,6 +18,7 @@ from veltrix.registration.http.operations import html_page
 from veltrix.registration.http.problems import Problem
 from veltrix.registration.http.requests import Answer, Call
 from veltrix.registration.http.who import Who
+from veltrix.registration.organizer.system_commands import SystemCommands
 from veltrix.registration.pages.pages import Pages
 from veltrix.registration.pages.registration_page import RegistrationPages
 from veltrix.registration.registrations.actions import Registrations, Subject
@@ -22,7 +28,7 @@ from veltrix.texts import texts
 
 
 class DatePages:
-    """The form, and its part of the page."""
+    """The forms, and their parts of the page."""
 
     def __init__(
         self,
@@ -38,6 +44,7 @@ class DatePages:
         self._own_page = own_page
         self._changes = changes
         own_page.add_part("other_dates", self.part)
+        own_page.add_part("money_back", self.money_part)
 
     async def part(self, call: Call, subject: Subject) -> dict[str, Any] | None:
         """The `dates` to choose from: event, when, and how many places are left, with what is `due` there
@@ -84,6 +91,39 @@ class DatePages:
         when = day_and_time(spec.starts_local, self._pages.language(call))
         return when, self._core.signer.link(found.id, found.holder)
 
+    async def money_part(self, call: Call, subject: Subject) -> str:
+        """What somebody can have back for a cancelled date; empty if nothing."""
+        minor = await self._claim_minor(subject)
+        return (
+            amount(minor, subject.registration.seats[0].currency, self._pages.language(call)) if minor else ""
+        )
+
+    async def _claim_minor(self, subject: Subject) -> int:
+        """The same in minor units. The organizer decides about tickets that were used or given back before,
+        and where a bank has taken money back."""
+        found, event, left_by_bank = subject.registration, subject.entry.event, self._own_page.left_by_bank
+        if subject.seat is not None or event.status is not EventStatus.CANCELLED or not event.spec.is_date:
+            return 0
+        used = any(seat.checked_in_ms is not None for seat in found.seats)
+        if used or found.status not in ACTIVE or undecided_minor(found):
+            return 0
+        if left_by_bank is not None and await left_by_bank(subject) is not None:
+            return 0
+        return returnable_minor(found, cancelled=True)
+
+    @html_page("POST", "/r/{link}/money-back", "moneyBackForm", Who.CONTACT)
+    async def take_money(self, call: Call) -> Answer:
+        """Let the money for a cancelled date go back, as if the organizer had decided it."""
+        _, subject = await self._pages.submitted(call)
+        core, found, done = self._core, subject.registration, ""
+        if await self._claim_minor(subject):
+            command, name = ReturnMoney(found.id), f"{found.id}/{found.version}"
+            await core.rules.require(subject.entry.partition, VERSION_7)
+            await core.announce(subject.entry.event.organizer, found, command)
+            if await SystemCommands(core).settled(subject.entry, command, "money back", name) is None:
+                done = "&done=pending"
+        return self._pages.redirect(call, f"/r/{subject.link}", done)
+
     @html_page("POST", "/r/{link}/date", "dateForm", Who.CONTACT, "date_taken")
     async def change(self, call: Call) -> Answer:
         """Take another date, and lead to its registration."""
@@ -102,7 +142,8 @@ class DatePages:
         link = self._core.signer.link(found.id, found.holder)
         return self._pages.redirect(call, f"/r/{link}", "&done=date")
 
+    @html_page("GET", "/r/{link}/money-back", "moneyBackPage", Who.EVERYBODY)
     @html_page("GET", "/r/{link}/date", "datePage", Who.EVERYBODY)
     async def back(self, call: Call) -> Answer:
-        """The form's address was opened: lead to the registration."""
+        """A form's address was opened: lead to the registration."""
         return self._pages.redirect(call, f"/r/{call.params['link']}")

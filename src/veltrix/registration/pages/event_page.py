@@ -446,7 +446,12 @@ def _for_reader(
     if call.course is not None:
         closed = shown.closed or texts(language, "pages")["several_whole_only"]
         returning = returning_terms(spec, language, now_ms, call.course)
-        shown = shown._replace(closed=closed, returning=returning)
+        full = texts(language, "pages")["offer_full"]  # nobody waits for a part of a course
+        tickets = [
+            each._replace(note=full) if each.offer is Offer.WAITLIST and each.note else each
+            for each in shown.tickets
+        ]
+        shown = shown._replace(closed=closed, returning=returning, tickets=tickets)
     if call.few_dates == 0:
         shown = shown._replace(closed=texts(language, "pages")["card_no_more"])
     if call.caution == NOT_SET_UP:

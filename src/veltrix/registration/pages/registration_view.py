@@ -575,7 +575,7 @@ class RegistrationViewer:
             self._is_undecided(),
             "" if payment is UNSET else self._way_back(payment, due_minor),
             list(self._sent(returned)),
-            at_door and self._now_ms < spec.ends_ms(),
+            at_door and self._now_ms < spec.ends_ms() and self._event.status is not EventStatus.ENDED,
             online,
             account,
             "" if account is None else grouped(account.iban),

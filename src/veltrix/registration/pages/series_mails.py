@@ -59,11 +59,14 @@ class SeriesMails:
                 detail = " ".join(filter(None, (detail, _refund(each, language, now_ms))))
             links.append(LetterLink(each.link, words["series_mail_button"], title, detail))
         refunds = any(each.refunds and was_paid(each.registration) for each in dates)
+        note = "refunds" if refunds else what.value
+        if note == What.CANCEL.value and all(each.registration.visit and not each.guest for each in dates):
+            note = "card"
         text = LetterText(
             language,
             words[f"series_mail_{what.value}"].format(title=spec.title.best(language)),
             words[f"series_mail_{what.value}_lead"],
-            words["series_mail_refunds_note" if refunds else f"series_mail_{what.value}_note"],
+            words[f"series_mail_{note}_note"],
             links,
         )
         await self._letters.send(organizer, email, name, text, once=f"{once} series")

@@ -14,7 +14,7 @@ from markupsafe import Markup
 from veltrix.domain import limits
 from veltrix.domain.codes import locked_categories
 from veltrix.domain.event import Event, EventSpec, EventStatus
-from veltrix.formats import amount, day_and_time, month_name
+from veltrix.formats import amount, day_and_time, local_day, month_name
 from veltrix.ports.queries import EventView
 from veltrix.registration.commands.core import Core
 from veltrix.registration.http.problems import Problem
@@ -32,6 +32,7 @@ from veltrix.registration.series.words import as_moved, calendar_text
 from veltrix.texts import texts
 
 _PUBLIC: Final = frozenset({EventStatus.OPEN, EventStatus.CLOSED})
+_TAKE_PLACE: Final = _PUBLIC | {EventStatus.ENDED}
 _MONTH: Final = re.compile(r"[12]\d{3}-(?:0[1-9]|1[0-2])", re.ASCII)
 _SHOWN: Final = 5
 _LOOKED_AT: Final = 40
@@ -74,7 +75,7 @@ class SeriesPages:
         series = await self.find(organizer, series_id)
         now_ms = self._core.ports.clock.now_ms()
         left = public_dates(series, now_ms)
-        next_free = await self._next(left)
+        next_free = await self._next(left, only_free=not series.only_together)
         known = next_free or [
             view
             for each in series.dates[-1:]
@@ -84,15 +85,17 @@ class SeriesPages:
             raise Problem("unknown_event")
         await self._pages.brand(call, organizer, known[0].event.id)
         event, language = self._pages.translated(call, known[0].event), self._pages.language(call)
-        usual = known[0].event.spec.starts_local[:7]
+        months = [each.starts[:7] for each in left]
+        usual = min(months, default=f"{local_day(now_ms, series.zone):%Y-%m}")
+        usual = next_free[0].event.spec.starts_local[:7] if next_free else usual
         month = month_of(parameters(call.scope).get("month", ""), usual)
         first = datetime.strptime(month, "%Y-%m").replace(tzinfo=UTC).date()
-        months = [each.starts[:7] for each in left]
         sale = await self._sale(series)
         few = None if sale is None else _few(sale.event.spec, series, now_ms)
         course = await self.whole(await self.free(organizer, series_id)) if series.only_together else None
         address = f"{self._core.settings.base_url}/e/{organizer}/{series_id}/calendar.ics"
-        following = [self._shown(call, each) for each in known[:_SHOWN]]
+        whole = await self._whole_state(series, course)
+        following = [self._shown(call, each, whole) for each in known[:_SHOWN]]
         answer = self._pages.page(
             call,
             "series.html",
@@ -104,7 +107,8 @@ class SeriesPages:
             venue=shared([each.venue for each in following]),
             next=following if next_free else [],
             several=len(next_free) > 1 and takes_several(known[0].event.spec, now_ms, whole=False),
-            whole=await self._whole_state(series, course),
+            whole=whole,
+            over=not next_free and await self._is_over(series),
             course=self._course(call, course) if course else None,
             sale="" if sale is None else sale.event.id,
             cards=[]
@@ -113,12 +117,10 @@ class SeriesPages:
             few=few,
             month=month_name(first, language),
             weeks=weeks_of(first),
-            by_day=await self._by_day(call, [each for each in left if each.starts.startswith(month)]),
+            by_day=await self._by_day(call, [each for each in left if each.starts.startswith(month)], whole),
             weekdays=texts(language, "formats")["weekdays"],
             before=f"{first - timedelta(days=1):%Y-%m}" if min(months, default=month) < month else "",
-            after=f"{first + timedelta(days=31):%Y-%m}"
-            if any(each.starts[:7] > month for each in left)
-            else "",
+            after=f"{first + timedelta(days=31):%Y-%m}" if max(months, default=month) > month else "",
             here=f"/e/{organizer}/{series_id}",
             cover=Markup(cover(series_id, call.branding.colour)),  # noqa: S704 - it has no text of people
             feed=address,
@@ -153,8 +155,7 @@ class SeriesPages:
         over = len(left) - len(public_dates(series, now_ms))
         first = max(0, over - limits.SERIES_IN_FEED_MAX)
         found = [await self._view(each) for each in left[first : max(0, over) + limits.SERIES_IN_FEED_MAX]]
-        public = _PUBLIC | {EventStatus.ENDED}
-        return [each for each in found if each is not None and each.event.status in public]
+        return [each for each in found if each is not None and each.event.status in _TAKE_PLACE]
 
     async def free(self, organizer: str, series_id: str) -> list[EventView]:
         """The dates that can be booked now. Raises `Problem` unknown_event."""
@@ -178,26 +179,44 @@ class SeriesPages:
         return found if len(found) == len(wanted) else []
 
     async def _whole_state(self, series: Series, course: Sequence[EventView] | None) -> str:
-        """Whether a course that is sold only as a whole is `free`, or `gone`, or can be booked `soon`, once
-        all dates to come are open, or if people `ask` the organizer. Empty if each date is sold alone."""
+        """Whether a course that is sold only as a whole is `free`, or can be booked `soon`, once all dates to
+        come are open, or if people `ask` the organizer; or else has `begun`, is `full`, or is `gone` for
+        another reason. Empty if each date is sold alone."""
         if not series.only_together:
             return ""
+        now_ms = self._core.ports.clock.now_ms()
         if course:
-            now_ms = self._core.ports.clock.now_ms()
             return "free" if takes_several(course[0].event.spec, now_ms, whole=True) else "ask"
-        for each in coming(series, self._core.ports.clock.now_ms()):
+        to_come = coming(series, now_ms)
+        numbers = {each.number for each in to_come}
+        for each in series.dates:
+            view = None if each.left_out or each.number in numbers else await self._view(each)
+            if view is not None and view.event.status in _TAKE_PLACE:
+                return "begun"
+        state = "gone"
+        for each in to_come:
             view = await self._view(each)
             if not each.event or (view is not None and view.event.status is EventStatus.DRAFT):
                 return "soon"
-        return "gone"
+            if view and view.event.status in _PUBLIC and not each.left_out and not places_of(view).free:
+                state = "full"
+        return state
 
-    async def _by_day(self, call: Call, dates: Sequence[SeriesDate]) -> dict[int, list[DateView]]:
+    async def _is_over(self, series: Series) -> bool:
+        """Whether the last date that was not cancelled has ended, and the series gets no more."""
+        dates = [each for each in series.dates if not each.cancelled and not each.left_out]
+        if not dates or not ends(series.calendar, series.zone):
+            return False
+        last = await self._view(max(dates, key=lambda each: each.starts))
+        return last is not None and last.event.spec.ends_ms() <= self._core.ports.clock.now_ms()
+
+    async def _by_day(self, call: Call, dates: Sequence[SeriesDate], whole: str) -> dict[int, list[DateView]]:
         """The dates of a month that are no drafts, by their days."""
         by_day: dict[int, list[DateView]] = {}
         for each in dates:
             view = await self._view(each)
             if view is not None and view.event.status is not EventStatus.DRAFT:
-                shown = self._shown(call, view)
+                shown = self._shown(call, view, whole)
                 by_day.setdefault(shown.day, []).append(shown)
         return by_day
 
@@ -208,14 +227,14 @@ class SeriesPages:
         prices = prices_together(event, dates, language)
         return CourseView(len(dates), [(each.title, prices[each.key]) for each in event.on_sale])
 
-    async def _next(self, dates: Sequence[SeriesDate]) -> list[EventView]:
-        """The next dates that can be booked, and others if there are none."""
+    async def _next(self, dates: Sequence[SeriesDate], *, only_free: bool) -> list[EventView]:
+        """The next dates. With `only_free`, those that are full only if there are no others."""
         found = list[EventView]()
         others = list[EventView]()
         for each in dates[:_LOOKED_AT]:
             view = await self._view(each)
             if view is not None and view.event.status in _PUBLIC:
-                (found if places_of(view).free else others).append(view)
+                (found if places_of(view).free or not only_free else others).append(view)
             if len(found) == _SHOWN:
                 break
         return found or others
@@ -238,7 +257,8 @@ class SeriesPages:
                 self._views.popitem(last=False)
         return known[1]
 
-    def _shown(self, call: Call, view: EventView) -> DateView:
+    def _shown(self, call: Call, view: EventView, whole: str) -> DateView:
+        """A date. `whole` is the state of its course, which has no waitlist, and all places or none."""
         language, now_ms = self._pages.language(call), self._core.ports.clock.now_ms()
         words, spec = texts(language, "pages"), view.event.spec
         it = event_view(view.event, language, now_ms, view.pools, view.waiting)
@@ -246,10 +266,12 @@ class SeriesPages:
         note = it.closed or it.opens or words["offer_waitlist"]
         if free and not it.opens:
             note = words["offer_free"].format(free=places_of(view).free)
-        if it.full:
+        if whole not in ("", "free", "ask") and not it.opens:
+            note, free = "", False
+        if it.full or (whole and it.waits):
             note = words["offer_full"]
         if view.event.status is EventStatus.CANCELLED:
-            note = words["status_cancelled"]
+            note = words["several_called_off"]
         starts = datetime.fromisoformat(spec.starts_local)
         when = day_and_time(spec.starts_local, language)
         venue = spec.read_by(self._pages.preferred_languages(call)).venue

@@ -38,7 +38,7 @@ from veltrix.registration.http.problems import FaultAt, Problem
 from veltrix.registration.http.requests import Answer, Call, cleaned
 from veltrix.registration.http.who import Who
 from veltrix.registration.registrations.permissions import note_permissions
-from veltrix.sealing import NONCE_BYTES, EntryBefore, Person, seal
+from veltrix.sealing import NONCE_BYTES, DateBefore, EntryBefore, Person, seal
 from veltrix.text import is_clean_json
 
 WishMaker = Callable[[CachedEvent, str, RegisterBody, Register, str, int, bool], Awaitable[InvoiceWish]]
@@ -212,13 +212,13 @@ class RegisterHandler:
         quiet: bool = False,
         listed: bool = False,
         dates: int = 1,
-        moved: bool = False,
+        instead_of: DateBefore | None = None,
         entry_before: EntryBefore | None = None,
     ) -> Envelope:
         """The command for a registration, with encrypted personal data. Raises `Problem`.
 
-        `incomplete`: see `validated`. `quiet`, `listed` and `entry_before`: see `Person`. `dates`: how many
-        are booked together, all of which are on the invoice. `moved`: they come from another date.
+        `incomplete`: see `validated`. `quiet`, `listed`, `instead_of` and `entry_before`: see `Person`.
+        `dates`: how many are booked together, all of which are on the invoice.
         """
         core, event = self._core, entry.event
         await self._check_alone(event, public=source is Source.PUBLIC and dates == 1 and not incomplete)
@@ -234,7 +234,7 @@ class RegisterHandler:
         key_id, key = core.reserve.take_now() or await core.reserve.take()
         hashes = entry.hashes
         person, nonce = person_of(body, locale), core.random_bytes.token(NONCE_BYTES)
-        person.quiet, person.listed, person.entry = quiet, listed, entry_before
+        person.quiet, person.listed, person.entry, person.instead_of = quiet, listed, entry_before, instead_of
         note_permissions(person, form, version)
         guests = await self._guests(entry, body, person, email, (command, version))
         made = Register(
@@ -250,7 +250,7 @@ class RegisterHandler:
         await self._add_choices(entry, body, made)
         if body.invoice and self._wish is not None:
             await core.rules.require(entry.partition, INVOICES)
-            made.invoice = await self._wish(entry, command, body, made, locale, dates, moved)
+            made.invoice = await self._wish(entry, command, body, made, locale, dates, instead_of is not None)
         return Envelope(
             command,
             event.organizer,

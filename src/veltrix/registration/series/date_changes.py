@@ -56,7 +56,7 @@ from veltrix.registration.registrations.register import RegisterHandler
 from veltrix.registration.series.maker import SeriesMaker, coming, key_of
 from veltrix.registration.series.places import places_of
 from veltrix.registration.series.records import Series
-from veltrix.sealing import EntryBefore, Person
+from veltrix.sealing import DateBefore, EntryBefore, Person
 
 KIND: Final = "series-date"
 _LOOKED_AT: Final = 60
@@ -228,12 +228,14 @@ class DateChanges:
         body = body_of(found, opened, opened.person, before.spec)
         if (buyer := await self._buyer(found)) is not None:
             body["invoice"] = msgspec.to_builtins(buyer)
+        booked = opened.person.booked_with_others(found)
         request = Request(
             _ROUTE, running.job.by, f"{running.id}-register", made_key=False, actor=Actor.ORGANIZER
         )
         envelope = await self._register.envelope(
             request, entry, msgspec.convert(body, RegisterBody), Source.ORGANIZER, opened.person.locale,
-            moved=True, entry_before=await self._entry(found, opened.person),
+            instead_of=DateBefore(before.spec.starts_local, booked),
+            entry_before=await self._entry(found, opened.person),
         )  # fmt: skip
         assert isinstance(envelope.body, Register)
         await core.rules.require(entry.partition, BOOKINGS)
