@@ -65,7 +65,8 @@ async def test_who_gives_up_waiting_blocks_nobody(coordinator: Subject[Coordinat
     await asyncio.sleep(0)
     waiting[0].cancel()
     await coordinator.it.release(first)
-    waiting[1].cancel()
+    if not waiting[1].cancel():  # its grant came faster than the answer to the release
+        await coordinator.it.release(waiting[1].result())
     grant = await waiting[2]
     assert not grant.lost.is_set()
 

@@ -12,6 +12,8 @@ from tests.registration.house import a_house, person, quick, strong_key, until
 from tests.registration.test_browser import served
 from veltrix.domain import limits
 from veltrix.registration.commands.intake import Demand, Intake, Standing
+from veltrix.registration.http.event_streams import Client, event_of
+from veltrix.registration.pages import rush
 from veltrix.registration.pages.rush import RushPages
 
 SOON = quick(line_shown_after_s=0.01, stream_coalesce_s=0.01)
@@ -53,8 +55,10 @@ def events_in(text):
     return [(name, json.loads(data)) for name, data in found]
 
 
-async def test_whoever_waits_is_told_where_they_stand_and_then_the_decision():
+async def test_whoever_waits_is_told_where_they_stand_and_then_the_decision(monkeypatch):
     """On the same connection, so that nobody asks again in a rush. A quick decision is a plain answer."""
+    said = []
+    monkeypatch.setattr(rush, "event_of", lambda name, data: said.append(data) or event_of(name, data))
     async with a_house(SOON) as house:
         event = await house.open_event(pools=[{"key": "main", "capacity": 1}], waitlist=None)
         await house.pause()
@@ -66,9 +70,7 @@ async def test_whoever_waits_is_told_where_they_stand_and_then_the_decision():
             )
             for name in ("Ada", "Bob")
         ]
-        progress = house.service.core.gateway.progress[0]
-        await until(lambda: progress.undecided == 2)
-        await asyncio.sleep(0.1)
+        await until(lambda: all(any(name in each for each in said) for name in (b"ada@", b"bob@")))
         await house.decide()
         ada, bob = [events_in((await each).text) for each in sent]
         assert ada[0][0] == bob[0][0] == "place"
@@ -79,8 +81,10 @@ async def test_whoever_waits_is_told_where_they_stand_and_then_the_decision():
         assert (bob[-1][0], bob[-1][1]["refusal"]) == ("decision", "full")
 
 
-async def test_whoever_waits_longest_is_decided_too():
+async def test_whoever_waits_longest_is_decided_too(monkeypatch):
     """However many heartbeats pass before it is their turn: those look at what the client sends."""
+    beats, beat = [], Client.beat
+    monkeypatch.setattr(Client, "beat", lambda client: beats.append(beat(client)))
     async with a_house(quick(line_shown_after_s=0.01, stream_heartbeat_s=0.01)) as house:
         event, turn = await house.open_event(), asyncio.Event()
 
@@ -91,7 +95,7 @@ async def test_whoever_waits_longest_is_decided_too():
         sent = asyncio.create_task(
             house.public.post(f"/line/{event}", json=person(), headers={"idempotency-key": strong_key()})
         )
-        await asyncio.sleep(0.2)
+        await until(lambda: len(beats) >= 5)
         turn.set()
         assert events_in((await sent).text)[-1][1]["registration"]["status"] == "confirmed"
 
