@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from veltrix.domain.registration import PromisedRefund
-from veltrix.formats import minute, percent
+from veltrix.formats import amount, minute, percent
 from veltrix.texts import texts
 
 _ALL = 100
@@ -24,3 +24,12 @@ def refund_terms(promised: Sequence[PromisedRefund], now_ms: int, zone: str, lan
         for each in left
     ]
     return str(words["refund_steps"].format(steps=", ".join(steps)))
+
+
+def to_giver(giver_minor: int, back_minor: int, currency: str, language: str) -> str:
+    """That so much of what comes back goes to whoever paid and passed the ticket on. Empty if nothing
+    does."""
+    if giver_minor <= 0:
+        return ""
+    name = "back_part_to_giver" if giver_minor < back_minor else "back_to_giver"
+    return str(texts(language, "pages")[name].format(amount=amount(giver_minor, currency, language)))

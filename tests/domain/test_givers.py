@@ -6,16 +6,22 @@ import pytest
 from msgspec import UNSET
 
 from tests.domain.partition import under_rules
-from tests.domain.test_refunds import DAY_S, PAY, bought, paid_conference, recorded
+from tests.domain.test_refunds import DAY_S, LATER, PAY, bought, days_before, paid_conference, recorded
 from tests.domain.test_ticketing import by_contact, of_decision
 from tests.wire.examples import BOX
 from veltrix.domain import commands as ask
 from veltrix.domain.commands import Actor
 from veltrix.domain.event import FullRefund
 from veltrix.domain.identifiers import received_id
+from veltrix.domain.outcomes import Refusal
+from veltrix.domain.payers import is_owed_by_organizer
+from veltrix.domain.registration import MoneySource
 from veltrix.domain.rules.version_7 import VERSION_7
 from veltrix.domain.rules.version_8 import VERSION_8
 from veltrix.domain.rules.version_9 import VERSION_9
+from veltrix.domain.rules.version_10 import VERSION_10
+from veltrix.domain.transfers_back import owed_by_transfer
+from veltrix.registration.online_payment.refunds import surplus_of
 
 
 @pytest.mark.parametrize(("version", "back_minor"), [(VERSION_7, 0), (VERSION_8, 30_000)])
@@ -95,3 +101,124 @@ def test_a_card_pays_only_for_tickets_that_it_was_asked_for(version, opened_firs
     recorded(partition, held, registrations[held.id].payment.opened.amount_minor, question=PAY)
     assert registrations[held.id].payment.paid_minor == 60_000 - (version == VERSION_7) * 30_000
     assert registrations[received_id(held.id, given)].payment.paid_minor == friends_minor
+
+
+def passed_on(partition, event, *categories):
+    """Tickets that were paid online, after somebody else got them."""
+    found = bought(partition, event, *categories)
+    return of_decision(partition.ask(ask.Transfer(found.id, "bo", BOX), event))
+
+
+def with_extra(partition, found, category="dinner", source=MoneySource.PROVIDER):
+    """The registration after its holder has added something to the first ticket, and paid for it."""
+    found = of_decision(
+        by_contact(partition, found, ask.ChooseAddOn(found.id, found.seats[0].number, category))
+    )
+    reference = LATER if source is MoneySource.PROVIDER else ""
+    body = ask.RecordPayment(found.id, found.person, found.seats[-1].price_minor, reference, source)
+    return of_decision(partition.ask(body, found.event))
+
+
+def given_back(partition, found, seat=None):
+    """The registration after its holder gave back the seat at this index, or all."""
+    number = None if seat is None else found.seats[seat].number
+    return of_decision(by_contact(partition, found, ask.Cancel(found.id, number)))
+
+
+def shares(found):
+    """What goes back to the first payment, and to the later one."""
+    return [surplus_of(found, each)[0] for each in (PAY, LATER)]
+
+
+@pytest.mark.parametrize("version", [VERSION_9, VERSION_10])
+def test_an_extra_goes_back_to_the_holder_who_bought_it(version):
+    """Also if it was paid before seats knew their payments."""
+    partition = under_rules(version)
+    found = with_extra(partition, passed_on(partition, paid_conference(partition)))
+    assert shares(given_back(partition, found, -1)) == [0, 4_000]
+
+
+@pytest.mark.parametrize("order", [(0, 1), (1, 0)])
+def test_each_payer_gets_the_promised_part_of_what_they_paid(order):
+    """Whichever is refunded first, and also after a refund has failed."""
+    partition = under_rules(VERSION_10)
+    event = paid_conference(partition)
+    found = with_extra(partition, passed_on(partition, event))
+    days_before(partition, event, 8)
+    found, owed = given_back(partition, found), [15_000, 2_000]
+    found = recorded(partition, recorded(partition, found, -15_000), 15_000, refund_failed=True)
+    for index in order:
+        assert shares(found) == owed
+        found, owed[index] = recorded(partition, found, -owed[index], (PAY, LATER)[index]), 0
+    assert found.payment.paid_minor == found.total_minor()
+
+
+def test_an_extra_that_came_with_the_ticket_goes_back_to_the_giver():
+    """Although its holder has paid for another one since."""
+    partition = under_rules(VERSION_10)
+    held = of_decision(partition.register(paid_conference(partition), "std"))
+    held = of_decision(by_contact(partition, held, ask.ChooseAddOn(held.id, held.seats[0].number, "rust")))
+    recorded(partition, held, 35_000)
+    found = with_extra(partition, of_decision(partition.ask(ask.Transfer(held.id, "bo", BOX), held.event)))
+    assert shares(given_back(partition, found, 1)) == [5_000, 0]
+
+
+def test_who_paid_for_a_dearer_ticket_gets_the_difference_back():
+    """When it becomes the cheaper one again."""
+    partition = under_rules(VERSION_10)
+    found = passed_on(partition, paid_conference(partition), "student")
+    partition.ask(ask.Move(found.id, found.seats[0].number, "std"), found.event)
+    recorded(partition, found, 20_000, LATER)
+    found = of_decision(partition.ask(ask.Move(found.id, found.seats[0].number, "student"), found.event))
+    assert shares(found) == [0, 20_000]
+
+
+def test_a_ticket_takes_along_the_money_that_paid_for_it():
+    """And not the newest, which paid for something that stays."""
+    partition = under_rules(VERSION_10)
+    found = with_extra(partition, passed_on(partition, paid_conference(partition), "std", "std"))
+    taken = of_decision(partition.ask(ask.Transfer(found.id, "cy", BOX, found.seats[1].number), found.event))
+    assert [(each.reference, each.amount_minor) for each in taken.payment.money] == [(PAY, 30_000)]
+
+
+def test_a_payment_for_a_ticket_and_its_extra_goes_along_as_one():
+    """A registration has each payment once."""
+    partition = under_rules(VERSION_10)
+    held = of_decision(partition.register(paid_conference(partition), "std"))
+    ticket = held.seats[0].number
+    by_contact(partition, held, ask.ChooseAddOn(held.id, ticket, "rust"))
+    recorded(partition, held, 35_000)
+    taken = of_decision(partition.ask(ask.Transfer(held.id, "bo", BOX, ticket), held.event))
+    assert [each.amount_minor for each in taken.payment.money] == [35_000]
+
+
+@pytest.mark.parametrize("source", [MoneySource.BY_HAND, MoneySource.TRANSFER])
+def test_what_the_holder_paid_otherwise_does_not_go_to_the_givers_card(source):
+    """The organizer owes it to the holder."""
+    partition = under_rules(VERSION_10)
+    found = with_extra(partition, passed_on(partition, paid_conference(partition)), source=source)
+    found = given_back(partition, found, -1)
+    assert shares(found) == [0, 0]
+    assert is_owed_by_organizer(found)
+    assert (owed_by_transfer(found) is not None) == (source is MoneySource.TRANSFER)
+
+
+def test_a_refund_by_hand_is_taken_from_the_payment_that_is_owed():
+    """The provider could not return the giver's money. The holder's stays for what they keep."""
+    partition = under_rules(VERSION_10)
+    event = paid_conference(partition)
+    found = given_back(partition, with_extra(partition, passed_on(partition, event, "std", "std")), 1)
+    after = of_decision(partition.ask(ask.RecordPayment(found.id, found.person, -30_000), event))
+    assert [each.amount_minor for each in after.payment.money] == [30_000, 4_000]
+
+
+@pytest.mark.parametrize(("version", "refusal"), [(VERSION_9, None), (VERSION_10, Refusal.PAYMENT_REFUSED)])
+def test_a_provider_returns_only_money_that_the_registration_has_of_it(version, refusal):
+    """A ticket took it along just before, and would keep money that went back."""
+    partition = under_rules(version)
+    event = paid_conference(partition)
+    found = recorded(partition, bought(partition, event), 30_000, LATER)
+    taken = of_decision(partition.ask(ask.Transfer(found.id, "bo", BOX, found.seats[0].number), event))
+    gone = taken.payment.money[0].reference
+    body = ask.RecordPayment(found.id, found.person, -30_000, gone, MoneySource.PROVIDER)
+    assert partition.ask(body, event, actor=Actor.SYSTEM).decision.refusal is refusal

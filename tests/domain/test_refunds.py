@@ -415,4 +415,4 @@ def test_only_the_share_of_a_disputed_payment_is_not_sent():
     """The sum before a bulk refund says what the refunds will do."""
     found = paid_in_two_parts(under_rules(VERSION_8))
     disputed = PaymentRecord(found.id, "stripe", "en", 0, amount_minor=20_000, withdrawn_minor=20_000)
-    assert Unsent({PAY: disputed}).minor(found, 15_000, is_part=True) == 5_000
+    assert Unsent({PAY: disputed}).minor(found, cancelled=False, percent=50) == 5_000

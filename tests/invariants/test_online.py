@@ -11,7 +11,7 @@ from tests.domain.test_ticketing import by_contact, conference, of_decision
 from veltrix.domain import commands as ask
 from veltrix.domain.event import OnlinePayment, PaymentTerms
 from veltrix.domain.facts import NumberedFact
-from veltrix.domain.registration import MoneySource, RegistrationStatus
+from veltrix.domain.registration import Money, MoneySource, RegistrationStatus
 from veltrix.domain.rules.version_7 import VERSION_7
 from veltrix.lab.invariants.online import AtProvider, check_online, late_payments
 
@@ -109,3 +109,14 @@ def test_money_that_was_promised_is_found_after_a_ticket_was_passed_on(bought):
     passed_on = replace(seat, number=seat.number + 1, active=False, passed_on=True)
     gone = replace(bought, status=RegistrationStatus.CANCELLED, seats=(returned, passed_on))
     assert "for tickets given back, and is kept" in complaints(gone, AtProvider(PAYMENT, PRICE_MINOR, 0))
+
+
+def test_the_givers_card_need_not_get_what_the_holder_paid_by_hand(bought):
+    """The organizer sends that. Whoever paid both gets it online."""
+    (seat,), (online,) = bought.seats, bought.payment.money
+    seats = (seat, replace(seat, number=seat.number + 1, price_minor=500, active=False, kept_minor=0))
+    for of_giver in True, UNSET:
+        money = (replace(online, of_giver=of_giver), Money(MoneySource.BY_HAND, 500))
+        payment = replace(bought.payment, paid_minor=PRICE_MINOR + 500, money=money)
+        found = complaints(replace(bought, seats=seats, payment=payment), AtProvider(PAYMENT, PRICE_MINOR, 0))
+        assert ("is kept" in found) == (of_giver is UNSET)

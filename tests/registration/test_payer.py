@@ -7,12 +7,27 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from tests.registration.house import a_house
-from tests.registration.test_online_payment import a_shop, eventually, noticed, practised, refund_is
-from tests.registration.test_refunds import STEPS, gone_back, paid
+from tests.registration.test_online_payment import (
+    a_shop,
+    begun,
+    bought,
+    eventually,
+    noticed,
+    practised,
+    refund_is,
+)
+from tests.registration.test_refunds import STEPS, give_back, gone_back, paid
 from tests.registration.test_series_changes import letters
+from tests.registration.test_series_dates import a_course, nothing_is_cached, take  # noqa: F401 - a fixture
 from veltrix.notification.mail.seat_lines import balance_of
 
 BO = {"contact": {"name": "Bo", "email": "bo@example.org"}}
+WITH_DINNER = STEPS | {
+    "categories": [
+        {"key": "std", "price": {"amount_minor": 2500}},
+        {"key": "dinner", "addon_to": [], "price": {"amount_minor": 1000}},
+    ]
+}
 
 
 async def refunded(house, registration, payment, minor=1000):
@@ -82,6 +97,76 @@ async def test_the_page_of_who_paid_says_what_became_of_the_money():
         text = html.unescape((await house.public.get(page)).text)
         assert text.count("€12.50 that you had paid was sent back on") == 2
         assert "Bo" not in re.sub(r"<[^>]*>", "", text)
+
+
+async def with_own_dinner(house, provider, event):
+    """Ada pays for a ticket and passes it on to Bo, who pays for a dinner: the link and both payments."""
+    registration, _, adas = await paid(house, provider, event)
+    await house.organizer.post(f"/v1/registrations/{registration}/transfer", json=BO)
+    core = house.service.core
+    found = await core.ports.queries.registration(registration)
+    link = core.signer.link(found.id, found.holder)
+    body = {"seat": found.seats[0].number, "category": "dinner"}
+    chosen = await house.public.post(f"/v1/registrations/{link}/addons", json=body)
+    assert chosen.is_success, chosen.text
+    bos = (await begun(house, link))["id"]
+    provider.pay(bos)
+    await house.public.get(f"/r/{link}/paid")
+    return link, adas, bos
+
+
+async def test_an_extra_goes_back_to_the_card_of_the_holder_who_paid_it():
+    """Page and mail say whose money it is. Who paid for the ticket hears nothing."""
+    async with a_shop() as (house, provider, _):
+        event = await house.open_event(payment={"online": {}}, **WITH_DINNER)
+        link, adas, bos = await with_own_dinner(house, provider, event)
+        page = (await house.public.get(f"/r/{link}?lang=en")).text
+        assert "Of what comes back, somebody else paid €12.50:" in page
+        assert "Somebody else paid for this ticket" not in page
+        found = (await house.public.get(f"/v1/registrations/{link}")).json()["registration"]
+        await give_back(house, link, found["seats"][1]["number"])
+        await gone_back(provider, bos, 500)
+        assert (provider.page_of(adas).refunded_minor, letters(house)) == (0, [])
+        facts = [each.fact for each in await house.ledger.facts(0, -1, 1_000)]
+        (after,) = [each.registration for each in facts if each.kind == "registration.seat_cancelled"]
+        held = (await house.service.core.event_cache.latest(event)).event
+        balance = balance_of(after, held, "en", house.clock.now_ms())
+        assert (balance.due_minor, balance.giver_minor) == (-500, 0)
+
+
+async def test_both_payers_get_their_part_after_another_date_was_taken():
+    """What each paid for is known there too."""
+    async with a_shop() as (house, provider, _):
+        _, events = await a_course(house, payment={"online": {}}, **WITH_DINNER)
+        link, adas, bos = await with_own_dinner(house, provider, events[0])
+        moved = await take(house, link, events[1])
+        await give_back(house, re.findall(r"/r/(\w+)", moved.headers["location"])[0])
+        await gone_back(provider, adas, 1250)
+        await gone_back(provider, bos, 500)
+
+
+async def test_a_refund_is_not_made_of_money_that_a_ticket_took_along_just_before(monkeypatch):
+    """It was paid twice, and the refund of one payment was asked for. Nothing is left for the organizer."""
+    async with a_shop() as (house, provider, event):
+        registration, link = await bought(house, event)
+        payment, path = (await begun(house, link))["id"], f"/v1/registrations/{registration}"
+        provider.pay(payment)
+        await house.public.get(f"/r/{link}/paid")
+        (seat,) = (await house.organizer.get(path)).json()["registration"]["seats"]
+        refunds = house.service._online_payments.refunds
+        submit = refunds._submit
+
+        async def overtaken(*command):
+            await house.organizer.post(f"{path}/transfer", json=BO | {"seat": seat["number"]})
+            return await submit(*command)
+
+        monkeypatch.setattr(refunds, "_submit", overtaken)
+        await house.organizer.post(f"{path}/payments", json={"amount_minor": 2500})
+        await refund_is(house, event, f"{payment}-1", "failed")
+        assert provider.page_of(payment).refunded_minor == 0
+        assert (await house.organizer.get(f"/v1/events/{event}/online-payment-problems")).json()[
+            "items"
+        ] == []
 
 
 async def told(house, count=1):

@@ -182,6 +182,14 @@ def back_minor(
     """What comes back if somebody gives these seats back now, and what is kept. None if nobody knows yet."""
     if found.payment is UNSET or percent_back(spec, found, now_ms) is None:
         return None
+    after = if_given_back(spec, found, numbers, now_ms)
+    owed_minor = max(0, found.payment.paid_minor - found.total_minor())
+    kept_minor = after.kept_minor() - found.kept_minor()
+    return max(0, found.payment.paid_minor - after.total_minor() - owed_minor), kept_minor
+
+
+def if_given_back(spec: EventSpec, found: Registration, numbers: Set[int], now_ms: int) -> Registration:
+    """The registration as it would be if somebody gave these seats back now."""
     after = found.following(now_ms)
     if all(seat.number in numbers for seat in found.tickets()):
         after.status = RegistrationStatus.CANCELLED
@@ -190,9 +198,7 @@ def back_minor(
             replace(seat, active=False) if seat.number in numbers else seat for seat in found.seats
         )
     set_kept(spec, found, after, numbers, now_ms)
-    owed_minor = max(0, found.payment.paid_minor - found.total_minor())
-    kept_minor = after.kept_minor() - found.kept_minor()
-    return max(0, found.payment.paid_minor - after.total_minor() - owed_minor), kept_minor
+    return after
 
 
 def with_money_returned(found: Registration, *, cancelled: bool, late: bool = True) -> tuple[Seat, ...]:
@@ -284,10 +290,7 @@ def returnable_minor(found: Registration, *, cancelled: bool, percent: int = 0) 
     `with_less_to_pay`."""
     if found.payment is UNSET or not found.payment.paid_minor:
         return 0
-    after = found.following(found.changed_ms)
-    after.seats = (
-        with_less_to_pay(found, percent) if percent else with_money_returned(found, cancelled=cancelled)
-    )
+    after = if_returned(found, cancelled=cancelled, percent=percent)
     if after.seats == found.seats:
         return 0
     # What was paid too much before goes back anyway, and is no part of the price.
@@ -295,13 +298,13 @@ def returnable_minor(found: Registration, *, cancelled: bool, percent: int = 0) 
     return max(0, found.payment.paid_minor - after.total_minor()) - earlier_minor
 
 
-def is_owed_by_organizer(found: Registration) -> bool:
-    """Whether more is to go back than what was paid online, which goes back by itself."""
-    if found.payment is UNSET:
-        return False
-    money = found.payment.money or ()
-    online_minor = sum(each.amount_minor for each in money if each.source is MoneySource.PROVIDER)
-    return found.payment.paid_minor - found.total_minor() > online_minor
+def if_returned(found: Registration, *, cancelled: bool, percent: int = 0) -> Registration:
+    """The registration as it would be if the organizer decided that."""
+    after = found.following(found.changed_ms)
+    after.seats = (
+        with_less_to_pay(found, percent) if percent else with_money_returned(found, cancelled=cancelled)
+    )
+    return after
 
 
 def refund_minor(price_minor: int, percent: int, currency: str) -> int:

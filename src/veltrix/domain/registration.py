@@ -195,10 +195,13 @@ class Payment:
         return 0 if went_later else last.amount_minor
 
     def goes_to_giver(self) -> bool:
-        """Whether money that comes back is for whoever paid and passed the ticket on. A transfer is not: it
-        goes to the account that the ticket's holder names."""
-        money = self.money or ()
-        return any(each.of_giver and not self.returns_by_transfer(each.source) for each in money)
+        """Whether some of its money would come back to whoever paid and passed the ticket on."""
+        return any(map(self.is_for_giver, self.money or ()))
+
+    def is_for_giver(self, money: Money) -> bool:
+        """Whether this money would. A transfer would not: it goes to the account that the ticket's holder
+        names."""
+        return bool(money.of_giver) and not self.returns_by_transfer(money.source)
 
     def returns_by_transfer(self, source: MoneySource) -> bool:
         """Whether such money goes back by bank transfer. Whoever ordered by transfer gets it so, however
@@ -233,7 +236,8 @@ class Seat:
     it is decided what comes back for a seat: so much of its price is kept, and the rest goes back. Before,
     `promised_minor` goes back in any case: it was promised when the seat was cancelled. `claimed`:
     it was not given to its attendee by somebody else, although `holder` has risen. `renewed`: the holder
-    versions that replaced only its code, and not its link.
+    versions that replaced only its code, and not its link. `paid_by` are the parts of payments that paid for
+    it, the oldest first, also if they went back since; they are not known from before rules version 10.
     """
 
     number: int
@@ -253,6 +257,7 @@ class Seat:
     claimed: bool | UnsetType = UNSET
     promised_minor: int | UnsetType = UNSET
     renewed: tuple[int, ...] | UnsetType = UNSET
+    paid_by: tuple[Money, ...] | UnsetType = UNSET
 
     def link_holders(self) -> list[int]:
         """The holder versions whose links to this ticket are valid, the present one first."""

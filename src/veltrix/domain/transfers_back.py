@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
+from veltrix.domain.payers import follows_seats, going_back, sum_minor
 from veltrix.domain.registration import MoneySource, PaymentMethod, PaymentState, Registration
 
 CURRENCY: Final = "EUR"
@@ -35,6 +36,11 @@ def owed_by_transfer(registration: Registration) -> Owed | None:
         return None
     if registration.seats[0].currency != CURRENCY:
         return None
+    if follows_seats(registration):
+        owed_minor = sum_minor(
+            each for each in going_back(registration) if payment.returns_by_transfer(each.source)
+        )
+        return Owed(registration, owed_minor, "") if owed_minor else None
     ours = [each for each in payment.money or () if payment.returns_by_transfer(each.source)]
     others = [each for each in payment.money or () if each not in ours]
     owed_minor = payment.paid_minor - registration.total_minor() - sum(each.amount_minor for each in others)

@@ -173,7 +173,7 @@ def _goes_online(it: dict[str, Any], online: list[dict[str, Any]]) -> bool:
     failed, it may have to go another way."""
     payment = it["payment"]
     left_minor = sum(
-        each["amount_minor"] for each in payment.get("money", ()) if each["source"] == "provider"
+        each.get("give_back_minor", 0) for each in payment.get("money", ()) if each["source"] == "provider"
     )
     return left_minor >= -payment["due_minor"] and not _failed(it, online)
 

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from collections import Counter
+from collections.abc import Iterable
 from dataclasses import replace
 from typing import Final
 
 from msgspec import UNSET
 
 from veltrix.domain import limits
+from veltrix.domain.payers import first_of, sum_minor, without_parts
 from veltrix.domain.registration import Money, Payment
 
 DATED_MONEY: Final = 7
@@ -28,12 +31,18 @@ def with_money(payment: Payment, arrived: Money) -> Payment:
     return replace(payment, paid_minor=payment.paid_minor + arrived.amount_minor, money=tuple(money))
 
 
-def without_money(payment: Payment, amount_minor: int, reference: str = "") -> tuple[Payment, list[Money]]:
+def without_money(
+    payment: Payment, amount_minor: int, reference: str = "", first: Iterable[Money] = ()
+) -> tuple[Payment, list[Money]]:
     """The payment less this amount, and where that came from.
 
-    It is taken from the payment with this reference first, then from the newest, and last from money whose
-    source is not known.
+    It is taken from the parts in `first`, then from the payment with this reference, then from the newest,
+    and last from money whose source is not known.
     """
+    payment, parts = without_parts(payment, first_of(first, amount_minor))
+    if parts:
+        payment, rest = without_money(payment, amount_minor - sum_minor(parts), reference)
+        return payment, _joined([*parts, *rest])
     money = list(payment.money or ())
     order = sorted(range(len(money)), key=lambda at: (money[at].reference != (reference or None), -at))
     taken: list[Money] = []
@@ -48,6 +57,14 @@ def without_money(payment: Payment, amount_minor: int, reference: str = "") -> t
     return replace(payment, paid_minor=payment.paid_minor - amount_minor, money=kept or UNSET), taken
 
 
+def _joined(parts: Iterable[Money]) -> list[Money]:
+    """These parts, with one entry for each payment."""
+    sums = Counter[Money]()
+    for each in parts:
+        sums[replace(each, amount_minor=0)] += each.amount_minor
+    return [replace(each, amount_minor=minor) for each, minor in sums.items()]
+
+
 def without_returned(payment: Payment, amount_minor: int, reference: str) -> Payment:
     """The payment after a refund of money with this reference had failed: it was not given back after all."""
     returned = list(payment.returned or ())
@@ -55,21 +72,10 @@ def without_returned(payment: Payment, amount_minor: int, reference: str) -> Pay
         if returned[index].reference == reference:
             part_minor = min(amount_minor, returned[index].amount_minor)
             left_minor = returned[index].amount_minor - part_minor
-            taken = _first(returned[index].taken or (), left_minor)
+            taken = first_of(returned[index].taken or (), left_minor)
             returned[index] = replace(returned[index], amount_minor=left_minor, taken=taken)
             amount_minor -= part_minor
     return replace(payment, returned=tuple(each for each in returned if each.amount_minor) or UNSET)
-
-
-def _first(taken: tuple[Money, ...], amount_minor: int) -> tuple[Money, ...]:
-    """The first of these parts, up to this amount."""
-    kept: list[Money] = []
-    for each in taken:
-        part_minor = min(each.amount_minor, amount_minor)
-        if part_minor:
-            kept.append(replace(each, amount_minor=part_minor))
-            amount_minor -= part_minor
-    return tuple(kept)
 
 
 def with_returned(payment: Payment, given_back: Money) -> Payment:

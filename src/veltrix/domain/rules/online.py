@@ -34,9 +34,9 @@ from veltrix.domain.facts import (
     FactKind,
 )
 from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.payers import is_owed_by_organizer
 from veltrix.domain.refunds import (
     PROMISES_KEPT,
-    is_owed_by_organizer,
     promised_for_gone,
     with_less_to_pay,
     with_money_returned,

@@ -19,6 +19,7 @@ from veltrix.domain.event import EventStatus
 from veltrix.domain.facts import NEARLY_PAID, PASSED_ON, PAYMENT_QUESTION, Fact, FactKind
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.payers import PAYERS_KNOWN, follows_seats, going_back, sum_minor, with_payer
 from veltrix.domain.refunds import PROMISES_KEPT, percent_back, refund_minor
 from veltrix.domain.registration import (
     SEATED,
@@ -57,16 +58,13 @@ def record_payment(context: Context, body: RecordPayment) -> Decided:
     if context.by_registrant:
         return refused(Refusal.ORGANIZER_MUST_CONFIRM, "only the organizer records payments")
     payment = payment_of(found)
-    most_minor = limits.PRICE_MAX_MINOR * limits.SEATS_PER_REGISTRATION_MAX
-    if not 0 <= payment.paid_minor + body.amount_minor <= most_minor:
-        return refused(Refusal.PAYMENT_REFUSED, f"{payment.paid_minor} is paid; {body.amount_minor} is not")
-    if len(payment.money or ()) >= limits.MONEY_SOURCES_MAX and body.amount_minor > 0:
-        return refused(Refusal.PAYMENT_REFUSED, f"{limits.MONEY_SOURCES_MAX} payments are recorded already")
+    if wrong := _wrong_amount(context, payment, body):
+        return refused(Refusal.PAYMENT_REFUSED, wrong)
     not_for = _not_for(context, found, body)
     others_minor = _for_passed_on(context, found, body.amount_minor, not_for)
     own_minor = body.amount_minor - others_minor
     if own_minor < 0:
-        payment, taken = without_money(payment, -own_minor, body.reference)
+        payment, taken = without_money(payment, -own_minor, body.reference, _owed(found, body))
         if context.state.rules_version >= DATED_MONEY:
             source = taken[0].source if taken else MoneySource.BY_HAND
             if body.source and (source is MoneySource.PROVIDER or not taken):
@@ -78,6 +76,7 @@ def record_payment(context: Context, body: RecordPayment) -> Decided:
     elif own_minor:
         payment = _with_amount(context, payment, body, own_minor)
     after = after_change(context, found, payment=_answered(payment, body.question or ""))
+    after.seats = _paid_seats(context, found, body, own_minor)
     after.external_ref = body.reference or found.external_ref
     went_back = not body.mistaken or context.state.rules_version < PROMISES_KEPT
     lets_off = bool(body.accept_less)
@@ -100,6 +99,21 @@ def record_payment(context: Context, body: RecordPayment) -> Decided:
     return decided
 
 
+def _wrong_amount(context: Context, payment: Payment, body: RecordPayment) -> str:
+    """Why this amount cannot be recorded; empty if it can. A provider returns only its own payment, which a
+    ticket may have taken along a moment ago."""
+    most_minor = limits.PRICE_MAX_MINOR * limits.SEATS_PER_REGISTRATION_MAX
+    if not 0 <= payment.paid_minor + body.amount_minor <= most_minor:
+        return f"{payment.paid_minor} is paid; {body.amount_minor} is not"
+    if len(payment.money or ()) >= limits.MONEY_SOURCES_MAX and body.amount_minor > 0:
+        return f"{limits.MONEY_SOURCES_MAX} payments are recorded already"
+    if body.source is MoneySource.PROVIDER and context.state.rules_version >= PAYERS_KNOWN:
+        left_minor = sum_minor(each for each in payment.money or () if each.reference == body.reference)
+        if left_minor + body.amount_minor < 0:
+            return f"{left_minor} is left of {body.reference}; {-body.amount_minor} is not"
+    return ""
+
+
 def payment_of(found: Registration) -> Payment:
     """What was paid for a registration. Whoever had nothing to pay when they registered pays by transfer."""
     return found.payment if found.payment is not UNSET else Payment(PaymentMethod.TRANSFER)
@@ -111,6 +125,25 @@ def _with_amount(context: Context, payment: Payment, body: RecordPayment, amount
     dated = context.state.rules_version >= DATED_MONEY
     at_ms = context.now_ms if dated else UNSET
     return with_money(payment, Money(body.source, amount_minor, body.reference, at_ms))
+
+
+def _paid_seats(
+    context: Context, found: Registration, body: RecordPayment, amount_minor: int
+) -> tuple[Seat, ...]:
+    """The seats after so much of this money has arrived. That of a failed refund pays for nothing new."""
+    is_new = amount_minor > 0 and not body.refund_failed and found.status is not RegistrationStatus.CANCELLED
+    if not is_new or body.source is UNSET or context.state.rules_version < PAYERS_KNOWN:
+        return found.seats
+    return with_payer(found, Money(body.source, amount_minor, body.reference))
+
+
+def _owed(found: Registration, body: RecordPayment) -> list[Money]:
+    """What a refund that names no payment is taken from first: the money that is to go back, and of that last
+    what may still go back by itself."""
+    named = body.reference and any(each.reference == body.reference for each in payment_of(found).money or ())
+    if named or body.mistaken or body.moved or not follows_seats(found):
+        return []
+    return sorted(going_back(found), key=lambda each: each.source is MoneySource.PROVIDER)
 
 
 def _undone(context: Context, found: Registration) -> int | None:
@@ -222,6 +255,7 @@ def _pay_for_passed_on(
         if amount_minor and len(payment_of(taker).money or ()) < limits.MONEY_SOURCES_MAX:
             payment = _with_amount(context, payment_of(taker), body, amount_minor)
             after = after_change(context, taker, payment=payment)
+            after.seats = _paid_seats(context, taker, body, amount_minor)
             decided = accepted(after_payment(context, after, amount_minor, taker.person))
             if left_minor > amount_minor:
                 decided.then = partial(_pay_for_passed_on, context, body, left_minor - amount_minor, not_for)

@@ -34,6 +34,7 @@ from veltrix.domain.event import AccessCode, EventStatus
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.payers import paid_for
 from veltrix.domain.refunds import may_return, set_kept
 from veltrix.domain.registration import (
     ACTIVE,
@@ -444,7 +445,8 @@ def _split(context: Context, body: Transfer, found: Registration, ticket: Seat) 
         unpaid_last = context.state.rules_version >= _UNPAID_LAST
         kept_minor = owed_first(old) if unpaid_last else old.total_minor()
         moved_minor = max(0, min(new.total_minor(), found.payment.paid_minor - kept_minor))
-        old.payment, moved = without_money(found.payment, moved_minor)
+        theirs = (part for seat in going for part in paid_for(seat))
+        old.payment, moved = without_money(found.payment, moved_minor, first=theirs)
         new.payment = found.payment.passed_on(moved_minor, tuple(moved))
     if found.status is RegistrationStatus.HELD:
         new.hold_number, new.hold_deadline_ms = 1, found.hold_deadline_ms

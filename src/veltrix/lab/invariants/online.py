@@ -104,7 +104,8 @@ def check_online(
 
 def _kept_back(registration: Registration) -> int:
     """What somebody has paid beyond their places, and beyond what may be kept of those they gave back. Those
-    that were passed on took their money along."""
+    that were passed on took their money along. If two people paid, what one of them did not pay online is the
+    organizer's to send, and not taken from the other one's card."""
     undecided = all(seat.kept_minor is seat.promised_minor is UNSET for seat in registration.seats)
     if registration.payment is UNSET or undecided:
         return 0
@@ -113,6 +114,9 @@ def _kept_back(registration: Registration) -> int:
         if seat.passed_on is not True:
             most_minor = seat.price_minor - (seat.promised_minor or 0)
             owed_minor += most_minor if seat.kept_minor is UNSET else seat.kept_minor
+    money = registration.payment.money or ()
+    if len({each.of_giver for each in money}) > 1:
+        owed_minor += sum(each.amount_minor for each in money if each.source is not MoneySource.PROVIDER)
     return max(0, registration.payment.paid_minor - owed_minor)
 
 

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from veltrix.domain.event import BankTransfer, Category, Event, EventStatus
+from veltrix.domain.payers import to_giver_minor
 from veltrix.domain.payment_reference import payment_reference, transfer_code
 from veltrix.domain.refunds import may_return_moved, promised_to, sure_minor, undecided_minor
 from veltrix.domain.registration import SEATED, PaymentMethod, Registration
@@ -17,7 +18,7 @@ from veltrix.notification.mail.mime import clean, encoded, in_both, measured
 from veltrix.notification.mail.payment_codes import payment_picture
 from veltrix.notification.mail.qr_codes import ticket_codes
 from veltrix.ports.attachments import Attachment
-from veltrix.refund_terms import refund_terms
+from veltrix.refund_terms import refund_terms, to_giver
 from veltrix.texts import texts
 
 _ROWS_MAX: Final = 500  # rendered lines that are kept
@@ -56,7 +57,7 @@ class Balance(NamedTuple):
     bank transfer. `returned_minor` was given back, and `terms` say what comes back for tickets that are. A
     mail about one of several refunds says in `refunded_minor` how much that is. `kept_minor` is the part of
     the total that the organizer keeps of tickets that were given back. `asks_account`: money goes back to an
-    account that people enter on their page. `to_giver`: it goes to whoever passed the ticket on. `undecided`:
+    account that people enter on their page. `giver_minor` is for who passed the ticket on. `undecided`:
     the organizer may still keep it, apart from `sure_minor`. `booked`: other dates may be unpaid too.
     `at_door`: it is paid there, and the event is not over."""
 
@@ -71,7 +72,7 @@ class Balance(NamedTuple):
     refunded_minor: int = 0
     kept_minor: int = 0
     asks_account: bool = False
-    to_giver: bool = False
+    giver_minor: int = 0
     undecided: bool = False
     sure_minor: int = 0
     booked: bool = False
@@ -125,7 +126,7 @@ def balance_of(registration: Registration, event: Event, language: str, now_ms: 
         sum(each.amount_minor for each in payment.returned or ()),
         kept_minor=registration.kept_minor(),
         asks_account=total_minor < payment.paid_minor and owed_by_transfer(registration) is not None,
-        to_giver=total_minor < payment.paid_minor and payment.goes_to_giver(),
+        giver_minor=to_giver_minor(registration),
         undecided=undecided_minor(registration) > 0,
         sure_minor=sure_minor(event.spec, registration),
         at_door=payment.method is PaymentMethod.AT_DOOR and now_ms < event.spec.ends_ms(),
@@ -257,7 +258,7 @@ class SeatLines:
         sums |= {"paid": balance.paid_minor + balance.returned_minor, "returned": balance.returned_minor}
         sums["refunded"] = balance.refunded_minor
         if due_minor < 0:
-            goes = "goes_back" if balance.to_giver else "refund"
+            goes = "goes_back" if balance.giver_minor else "refund"
             sums["undecided" if balance.undecided else goes] = -due_minor
         elif balance.method is PaymentMethod.AT_DOOR or balance.paid_minor:
             sums["at_door" if balance.at_door else "due"] = due_minor
@@ -276,7 +277,7 @@ class SeatLines:
                 account += " " + words["at_least"].format(amount=sure)
         elif balance.asks_account:
             account = texts(self._language, "pages")["refund_mail"]
-        giver = texts(self._language, "pages")["back_to_giver"] if balance.to_giver else ""
+        giver = to_giver(balance.giver_minor, -due_minor, balance.currency, self._language)
         self._say((account, giver, balance.terms), text, html)
 
     def _pay_together(self, balance: Balance, text: list[str], html: list[str]) -> None:

@@ -14,6 +14,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.event import EventSpec, QuestionScope
 from veltrix.domain.identifiers import split_arrival
 from veltrix.domain.outcomes import Decision
+from veltrix.domain.payers import going_back
 from veltrix.domain.payment_reference import payment_reference
 from veltrix.domain.refunds import sure_minor, undecided_minor
 from veltrix.domain.registration import AddOnStatus, Registration, RegistrationStatus, Seat
@@ -93,13 +94,15 @@ class ConsentOut(msgspec.Struct):
 
 class MoneyOut(msgspec.Struct):
     """What is left of one payment. `reference` is the bank's, or the provider's id of it. `time` is when it
-    was recorded, if that was noted, and `day` when it came, if that was earlier."""
+    was recorded, if that was noted, and `day` when it came, if that was earlier. `give_back_minor` is its
+    part of a refund that is owed."""
 
     source: str
     amount_minor: int
     reference: str
     time: str | UnsetType = UNSET
     day: str | UnsetType = UNSET
+    give_back_minor: int | UnsetType = UNSET
 
 
 class BalanceOut(msgspec.Struct):
@@ -356,6 +359,9 @@ def add_money(made: RegistrationOut, registration: Registration) -> None:
     """Add where the money came from, for organizers."""
     if made.payment is not UNSET and registration.payment is not UNSET:
         made.payment.undecided_minor = undecided_minor(registration) or UNSET
+        back = {
+            (each.source, each.reference, each.at_ms): each.amount_minor for each in going_back(registration)
+        }
         made.payment.money = [
             MoneyOut(
                 each.source.value,
@@ -363,6 +369,7 @@ def add_money(made: RegistrationOut, registration: Registration) -> None:
                 each.reference,
                 time_of(each.at_ms) if each.at_ms else UNSET,
                 each.day,
+                back.pop((each.source, each.reference, each.at_ms), UNSET),
             )
             for each in registration.payment.money or ()
         ]

@@ -298,7 +298,7 @@ class OnlinePaymentOperations:
             found = await self._core.ports.queries.registration(registration)
             if found is not None and found.event == event.id:
                 back_minor = returnable_minor(found, cancelled=True)
-                unsent_minor = unsent.minor(found, back_minor)
+                unsent_minor = unsent.minor(found, cancelled=True)
                 sums.unsent_minor += unsent_minor
                 sums.registrations += 0 < back_minor == unsent_minor
         return json_answer(sums)

@@ -9,14 +9,14 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Container, Mapping
 from copy import deepcopy
 from dataclasses import replace
-from itertools import takewhile
 from typing import Final
 
 from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.commands import RecordPayment
-from veltrix.domain.outcomes import Outcome
+from veltrix.domain.outcomes import Outcome, Refusal
+from veltrix.domain.payers import shares, sum_minor
 from veltrix.domain.registration import AddOnStatus, MoneySource, Registration, RegistrationStatus, Seat
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import OutcomeUnknown, PortError, Rejected
@@ -181,6 +181,9 @@ class Refunds:
                 return
             if settled.decision.outcome is not Outcome.ACCEPTED:
                 refund.state, refund.detail = RefundState.FAILED, settled.decision.detail
+                # A ticket took the money along. What nobody decided is worked out anew, and nothing is owed.
+                is_gone = settled.decision.refusal is Refusal.PAYMENT_REFUSED
+                refund.seen = is_gone and refund.reason is not RefundReason.DECIDED
                 return
             value.decided(settled)
         order = RefundOrder(
@@ -249,34 +252,17 @@ def left_of(registration: Registration, payment: str) -> int:
     return sum(each.amount_minor for each in money if each.reference == payment)
 
 
-def share_of(registration: Registration, payment: str, back_minor: int, *, given_back: bool) -> int:
-    """How much of what goes back to a registration comes from this payment, in minor units.
-
-    Its payments are refunded side by side, so a share must not change when another one is refunded. The
-    newest comes first; for what was `given_back`, those of whoever passed the ticket on come before it.
-    """
-    money = () if registration.payment is UNSET else registration.payment.money or ()
-    online = [each for each in reversed(money) if each.source is MoneySource.PROVIDER]
-    if given_back:
-        online.sort(key=lambda each: not each.of_giver)
-    before_minor = sum(
-        each.amount_minor for each in takewhile(lambda each: each.reference != payment, online)
-    )
-    return max(0, min(left_of(registration, payment), back_minor - before_minor))
-
-
 def surplus_of(registration: Registration, payment: str) -> tuple[int, RefundReason]:
     """How much of this payment paid for nothing, in minor units, and why: for a hold that had ended, or
     beyond what all its places cost. What somebody gave back is only in it as far as that was promised or
     decided."""
-    paid = registration.payment
-    if paid is UNSET:
+    if registration.payment is UNSET:
         return 0, RefundReason.DECIDED
     if registration.status is RegistrationStatus.EXPIRED:
         return left_of(registration, payment), RefundReason.TOO_LATE
-    surplus_minor = max(0, paid.paid_minor - sum(map(_cost_minor, registration.seats)))
+    back = shares(registration, [_cost_minor(seat) for seat in registration.seats])
     decided = any(seat.kept_minor is not UNSET or seat.promised_minor for seat in registration.seats)
-    share_minor = share_of(registration, payment, surplus_minor, given_back=decided)
+    share_minor = sum_minor(each for each in back if each.reference == payment)
     return share_minor, RefundReason.GIVEN_BACK if decided else RefundReason.TOO_MUCH
 
 

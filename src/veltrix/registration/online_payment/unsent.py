@@ -8,11 +8,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from msgspec import UNSET
-
+from veltrix.domain.payers import going_back, sum_minor
+from veltrix.domain.refunds import if_returned, returnable_minor
 from veltrix.domain.registration import Registration
 from veltrix.registration.online_payment.records import PaymentRecord
-from veltrix.registration.online_payment.refunds import share_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,17 +28,18 @@ class Unsent:
             for each in (value.registration, *value.dates, *value.versions)
         }
 
-    def minor(self, found: Registration, back_minor: int, *, is_part: bool = False) -> int:
-        """How much of what a registration is to get back is not sent. If that `is_part` of the price of
-        tickets that stay, refunds that failed are owed beside it, and not in it."""
-        money = () if found.payment is UNSET else found.payment.money or ()
+    def minor(self, found: Registration, *, cancelled: bool, percent: int = 0) -> int:
+        """How much of a registration's `returnable_minor` is not sent. Refunds that failed are owed beside a
+        percentage of the price of tickets that stay, and not in it."""
+        before = going_back(found) if percent else ()
+        after = going_back(if_returned(found, cancelled=cancelled, percent=percent))
         unsent_minor = 0
-        for payment in self.payments.keys() & {each.reference for each in money}:
+        for payment in self.payments.keys() & {each.reference for each in after}:
             value = self.payments[payment]
             failed = [each for each in value.refunds if each.registration == found.id and each.is_owed]
             failed_minor = sum(each.amount_minor for each in failed)
-            beside_minor = failed_minor if is_part else 0
-            owed_minor = share_of(found, payment, back_minor + beside_minor, given_back=True)
-            kept_minor = owed_minor if value.is_taken(owed_minor - failed_minor) else failed_minor
-            unsent_minor += max(0, min(owed_minor, kept_minor) - beside_minor)
-        return min(unsent_minor, back_minor)
+            owed_minor = sum_minor(each for each in after if each.reference == payment)
+            owed_minor -= sum_minor(each for each in before if each.reference == payment)
+            in_it_minor = 0 if percent else min(owed_minor, failed_minor)
+            unsent_minor += owed_minor if value.is_taken(owed_minor - in_it_minor) else in_it_minor
+        return min(unsent_minor, returnable_minor(found, cancelled=cancelled, percent=percent))

@@ -60,8 +60,8 @@ SendTickets = Callable[[CachedEvent, Mapping[str, str]], Awaitable[None]]
 class UnsentMoney(Protocol):
     """Money that was paid online and does not go back by itself."""
 
-    def minor(self, found: Registration, back_minor: int, *, is_part: bool = False) -> int:
-        """How much of what a registration is to get back is not sent. It may be a part of the price."""
+    def minor(self, found: Registration, *, cancelled: bool, percent: int = 0) -> int:
+        """How much of a registration's `returnable_minor` is not sent."""
         ...
 
 
@@ -291,7 +291,7 @@ class BulkActions:
                     if body.action in ENDINGS:
                         back_minor = give_back_minor(entry.event.spec, each, body.category, body.to)
                     elif body.action in _RETURNS:
-                        unsent_minor = unsent.minor(each, back_minor, is_part=bool(percent))
+                        unsent_minor = unsent.minor(each, cancelled=cancelled, percent=percent)
                         state["unsent"] = state.get("unsent", 0) + unsent_minor
                         back_minor -= unsent_minor
                     if body.action in _WITH_MONEY:

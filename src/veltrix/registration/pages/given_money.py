@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec import UNSET
 
+from veltrix.domain.payers import going_back, sum_minor
 from veltrix.domain.refunds import undecided_minor
 from veltrix.domain.registration import ACTIVE, Money, MoneySource, Payment, Registration
 from veltrix.formats import amount, minute
@@ -66,9 +67,8 @@ class GivenMoney:
         def shown(minor: int) -> str:
             return amount(minor, currency, language)
 
-        sent = [(each, _sum(parts)) for each, parts in returned if parts]
-        left_minor = _sum(left)
-        if not sent and (taker.status in ACTIVE or not left_minor):
+        sent = [(each, sum_minor(parts)) for each, parts in returned if parts]
+        if not sent and (taker.status in ACTIVE or not left):
             return
         if taker.status not in ACTIVE:
             yield text["given_cancelled"]
@@ -78,12 +78,16 @@ class GivenMoney:
                 yield text[f"given_sent_{way}"].format(
                     amount=shown(minor), time=minute(each.at_ms, zone, language)
                 )
-        owed_minor = min(left_minor, payment.paid_minor - taker.total_minor())
+        theirs = {(each.source, each.reference) for each in left}
+        owed = [
+            each for each in going_back(taker) if each.of_giver and (each.source, each.reference) in theirs
+        ]
+        owed_minor = sum_minor(owed)
         if owed_minor > 0 and undecided_minor(taker):
             yield text["given_undecided"].format(amount=shown(owed_minor))
         elif owed_minor > 0:
-            way = "online" if left[-1].source is MoneySource.PROVIDER else "by_hand"
-            if payment.returns_by_transfer(left[-1].source):
+            way = "online" if owed[0].source is MoneySource.PROVIDER else "by_hand"
+            if payment.returns_by_transfer(owed[0].source):
                 way = "transfer"
             way = "by_hand" if failed else way
             yield text[f"given_owed_{way}"].format(amount=shown(owed_minor))
@@ -112,7 +116,3 @@ class GivenMoney:
             return False
         record = await self._records.get(subject.entry.event.organizer, money.reference)
         return record is not None and record.value.has_failed(taker.id)
-
-
-def _sum(money: Sequence[Money]) -> int:
-    return sum(each.amount_minor for each in money)

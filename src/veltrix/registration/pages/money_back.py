@@ -9,14 +9,17 @@ from datetime import date
 
 from msgspec import UNSET
 
-from veltrix.domain.registration import Money, MoneySource, Payment, PaymentMethod, Registration
+from veltrix.domain.payers import going_back
+from veltrix.domain.registration import Money, MoneySource, PaymentMethod, Registration
 from veltrix.formats import amount, local_day
 from veltrix.texts import texts
 
 
-def way_back(payment: Payment) -> str:
-    """How money goes back: `online`, by `transfer`, or `by_hand`."""
-    sources = {each.source for each in payment.money or ()}
+def way_back(found: Registration) -> str:
+    """How the money that a registration has too much goes back: `online`, by `transfer`, or `by_hand`."""
+    payment = found.payment
+    assert payment is not UNSET, "it has money"
+    sources = {each.source for each in going_back(found) or payment.money or ()}
     if MoneySource.PROVIDER in sources:
         return "online"
     by_transfer = MoneySource.TRANSFER in sources or payment.method is PaymentMethod.TRANSFER
@@ -28,7 +31,7 @@ def owed_by_way(dates: Iterable[Registration]) -> Mapping[str, int]:
     owed = Counter[str]()
     for each in dates:
         if each.payment is not UNSET:
-            owed[way_back(each.payment)] += max(0, each.payment.paid_minor - each.total_minor())
+            owed[way_back(each)] += max(0, each.payment.paid_minor - each.total_minor())
     return +owed
 
 

@@ -15,9 +15,12 @@ from veltrix.domain.cards import is_late, visit_returns_until_ms
 from veltrix.domain.codes import find_code
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import BankTransfer, Event, EventStatus, QuestionKind, QuestionScope, Window
+from veltrix.domain.payers import to_giver_minor
 from veltrix.domain.payment_reference import payment_reference
 from veltrix.domain.refunds import (
     back_minor,
+    if_given_back,
+    if_returned,
     may_return,
     may_return_moved,
     promised_to,
@@ -31,7 +34,6 @@ from veltrix.domain.registration import (
     AddOnStatus,
     Money,
     MoneySource,
-    Payment,
     PaymentMethod,
     Registration,
     RegistrationStatus,
@@ -39,7 +41,7 @@ from veltrix.domain.registration import (
 )
 from veltrix.formats import amount, day_and_time, minute, money
 from veltrix.ports.queries import PoolView
-from veltrix.refund_terms import refund_terms
+from veltrix.refund_terms import refund_terms, to_giver
 from veltrix.registration.bodies.personal_data import RegistrationData
 from veltrix.registration.bodies.responses import arrival_text, is_unknown
 from veltrix.registration.commands.dates_together import DateTogether, keepable_together
@@ -92,8 +94,8 @@ class PaymentView(NamedTuple):
     """What the registration costs and how it is paid; amounts are empty if they are zero. `kept`: the total
     is what the organizer keeps; `kept_part` is how much of it that is while some tickets are left.
     `undecided`: the organizer may still keep the `refund`. `way_back` says how it arrives, and `sent` what
-    was sent back, when and to where. `account` is set while something has to be transferred. `to_giver`: a
-    refund goes to whoever passed the ticket on. `door_instead`: a transfer may not arrive in time. If all
+    was sent back, when and to where. `account` is set while something has to be transferred. `to_giver`: what
+    goes to whoever passed the ticket on. `door_instead`: a transfer may not arrive in time. If all
     this is about several `dates` that were given back, these say when they are. `several_ways`: their
     money does not all go back in the same way."""
 
@@ -114,7 +116,7 @@ class PaymentView(NamedTuple):
     reference: str
     deadline: str
     instructions: str
-    to_giver: bool
+    to_giver: str
     door_instead: bool
     dates: list[str]
     several_ways: bool
@@ -290,6 +292,7 @@ class RegistrationViewer:
             return ""
         numbers = {seat.number for seat in seats}
         found = back_minor(self._event.spec, registration, numbers, self._now_ms)
+        after = if_given_back(self._event.spec, registration, numbers, self._now_ms)
         currency = registration.seats[0].currency
         if found is None:
             said = text["cancel_refund"]
@@ -299,24 +302,35 @@ class RegistrationViewer:
             return text["owed_disputed" if self._single is None else "cancel_refund"]
         else:
             shown, kept = (amount(minor, currency, self._language) for minor in found)
-            way = way_back(payment)
+            way = way_back(after)
             said = text[f"back_{way}"].format(amount=shown)
             if way == "transfer" and self.asks_account:
                 known = text["refund_goes"].format(iban=masked(self.refund_iban))
                 said += " " + (known if self.refund_iban else text["refund_asks"])
             if found[1]:
                 said += " " + text["back_kept"].format(amount=kept)
-        if self._single is not None or payment.goes_to_giver():
-            said += " " + text["back_to_giver"]
-        return said
+        if self._single is not None:
+            return f"{said} {text['back_to_giver']}"
+        giver_minor = to_giver_minor(after) - to_giver_minor(registration)
+        all_minor = min(payment.paid_minor, registration.total_minor()) - after.total_minor()
+        return f"{said} {to_giver(giver_minor, all_minor, currency, self._language)}".rstrip()
 
-    def _way_back(self, payment: Payment, due_minor: int) -> str:
+    def _to_giver(self) -> str:
+        """What of the refund that is owed goes to whoever paid and passed the ticket on. Of a cancelled
+        event, everything can go back."""
+        found = self._registration
+        if self._event.status is EventStatus.CANCELLED:
+            found = if_returned(found, cancelled=True)
+        all_minor = 0 if found.payment is UNSET else found.payment.paid_minor - found.total_minor()
+        return to_giver(to_giver_minor(found), all_minor, found.seats[0].currency, self._language)
+
+    def _way_back(self, due_minor: int) -> str:
         """How a refund that is owed arrives, and to whom. The organizer may still have to decide it, for
         tickets that were given back and for a cancelled event."""
         text, registration = self._text, self._registration
         if due_minor < 0:
             owed = owed_by_way(each.registration for each in self.paid_dates)
-            way = next(iter(owed), way_back(payment))
+            way = next(iter(owed), way_back(registration))
             undecided = self._is_undecided()
             said: str = text["owed_undecided" if undecided else f"owed_{way}"]
             if len(owed) > 1 and not undecided:
@@ -327,7 +341,7 @@ class RegistrationViewer:
             if minor:
                 shown = amount(minor, registration.seats[0].currency, self._language)
                 said += " " + text["at_least"].format(amount=shown)
-            return f"{said} {text['back_to_giver']}" if payment.goes_to_giver() else said
+            return f"{said} {self._to_giver()}".rstrip()
         cancelled = self._event.status is EventStatus.CANCELLED
         return text["owed_undecided"] if cancelled and returnable_minor(registration, cancelled=True) else ""
 
@@ -573,7 +587,7 @@ class RegistrationViewer:
             shown(due_minor),
             shown(-due_minor),
             self._is_undecided(),
-            "" if payment is UNSET else self._way_back(payment, due_minor),
+            "" if payment is UNSET else self._way_back(due_minor),
             list(self._sent(returned)),
             at_door and self._now_ms < spec.ends_ms() and self._event.status is not EventStatus.ENDED,
             online,
@@ -582,7 +596,7 @@ class RegistrationViewer:
             "" if account is None else payment_reference(registration),
             "" if deadline_ms is None else minute(deadline_ms, spec.time_zone, language),
             "" if note is None else note.best(language),
-            payment is not UNSET and payment.goes_to_giver(),
+            self._to_giver(),
             account is not None
             and bool(spec.payment and spec.payment.at_door)
             and transfer_is_late(spec, self._now_ms),

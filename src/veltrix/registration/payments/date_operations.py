@@ -10,7 +10,8 @@ from msgspec import UNSET, UnsetType
 
 from veltrix.domain.event import Text
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.refunds import is_owed_by_organizer, undecided_minor
+from veltrix.domain.payers import is_owed_by_organizer
+from veltrix.domain.refunds import undecided_minor
 from veltrix.domain.registration import RegistrationStatus
 from veltrix.ports.access import Scope
 from veltrix.registration.bodies.payments import TextOut
