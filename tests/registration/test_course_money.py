@@ -48,6 +48,13 @@ async def invoiced(house, first, total_minor):
     return (await house.service.core.ports.queries.registration(first)).invoices[-1]
 
 
+async def move(house, registration, day):
+    """Move the date of a registration to another day."""
+    event = (await house.service.core.ports.queries.registration(registration)).event
+    times = {"starts_at": f"{day}T19:00", "ends_at": f"{day}T21:00"}
+    assert (await house.organizer.patch(f"/v1/events/{event}", json=times)).is_success
+
+
 def kept_on(page):
     """The amount that the console offers to keep."""
     return re.search(r'name="amount" value="([^"]+)"><button[^>]*value="keep_all"', page)[1]
@@ -64,21 +71,15 @@ async def test_what_is_kept_names_the_days_that_somebody_had(monkeypatch):
         own, ids, _, _ = await paid(house, 150, invoice="true")
         days = [line.day for line in (await invoiced(house, ids[0], 15000)).lines]
         queries = house.service.core.ports.queries
-
-        async def move(registration, day):
-            event = (await queries.registration(registration)).event
-            times = {"starts_at": f"{day}T19:00", "ends_at": f"{day}T21:00"}
-            assert (await house.organizer.patch(f"/v1/events/{event}", json=times)).is_success
-
         monkeypatch.setattr(limits, "INVOICE_QUIET_S", 60.0)
         await given_back(house, own)
-        await move(ids[0], "2031-03-19")
-        await move(ids[1], "2031-03-26")
+        await move(house, ids[0], "2031-03-19")
+        await move(house, ids[1], "2031-03-26")
         together = house.service.invoices.together
         booking = await together._booking(await queries.registration(ids[0]))
         await together.bill(booking)
         assert [line.day for line in (await invoiced(house, ids[0], 7500)).lines] == days
-        await move(ids[2], "2031-04-02")
+        await move(house, ids[2], "2031-04-02")
         await together.bill(booking)
         assert len(await invoices(house, ids[0])) == 3
 
@@ -110,6 +111,7 @@ async def test_the_fee_can_be_kept_of_a_transfer_that_is_recorded_late(before, l
             return len(await invoices(house, ids[0])) > 1
 
         await eventually(corrected)
+        await move(house, ids[-1], "2031-04-23")
         await desk.send(f"{reference} late;{late},00")
         (question,) = await desk.questions()
         assert (await desk.answer(question)).is_success
@@ -126,7 +128,7 @@ async def test_the_fee_can_be_kept_of_a_transfer_that_is_recorded_late(before, l
         assert shown == {"The organizer keeps": "€75.00", "Paid": "€100.00", "You get back": "€25.00"}
         assert "The organizer keeps €75.00. €25.00 comes back by bank transfer." in last_mail(house)
         assert len(mails(house)) == told + 1
-        await invoiced(house, ids[0], 7500)
+        assert (await invoiced(house, ids[0], 7500)).ends == "2031-04-22"
         assert len(await invoices(house, ids[0])) == (5 if before else 3)
 
 
@@ -154,9 +156,10 @@ async def test_one_decision_is_for_all_dates_that_the_organizer_cancelled(keep, 
 async def test_a_course_goes_back_with_one_transfer(euros, back):
     """It is listed with the first date, also if that owes nothing, and is in no second file. One mail tells
     of it, and the books have one row each way."""
-    async with a_school() as house:
+    async with a_console() as (house, _, browser):
         own, ids, desk, reference = await paid(house, euros)
         await given_back(house, own)
+        assert "/payments/refunds" in await (await browser()).open(f"/console/events/{desk.event}/payments")
         await house.public.post(f"{own}/refund-account", data=ACCOUNT)
         first, api = f"/v1/events/{desk.event}", house.organizer
         fifth = "/v1/events/" + (await house.service.core.ports.queries.registration(ids[4])).event

@@ -62,7 +62,7 @@ IN_PARTS: Final = 9
 registrations. Before, both cancelled them."""
 
 AFTER_GIVING_BACK: Final = 10
-"""The rules version from which on what is kept has the day that it had on the document before, and an invoice
+"""The rules version from which on what is kept has the day that it had on earlier documents, and an invoice
 for several dates waits for a request also after it was cancelled."""
 
 
@@ -209,7 +209,7 @@ def _write(event: EventState, after: Registration, now_ms: int, head: _Head, rul
     spec, written, number = event.event.spec, list(after.invoices or ()), event.invoices + 1
     date, holds = _local_date(spec, now_ms), open_invoice(after)
     lines, others = invoice_lines(event.event, after, head.language, rules_version), head.others
-    before = written[-1] if written and rules_version >= AFTER_GIVING_BACK else None
+    before = written if rules_version >= AFTER_GIVING_BACK else []
     lines, starts, ends = _dated(lines, others.lines, service_time(spec, after), before)
     if rules_version >= IN_PARTS:
         lines, holds = without_seats(lines, head.elsewhere), _part_of(holds, head.elsewhere)
@@ -256,11 +256,11 @@ def _dated(
     own: tuple[InvoiceLine, ...],
     others: tuple[InvoiceLine, ...],
     service: tuple[str, str],
-    before: Invoice | None,
+    before: Sequence[Invoice],
 ) -> tuple[tuple[InvoiceLine, ...], str, str]:
-    """All lines, and when the service starts and ends. What is kept stays at its time in the document
+    """All lines, and when the service starts and ends. What is kept stays at its time in the documents
     `before`: a date may have moved since somebody gave it back."""
-    had = {seat: line.day for line in (() if before is None else before.lines) for seat in line.seats}
+    had = {seat: line.day for each in before for line in each.lines for seat in line.seats}
 
     def day_of(line: InvoiceLine, present: str) -> str:
         return (had.get(line.seats[0]) if line.kept else None) or present
@@ -273,8 +273,8 @@ def _dated(
             min(days),
             max(days),
         )
-    if before is not None and own and all(line.kept for line in own):
-        return own, day_of(own[0], before.starts), day_of(own[0], before.ends)
+    if before and own and all(line.kept for line in own):
+        return own, day_of(own[0], before[-1].starts), day_of(own[0], before[-1].ends)
     return own, *service
 
 
