@@ -51,6 +51,20 @@ def test_rules_give_local_times(rule, expected):
     assert when(rule) == expected
 
 
+@pytest.mark.parametrize(
+    ("starts", "ends", "expected"),
+    [("02:30", "03:15", ("03:30", "04:15")), ("00:30", "02:30", ("00:30", "03:30"))],
+)
+async def test_a_time_that_summer_time_skips_is_an_hour_later(starts, ends, expected):
+    """The date of that night is made too, and nobody has changed it by hand."""
+    async with a_house() as house:
+        event = await house.open_event(starts_at=f"2031-03-29T{starts}", ends_at=f"2031-03-29T{ends}")
+        _, night, after = await dates(house, await a_series(house, event=event, rule="FREQ=DAILY;COUNT=3"))
+        made = (await house.organizer.get(f"/v1/events/{night['event']}")).json()
+        assert (made["starts_at"][11:], made["ends_at"][11:]) == expected
+        assert (night["by_hand"], after["starts_at"]) == (False, f"2031-03-31T{starts}")
+
+
 def test_further_dates_and_exceptions_count():
     """An exception is a day or a single time."""
     found = when(

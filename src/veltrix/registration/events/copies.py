@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from types import MappingProxyType
 from typing import Any, Final
 from zoneinfo import ZoneInfo
@@ -55,10 +55,21 @@ def mover(zone: str, by: timedelta) -> Callable[[str], str]:
 
 
 def moved_event(body: Mapping[str, Any], by: timedelta) -> dict[str, Any]:
-    """The request for the same event earlier or later, with all its dates."""
-    times = {name: f"{datetime.fromisoformat(body[name]) + by:{_LOCAL}}" for name in ("starts_at", "ends_at")}
+    """The request for the same event earlier or later, with all its dates. A time that the clocks skip when
+    summer time begins is that much later, as in calendar programs."""
+    starts, ends = (datetime.fromisoformat(body[name]) + by for name in ("starts_at", "ends_at"))
+    skipped = _skipped(starts, body["time_zone"])
+    starts, ends = starts + skipped, ends + skipped
+    ends += _skipped(ends, body["time_zone"])
+    times = {"starts_at": f"{starts:{_LOCAL}}", "ends_at": f"{ends:{_LOCAL}}"}
     made: dict[str, Any] = moved(dict(body), mover(body["time_zone"], by))
     return made | times
+
+
+def _skipped(local: datetime, zone: str) -> timedelta:
+    """By how much the clocks jump over a local time; nothing if they show it."""
+    there = ZoneInfo(zone)
+    return local.replace(tzinfo=there).astimezone(UTC).astimezone(there).replace(tzinfo=None) - local
 
 
 def planned_messages(listed: Iterable[Mapping[str, Any]], move: Callable[[str], str]) -> list[dict[str, Any]]:
