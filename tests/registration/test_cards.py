@@ -384,6 +384,20 @@ async def test_the_invoice_of_a_card_says_how_long_it_is_valid():
         assert len((await invoiced(house, link))["items"]) == 1, "it is still right"
 
 
+async def test_a_card_is_paid_at_the_entrance_on_no_certain_day():
+    """Nothing takes place on the day on which it is bought."""
+    async with a_house() as house:
+        await house.adopted()
+        assert (await house.organizer.put("/v1/invoice-details", json=SELLER)).status_code == 200
+        _, sale = await a_sale(house)
+        for wish in ({"invoice": {}}, {}):
+            link = (await house.register(sale, person("Ada", category="visits-3") | wish)).json()["link"]
+            listed = f"/v1/registrations/{link}/invoices"
+            found = (await house.public.get(listed)).json() if wish else await invoiced(house, link)
+            pdf = await house.public.get(f"{listed}/{found['items'][0]['id']}/pdf")
+            assert "Please pay €30.00 at the entrance." in " ".join(words(pdf.content).split())
+
+
 async def test_people_withdraw_in_two_steps():
     """The buttons are named as the law demands. The confirmation goes where people want it."""
     async with a_house() as house:

@@ -71,7 +71,8 @@ class InvoiceTexts(msgspec.Struct, omit_defaults=True):
 
     `exempt` is why no tax is due where the rate is zero. `names` has the attendee of a seat by its number.
     For an invoice that came with the order, `places` has them in the order of the tickets instead.
-    `deductible`: a receipt says which part of the price is a gift. `at_door`: it is paid there.
+    `deductible`: a receipt says which part of the price is a gift. `at_door`: it is paid there,
+    with `any_day` on no certain day, as a card with several visits is.
     `paid_on` is the day of the last payment for a receipt; with `WITH_IT`, that of the first document.
     Documents of version 0.5 and before have no `look`, and keep the words of their time.
     """
@@ -86,6 +87,7 @@ class InvoiceTexts(msgspec.Struct, omit_defaults=True):
     account: Account | None = None
     places: list[str] = []
     at_door: bool = False
+    any_day: bool = False
     paid_on: str = ""
     look: Look | None = None
 

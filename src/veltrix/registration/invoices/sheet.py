@@ -177,7 +177,7 @@ class _Sheet:
             return "pay_until" if is_old or invoice.due <= invoice.date else "pay_before"
         if not self._said.at_door:
             return "pay"
-        if is_old or invoice.date <= invoice.starts:
+        if is_old or (invoice.date <= invoice.starts and not self._said.any_day):
             return "pay_at_door"
         return "pay_at_door_begun" if invoice.date <= invoice.ends else "pay"
 
