@@ -418,6 +418,54 @@ async def test_somebody_may_work_on_a_series_and_all_its_dates():
         assert f"/console/events/{other}" not in listed
 
 
+async def test_who_has_one_date_of_a_series_works_on_it_like_on_a_single_event():
+    """As when their event was repeated. Nothing leads them to the pages of the series."""
+    async with a_console() as (house, _, browser):
+        event = await a_course(house)
+        limited = await browser(Role.MANAGER, events=(event,))
+        await a_series(house, event=event)
+        assert f"/console/events/{event}" in await limited.open("/console")
+        for page in ("", "/tickets", "/settings?done=saved"):
+            assert "/console/series/" not in await limited.open(f"/console/events/{event}{page}"), page
+            assert limited.page.status_code == 200, page
+
+
+async def test_saving_a_member_gives_them_no_other_events():
+    """Theirs are ticked, also a date of a series and an event that was deleted. None would mean all."""
+    async with a_console() as (house, sign_ins, browser):
+        ada, date = await browser(), await a_course(house)
+        await a_series(house, event=date)
+        gone = await house.open_event()
+        await house.organizer.post(f"/v1/events/{gone}/cancel")
+        assert (await house.organizer.delete(f"/v1/events/{gone}")).is_success
+        for events in ([date], [gone]):
+            await browser(Role.VIEWER, events=tuple(events))
+            (member,) = [
+                each.id for each in await sign_ins.members.members("acme") if each.role is Role.VIEWER
+            ]
+            page = await ada.open(f"/console/team/{member}")
+            chosen = dict.fromkeys(re.findall(r'name="(event\.\w+)" value="1" checked', page), "1")
+            await ada.send(chosen | {"role": "manager"})
+            saved = await sign_ins.members.member(member)
+            assert (saved.role, list(saved.events)) == (Role.MANAGER, events)
+
+
+async def test_who_had_a_series_keeps_its_dates_when_it_is_dissolved():
+    """And gets no others."""
+    async with a_console() as (house, _, browser):
+        other, event = await house.open_event(), await a_course(house)
+        series = await a_series(house, event=event)
+        last = (await dates(house, series))[-1]["event"]
+        limited = await browser(Role.MANAGER, events=(series,))
+        assert (await house.organizer.delete(f"/v1/series/{series}")).status_code == 204
+        listed = await limited.open("/console")
+        assert (event in listed, last in listed, other in listed) == (True, True, False)
+        for who in (limited, await browser()):
+            for page in ("", "/tickets"):
+                assert "/console/series/" not in await who.open(f"/console/events/{last}{page}")
+                assert who.page.status_code == 200, page
+
+
 async def test_a_moved_date_is_found_where_it_is_now():
     """In the calendar of its new month."""
     async with a_console() as (house, _, browser):

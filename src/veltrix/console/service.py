@@ -90,6 +90,7 @@ def console_of(
         core.actors.member_name = partial(_name, sign_ins)
         core.actors.session_key = partial(_key, sign_ins)
         sign_ins.dates_of_series = core.dates_of_series
+        core.hand_over_dates = sign_ins.hand_over_dates
         mails = SignInMails(core, sign_ins, Attempts(core), console.environment)
         core.warn_of_few = SeriesWarnings(core, sign_ins, mails).warn
         passkeys = Passkeys(core, sign_ins)

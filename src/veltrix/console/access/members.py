@@ -170,7 +170,7 @@ class MemberHandlers:
         events = list(member.events) if body.events is UNSET else body.events
         if faults := list(_event_faults(role, events)):
             raise invalid_body(*faults)
-        await self._check_events(member.organizer, events)
+        await self._check_events(member.organizer, [each for each in events if each not in member.events])
         if role is not Role.OWNER:
             await self._keep_an_owner(member)
         changed = replace(member, role=role, events=tuple(dict.fromkeys(events)))

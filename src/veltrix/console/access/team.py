@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Any, Final
 
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
+from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.ports.access import Scope
 from veltrix.ports.members import Role
 from veltrix.registration.http.problems import Problem
@@ -141,6 +143,8 @@ async def _form(visitor: Visitor, problem: Problem | None, fields: Fields) -> di
     events.sort(key=lambda each: each["start_time"], reverse=True)
     if visitor.api.may(Scope.ADMIN):
         events = [*(await visitor.api.get("/v1/series"))["items"], *events]
+    listed = {each["id"] for each in events}
+    events += [await _unlisted(visitor, each) for each in _events_in(fields) if each not in listed]
     return {
         "events": events,
         "single": bool(_events_in(fields)),
@@ -148,6 +152,16 @@ async def _form(visitor: Visitor, problem: Problem | None, fields: Fields) -> di
         "faults": _faults(visitor, problem),
         "roles": list(Role),
     }
+
+
+async def _unlisted(visitor: Visitor, event: str) -> dict[str, Any]:
+    """A member's date of a series, or what was deleted. Without its box, they would get all events."""
+    if is_id(EVENT, event):
+        with suppress(Problem):
+            found: dict[str, Any] = await visitor.api.get(f"/v1/events/{event}")
+            if found["organizer"] == visitor.member.organizer:
+                return found
+    return {"id": event, "title": None}
 
 
 def _events_in(fields: Fields) -> list[str]:

@@ -14,10 +14,16 @@ from veltrix.texts import LANGUAGES
 
 
 async def event_of(visitor: Visitor) -> dict[str, Any]:
-    """The event of a page. Raises `Problem` unknown_event for another organizer's."""
+    """The event of a page; a single one if its series was dissolved, or is not the member's. Raises `Problem`
+    unknown_event for another organizer's."""
     event: dict[str, Any] = await visitor.api.get(f"/v1/events/{visitor.call.params['event']}")
     if event["organizer"] != visitor.member.organizer:
         raise Problem("unknown_event")
+    series, has = event["series"], visitor.console.core.has_series
+    if series and not (
+        visitor.api.sees(series) and has is not None and await has(event["organizer"], series)
+    ):
+        event["series"] = None
     return event
 
 

@@ -10,7 +10,7 @@ import base64
 import hashlib
 import hmac
 import re
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -192,6 +192,13 @@ class SignIns:
         dates = await self.dates_of_series(member.organizer)
         theirs = [event for event, of in dates.items() if of in series]
         return replace(member, events=tuple(dict.fromkeys((*member.events, *theirs))))
+
+    async def hand_over_dates(self, organizer: str, series: str, events: Sequence[str]) -> None:
+        """Give those who have a series its events instead. Nobody is left with none, which would mean all."""
+        for member in await self.members.members(organizer):
+            if series in member.events and events:
+                others = (each for each in member.events if each != series)
+                await self.members.save(replace(member, events=tuple(dict.fromkeys((*others, *events)))))
 
     async def end(self, visit: Visit) -> None:
         """End the session of this browser."""

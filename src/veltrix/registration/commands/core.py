@@ -108,6 +108,12 @@ class Core:
     sold_together: SoldTogether | None = None
     """The events that the public books only together with this one, by id; see `is_alone`."""
 
+    has_series: Callable[[str, str], Awaitable[bool]] | None = None
+    """Whether an organizer's series is there. Events still name one that was dissolved."""
+
+    hand_over_dates: Callable[[str, str, Sequence[str]], Awaitable[None]] | None = None
+    """Gives the members who have an organizer's series these events instead. The console sets it."""
+
     expect_visit: Callable[[str, Registration], Awaitable[None]] | None = None
     """Called before a command after which a card may have a visit again, so that no crash delays that."""
 

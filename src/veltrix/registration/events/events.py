@@ -214,7 +214,7 @@ class Events:
                 raise invalid_query(name, "no_choice")
         entry = wanted_entry(query)
         organizer, series = call.organizer_key.organizer, query.get("series", "")
-        found = await (self._in_series(organizer, series) if series else self._all(organizer))
+        found = await (self._in_series(call.organizer_key, series) if series else self._all(organizer))
         views = [
             each
             for each in found
@@ -241,10 +241,13 @@ class Events:
             views += page
         return views
 
-    async def _in_series(self, organizer: str, series: str) -> list[EventView]:
-        """The dates of a series; or the events that belong to none, without reading all the others."""
-        queries, core = self._core.ports.queries, self._core
+    async def _in_series(self, key: ApiKey, series: str) -> list[EventView]:
+        """The dates of a series; or the events that belong to none that the key sees, without reading all the
+        others."""
+        queries, core, organizer = self._core.ports.queries, self._core, key.organizer
         dates = {} if core.dates_of_series is None else await core.dates_of_series(organizer)
+        if series == "none":
+            dates = {event: of for event, of in dates.items() if key.sees(of)}
         wanted = "" if series == "none" else series
         ids = [each for each in await queries.event_ids(organizer) if dates.get(each, "") == wanted]
         return [view for each in ids if (view := await queries.event(each)) is not None]

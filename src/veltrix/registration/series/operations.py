@@ -217,7 +217,11 @@ class SeriesOperations:
         """Forget a series."""
         call.query()
         organizer, series = call.organizer_key.organizer, call.params["series"]
-        await self._stop_selling((await self._store.find(organizer, series)).value.card)
+        found = (await self._store.find(organizer, series)).value
+        await self._stop_selling(found.card)
+        if self._core.hand_over_dates is not None:
+            events = [*(each.event for each in found.dates), found.card]
+            await self._core.hand_over_dates(organizer, series, [each for each in events if each])
         await self._store.remove(organizer, series)
         return Answer(204)
 

@@ -144,6 +144,7 @@ class SeriesStore:
         self._recent = RecentRecords(self.records, ports.clock, _NONE)
         self._core = core
         core.dates_of_series, core.sold_together = self.dates, self.sold_together
+        core.has_series = self.has
 
     async def find(self, organizer: str, series: str) -> Record[Series]:
         """An organizer's series. Raises `Problem` unknown_series."""
@@ -156,6 +157,10 @@ class SeriesStore:
         """The same for pages that many people open, some seconds old at most; None if there is none."""
         found = await self._recent.get(organizer, series)
         return found if found.model else None
+
+    async def has(self, organizer: str, series: str) -> bool:
+        """Whether there is such a series, as of some seconds ago at most."""
+        return await self.recent(organizer, series) is not None
 
     async def remove(self, organizer: str, series: str) -> None:
         """Forget a series."""
