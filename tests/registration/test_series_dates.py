@@ -73,6 +73,27 @@ async def test_somebody_takes_another_date_with_all_tickets():
         assert again.status_code == 409
 
 
+async def test_programs_take_another_date_too():
+    """By link or by id, with the same rules as on the page. Repeating it gives the same registration."""
+    async with a_house() as house:
+        _, events = await a_course(house)
+        made = (await house.register(events[0], person("Ada"))).json()
+        path = f"/v1/registrations/{made['link']}/other-dates"
+        offered = (await house.public.get(path)).json()
+        assert [each["event"] for each in offered["items"]] == events[1:]
+        assert (await house.public.post(path, json={"event": events[0]})).status_code == 409
+        new = (await house.public.post(path, json={"event": events[2]})).json()
+        assert (await house.public.post(path, json={"event": events[2]})).json() == new
+        assert (await house.public.post(path, json={"event": events[3]})).status_code == 409
+        assert (await house.public.get(path)).json() == {"items": [], "instead": new}
+        assert (await registration(house, made["link"]))["status"] == "cancelled"
+        path = f"/v1/registrations/{new['registration']}/other-dates"
+        assert (await house.public.post(path, json={"event": events[1]})).status_code == 401
+        last = (await house.organizer.post(path, json={"event": events[1]})).json()
+        there = await registration(house, last["link"])
+        assert (there["event"], there["status"]) == (events[1], "confirmed")
+
+
 async def test_what_was_paid_goes_along():
     """By transfer or at the door. Nothing is owed for either date afterwards."""
     async with a_house() as house:

@@ -147,6 +147,7 @@ from veltrix.registration.registrations.summaries import Summaries
 from veltrix.registration.registrations.walk_ins import WalkIns
 from veltrix.registration.series.change_operations import SeriesChangeOperations
 from veltrix.registration.series.date_changes import DateChanges
+from veltrix.registration.series.date_operations import OtherDateOperations
 from veltrix.registration.series.maker import SeriesMaker
 from veltrix.registration.series.operations import SeriesOperations
 from veltrix.registration.settings import Settings
@@ -375,6 +376,7 @@ class RegistrationService:
             SeriesOperations(core, self.series),
             operations,
             DatePages(core, pages, registrations, own_page, changes),
+            OtherDateOperations(core, registrations, changes),
             bookings,
             DateOperations(core, registrations, self.all_dates),
             BookingPages(

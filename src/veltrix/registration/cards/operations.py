@@ -194,7 +194,8 @@ class CardOperations:
         "correctCard",
         "Correct a card (organizers only)",
         PUBLIC,
-        "Adds visits or takes some away, or changes until when the card is valid.",
+        "Sets how many more or fewer visits the card has than were bought, and until when it is valid. It "
+        "replaces an earlier correction, so send both.",
         scope=Scope.WRITE,
         open_to=Who.NOBODY,
         keyed=True,
