@@ -67,6 +67,9 @@ class CardLikeness:
         series = record.value
         if not series.card or (model := await self.model(series)) == series.card_model:
             return
+        if series.card_model is None:  # an earlier release made the event, and nobody knows like what
+            await self._store.records.change(record, msgspec.structs.replace(series, card_model=model))
+            return
         mark = blake2b(msgspec.json.encode(model), digest_size=8).hexdigest()
         key, once = key_of(record.document.organizer, record.id), f"{series.card_changes} {mark}"
         await self._jobs.start(key, KIND, {"series": record.id}, once=once)
