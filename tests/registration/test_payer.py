@@ -20,6 +20,7 @@ from tests.registration.test_refunds import STEPS, give_back, gone_back, paid
 from tests.registration.test_series_changes import letters
 from tests.registration.test_series_dates import a_course, nothing_is_cached, take  # noqa: F401 - a fixture
 from veltrix.notification.mail.seat_lines import balance_of
+from veltrix.registration.registrations.passed_on import received_from
 
 BO = {"contact": {"name": "Bo", "email": "bo@example.org"}}
 WITH_DINNER = STEPS | {
@@ -140,9 +141,26 @@ async def test_both_payers_get_their_part_after_another_date_was_taken():
         _, events = await a_course(house, payment={"online": {}}, **WITH_DINNER)
         link, adas, bos = await with_own_dinner(house, provider, events[0])
         moved = await take(house, link, events[1])
-        await give_back(house, re.findall(r"/r/(\w+)", moved.headers["location"])[0])
+        (link,) = re.findall(r"/r/(\w+)", moved.headers["location"])
+        assert "somebody else paid €12.50:" in (await house.public.get(f"/r/{link}?lang=en")).text
+        await give_back(house, link)
         await gone_back(provider, adas, 1250)
         await gone_back(provider, bos, 500)
+
+
+async def test_who_paid_reads_of_no_refund_when_the_ticket_takes_another_date():
+    """Their page follows the money there."""
+    async with a_shop() as (house, provider, _):
+        _, events = await a_course(house, payment={"online": {}}, **WITH_DINNER)
+        registration, link, payment = await paid(house, provider, events[0])
+        core = house.service.core
+        await house.organizer.post(f"/v1/registrations/{registration}/transfer", json=BO | {"seat": 1})
+        (bo,) = await received_from(core.ports.queries, await core.ports.queries.registration(registration))
+        moved = await take(house, core.signer.link(bo.id, bo.holder), events[1])
+        assert "that you had paid" not in (await house.public.get(f"/r/{link}?lang=en")).text
+        await give_back(house, re.findall(r"/r/(\w+)", moved.headers["location"])[0])
+        await gone_back(provider, payment, 1250)
+        assert "€12.50 that you had paid was sent back" in (await house.public.get(f"/r/{link}?lang=en")).text
 
 
 async def test_a_refund_is_not_made_of_money_that_a_ticket_took_along_just_before(monkeypatch):

@@ -281,7 +281,7 @@ class RecordPayment:
     back, and could not be. `practice`: no money moved. `mistaken`: it takes back what was recorded by
     mistake. `moved`: it goes along to another date that the person takes, or comes from there. `day` is the
     local date on which it moved, if that was earlier. `told`: one mail about several dates says already that
-    it goes back.
+    it goes back. `of_giver`: see `Money`.
     """
 
     registration: str
@@ -297,6 +297,7 @@ class RecordPayment:
     moved: bool | UnsetType = UNSET
     day: str | UnsetType = UNSET
     told: bool | UnsetType = UNSET
+    of_giver: bool | UnsetType = UNSET
 
 
 @dataclass(frozen=True, slots=True)

@@ -45,7 +45,10 @@ def _dated(payment: Payment, day: str, now_ms: int) -> Payment:
 
 
 def _is_givers(payment: Payment, body: RecordPayment) -> bool:
-    """Whether money is the former holder's: they had begun the payment, or it could not go back to them."""
+    """Whether money is the former holder's: they had begun the payment, it could not go back to them, or
+    it was theirs at another date."""
+    if body.of_giver:
+        return True
     if body.refund_failed:
         taken = (part for each in payment.returned or () for part in each.taken or ())
         return any(part.of_giver and part.reference == body.reference for part in taken)

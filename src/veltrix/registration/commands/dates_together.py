@@ -67,7 +67,7 @@ class DatesTogether:
             return own
         dates = dict[str, DateTogether]()
         for each in booking.value.registrations():
-            other = await self._now(event.organizer, each.registration)
+            other = await self.present(event.organizer, each.registration)
             if other is None or other.is_passed_on or not await is_same_person(self._core, found, other):
                 continue
             registration = found if other.id == found.id else other
@@ -140,7 +140,7 @@ class DatesTogether:
             ):
                 return
 
-    async def _now(self, organizer: str, registration: str) -> Registration | None:
+    async def present(self, organizer: str, registration: str) -> Registration | None:
         """A registration, or the one that somebody took instead."""
         found = None
         for _ in range(_FOLLOWED):

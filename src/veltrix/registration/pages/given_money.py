@@ -11,6 +11,7 @@ from veltrix.domain.refunds import undecided_minor
 from veltrix.domain.registration import ACTIVE, Money, MoneySource, Payment, Registration
 from veltrix.formats import amount, minute
 from veltrix.registration.commands.core import Core
+from veltrix.registration.commands.dates_together import DatesTogether
 from veltrix.registration.http.requests import Call
 from veltrix.registration.online_payment.records import PaymentRecord
 from veltrix.registration.pages.pages import Pages
@@ -30,6 +31,7 @@ class GivenMoney:
         self._core = core
         self._pages = pages
         self._records = records
+        self._together = DatesTogether(core)
         own_page.add_part("given", self.said)
 
     async def said(self, call: Call, subject: Subject) -> list[str]:
@@ -38,13 +40,14 @@ class GivenMoney:
         if subject.seat is not None or not received_ids(giver):
             return []
         said: list[str] = []
-        for taker in await received_from(self._core.ports.queries, giver):
+        for given in await received_from(self._core.ports.queries, giver):
+            taker = await self._together.present(subject.entry.event.organizer, given.id) or given
             payment = taker.payment
             if payment is UNSET:
                 continue
-            returned = [(each, await self._theirs(subject, taker, each.taken or ()))
+            returned = [(each, await self._theirs(subject, given, each.taken or ()))
                         for each in payment.returned or ()]  # fmt: skip
-            left = await self._theirs(subject, taker, payment.money or ())
+            left = await self._theirs(subject, given, payment.money or ())
             failed = any([await self._has_failed(subject, taker, each) for each in left])
             said += self._about(call, subject, taker, payment, returned, left, failed=failed)
         return said

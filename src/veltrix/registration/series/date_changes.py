@@ -33,6 +33,7 @@ from veltrix.domain.registration import (
 )
 from veltrix.domain.rules.bookings import BOOKINGS, is_incomplete
 from veltrix.domain.rules.version_8 import VERSION_8
+from veltrix.domain.rules.version_10 import VERSION_10
 from veltrix.formats import local_day
 from veltrix.ports.queries import EventView, Filter
 from veltrix.registration.bodies.personal_data import RegistrationData, decrypt_registrations
@@ -176,6 +177,7 @@ class DateChanges:
             return 0
         if "money" not in state:
             state["money"] = [(each.source, each.amount_minor, each.reference) for each in money_of(found)]
+            state["of_giver"] = await self._of_giver(found, order["to"])
             state["days"] = await self._days(found, order["to"])
             return 0
         await self._carry(running, found, state["money"])
@@ -276,6 +278,13 @@ class DateChanges:
         days = [each.day or local_day(each.at_ms or now_ms, zone).isoformat() for each in money_of(found)]
         return ["" if each == today else each for each in days]
 
+    async def _of_giver(self, found: Registration, to: str) -> list[int]:
+        """Which payments are those of somebody who passed the ticket on, if the rules there can be told."""
+        entry = await self._core.event_cache.find(to)
+        if not await self._core.rules.adopted(entry.partition, VERSION_10):
+            return []
+        return [number for number, each in enumerate(money_of(found)) if each.of_giver]
+
     async def _carry(
         self, running: Running, found: Registration, money: Sequence[tuple[MoneySource, int, str]]
     ) -> None:
@@ -286,7 +295,8 @@ class DateChanges:
                 found.id, found.person, -amount_minor, reference, MoneySource(source), moved=True
             )
             taken = replace(given, registration=new.id, person=new.person, amount_minor=amount_minor)
-            taken = replace(taken, day=days[number] or UNSET)
+            of_giver = number in running.job.state.get("of_giver", ())
+            taken = replace(taken, day=days[number] or UNSET, of_giver=of_giver or UNSET)
             if await self._tell(running, found, given, f"money-{number}"):
                 await self._tell(running, new, taken, f"money-{number}")
 
