@@ -301,6 +301,19 @@ async def test_a_card_promises_no_more_dates_than_there_are():
         ahead_ms += 20 * limits.DAY_MS
         shown = (await house.public.get(f"/r/{link}")).text
         assert ("No further dates are planned" in shown, "Choose your dates" in shown) == (True, False)
+        ahead_ms += 60 * 31 * limits.DAY_MS
+        assert (await house.organizer.get(f"/v1/series/{series}/cards")).json()["left"] == 0
+
+
+async def test_cards_have_one_currency_and_can_last_one_month():
+    """The refusal names the field."""
+    async with a_house() as house:
+        series, sale = await a_sale(house)
+        path, francs = f"/v1/series/{series}/cards", {"amount_minor": 3000, "currency": "CHF"}
+        refused = await house.organizer.post(path, json=OFFER | {"price": francs})
+        assert [each["field"] for each in refused.json()["errors"]] == ["/price/currency"]
+        await house.organizer.post(path, json=OFFER | {"months": 1})
+        assert "within one month" in (await house.public.get(f"/e/{sale}")).text
 
 
 async def test_no_card_is_sold_for_cancelled_dates():

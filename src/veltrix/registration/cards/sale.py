@@ -10,8 +10,8 @@ import msgspec
 from msgspec import Meta
 
 from veltrix.domain import limits
-from veltrix.domain.cards import cards_of, state_of, visits_left, visits_of
-from veltrix.domain.event import EventStatus, OfSeries
+from veltrix.domain.cards import cards_of, state_of, valid_until_ms, visits_left, visits_of
+from veltrix.domain.event import Event, EventStatus, OfSeries
 from veltrix.domain.registration import RegistrationStatus
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Filter
@@ -58,7 +58,8 @@ class OfferedCard(msgspec.Struct):
 
 class CardSaleOut(msgspec.Struct):
     """The cards of a series. `event` sells them, on its page `url`; both are null before the first offer. The
-    numbers are those of all cards that somebody has. `open`: people can buy one now."""
+    numbers are those of all cards that somebody has; visits of expired ones are not `left`. `open`: people
+    can buy one now."""
 
     event: str | None
     url: str | None
@@ -127,6 +128,9 @@ class CardSales:
         ticket = body.ticket or next(iter(tickets))
         if ticket not in tickets:
             raise invalid_body(FaultAt("/ticket", "no_choice"))
+        sale = await self._going_on(series)
+        if sale is not None and (currency := sale.spec.categories[0].currency) != body.price.currency:
+            raise invalid_body(FaultAt("/price/currency", "other_currency", {"currency": currency}))
         tax = tax_of_card(tickets[ticket], body.price.amount_minor)
         order = {"series": series_id, "ticket": ticket, **tax} | {
             name: msgspec.to_builtins(getattr(body, name)) for name in ("visits", "months", "price")
@@ -163,7 +167,7 @@ class CardSales:
             for each in spec.categories
             if each.card is not None
         ]
-        after = -1
+        after, now_ms = -1, self._core.ports.clock.now_ms()
         while page := await queries.registrations(Filter(view.event.id), after, limits.PAGE_MAX_ROWS):
             after = page[-1].arrival
             for each in page:
@@ -171,15 +175,15 @@ class CardSales:
                     made.sold += len(cards_of(spec, each))
                     made.visits += visits_of(spec, each)
                     made.used += len(state_of(each).uses)
-                    made.left += visits_left(spec, each)
+                    made.left += visits_left(spec, each) if now_ms < valid_until_ms(spec, each) else 0
         return made
 
     async def step(self, running: Running) -> int | None:
         """Make the event, or add a category to it."""
         order, organizer = running.job.order, running.organizer
         series = (await self._store.find(organizer, order["series"])).value
-        view = await self._core.ports.queries.event(series.card) if series.card else None
-        if view is None or view.event.status in (EventStatus.CANCELLED, EventStatus.ENDED):
+        sale = await self._going_on(series)
+        if sale is None:
             model = await self._likeness.model(series)
             event = await self._created(running, order["series"], series, model)
 
@@ -189,14 +193,20 @@ class CardSales:
             await self._likeness.follow(await self._store.change(organizer, order["series"], change))
             return None
         category = _category(series, order, f"visits-{order['visits']}-{running.id[-6:]}")
-        if view.event.spec.category(category["key"]) is None:
-            path = f"/v1/events/{view.event.id}"
+        if sale.spec.category(category["key"]) is None:
+            path = f"/v1/events/{sale.id}"
             known = (await self._requests.ask(running, "GET", path))["categories"]
             body = {"categories": [*known, category]}
             await self._requests.ask(
                 running, "PATCH", path, body, key="add", series=OfSeries(order["series"])
             )
         return None
+
+    async def _going_on(self, series: Series) -> Event | None:
+        """The event that sells the cards, unless there is none or it is over."""
+        view = await self._core.ports.queries.event(series.card) if series.card else None
+        is_over = view is not None and view.event.status in (EventStatus.CANCELLED, EventStatus.ENDED)
+        return None if view is None or is_over else view.event
 
     async def _created(self, running: Running, series_id: str, series: Series, model: CardModel) -> str:
         """A new event that sells the first card."""

@@ -24,11 +24,13 @@ def title_of_sale(series: Text) -> dict[str, Any]:
 
 def summary_of_card(months: int, ticket: Text | None) -> dict[str, Any]:
     """How long a card is valid, and the ticket of its visits if there are several kinds."""
-    if ticket is None:
-        return in_all_languages("summary", months=months)
-    return _text(
-        {each: _of(each)["summary_of"].format(months=months, ticket=ticket.best(each)) for each in LANGUAGES}
-    )
+    values = {}
+    for language in LANGUAGES:
+        words = _of(language)
+        time = words["month"] if months == 1 else words["months"].format(months=months)
+        summary = words["summary"] if ticket is None else words["summary_of"]
+        values[language] = summary.format(time=time, ticket=ticket and ticket.best(language))
+    return _text(values)
 
 
 def _text(values: dict[str, str]) -> dict[str, Any]:
