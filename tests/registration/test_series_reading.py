@@ -62,7 +62,7 @@ async def test_a_course_says_that_it_has_begun_or_is_over():
             assert ("The course has begun" in page, " left<" in page) == (True, False)
         wait_until(house, "2031-06-01T12:00")
         page = await read(house, f"/e/acme/{series}")
-        assert ("All dates are over." in page, "has begun" in page, "planned" in page) == (True, False, False)
+        assert ("no more dates" in page, "has begun" in page, "planned" in page) == (True, False, False)
         assert "at the door" not in await read(house, f"/r/{link}?all=1")
 
 
