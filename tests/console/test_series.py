@@ -504,6 +504,49 @@ async def test_a_card_is_sold_in_a_minute_and_corrected_by_hand():
         page = await ada.send({"action": "card", "visits": "12", "until": "2031-06-30"})
         assert "12 of 12 visits are left. Valid until Monday, 30 June 2031." in page.replace("\xa0", " ")
         assert "Cards sold: 1" in await ada.open(f"/console/series/{series}")
+        paid = await house.organizer.post(
+            f"/v1/registrations/{made['id']}/payments", json={"amount_minor": 9000, "source": "at_door"}
+        )
+        assert paid.is_success, paid.text
+        limited = await browser(Role.MANAGER, events=(series,))
+        assert "Paid for cards, less what went back: €90.00" in await limited.open(
+            f"/console/series/{series}"
+        )
+        asked = await limited.open(f"/console/series/{series}/later?event={event}&what=cancel")
+        assert "Visits that people have left on cards: 12." in asked
+
+
+async def test_a_card_is_not_called_on_sale_while_all_dates_are_drafts():
+    """It is sold from when a date is open."""
+    async with a_console() as (house, _, browser):
+        ada = await browser()
+        draft = DAY | {
+            "slug": "go",
+            "title": "Go",
+            "time_zone": "UTC",
+            "categories": [{"key": "a", "title": "A"}],
+        }
+        event = (
+            await house.organizer.post("/v1/events", json=draft | {"pools": [{"key": "room", "capacity": 3}]})
+        ).json()["id"]
+        body = {"event": event, "rule": "FREQ=WEEKLY;COUNT=2"}
+        series = (await house.organizer.post("/v1/series", json=body)).json()["id"]
+        await settled(house, series)
+        await ada.open(f"/console/series/{series}")
+        page = await ada.send({"action": "card", "visits": "10", "months": "12", "price": "0"})
+        assert ("The card is saved" in page, "can buy the card now" in page) == (True, False)
+
+
+async def test_a_date_says_where_online_payments_for_it_may_be_listed():
+    """An empty list does not mean that nothing was paid."""
+    async with a_console() as (house, _, browser):
+        ada = await browser()
+        event = await a_course(house)
+        page = await ada.open(f"/console/events/{event}/payments/online")
+        assert ("Nothing was paid" in page, "first of them" in page) == (False, False)
+        made = await house.organizer.post("/v1/series", json={"event": event, "rule": "FREQ=WEEKLY;COUNT=2"})
+        await settled(house, made.json()["id"])
+        assert "first of them" in await ada.open(f"/console/events/{event}/payments/online")
 
 
 async def test_a_date_and_the_later_ones_change_at_once():

@@ -65,6 +65,7 @@ class LaterDatePages:
             paid=paid,
             back=back,
             unsent=unsent,
+            visits_left=what == "cancel" and (await visitor.api.get(f"{path}/cards"))["left"],
             key=new_key(visitor),
         )
 

@@ -119,12 +119,14 @@ class SeriesPages:
         )
         adds_up = "money" in given or len((await visitor.api.get(path, limit=_ROWS + 1))["items"]) <= _ROWS
         sums = (await visitor.api.get(f"/v1/series/{series['id']}/money"))["items"] if adds_up else None
+        cards = await visitor.api.get(f"/v1/series/{series['id']}/cards")
         return visitor.page(
             "series.html",
             problem,
             fields=fields,
             faults=visitor.faults(problem) if problem else {},
-            cards=await visitor.api.get(f"/v1/series/{series['id']}/cards"),
+            cards=cards,
+            card_sums=await _money_of_cards(visitor, cards),
             tickets=[] if series["only_together"] else tickets,  # a card would buy a part of a course
             series=series,
             sums=sums,
@@ -169,10 +171,10 @@ class SeriesPages:
         price = price_of(fields | {"lang": visitor.language}, "price")
         try:
             offer = body | {"price": price, "ticket": fields.get("ticket") or None}
-            await visitor.api.post(f"/v1/series/{series}/cards", offer, key=fields.get("key", ""))
+            cards = await visitor.api.post(f"/v1/series/{series}/cards", offer, key=fields.get("key", ""))
         except Problem as problem:
             return await self._overview(visitor, fields, problem)
-        return visitor.go(f"/console/series/{series}", "card_offered")
+        return visitor.go(f"/console/series/{series}", "card_offered" if cards["open"] else "card_saved")
 
     def _planned(self, visitor: Visitor, fields: Fields, calendar: Calendar, what: dict[str, Any]) -> Planned:
         words = visitor.text["series"]
@@ -241,6 +243,14 @@ def _is_sure(fields: Fields, plan: Planned) -> bool:
 async def _series_of(visitor: Visitor) -> dict[str, Any]:
     series: dict[str, Any] = await visitor.api.get(f"/v1/series/{visitor.call.params['series']}")
     return series
+
+
+async def _money_of_cards(visitor: Visitor, cards: dict[str, Any]) -> dict[str, Any] | None:
+    """What the event that sells the cards has received. None while it is still being counted."""
+    if not cards["event"]:
+        return None
+    summary = await visitor.api.get(f"/v1/events/{cards['event']}/summary")
+    return summary["payments"] if summary["complete"] else None
 
 
 async def _course_of(
