@@ -14,6 +14,7 @@ from python_calamine import CalamineWorkbook
 from tests.console.browsing import a_console
 from tests.registration import test_refunds
 from tests.registration.house import POLL_S, person, strong_key
+from tests.registration.test_bookings import book, booking
 from tests.registration.test_invoices import BANK, books
 from tests.registration.test_online_payment import begun, bought, eventually, noticed
 from tests.registration.test_payer import BO
@@ -22,6 +23,7 @@ from tests.registration.test_payments import TERMS, paid_by_transfer
 from tests.registration.test_refund_files import IBAN, Office
 from tests.registration.test_refunds import failed, gone_back
 from tests.registration.test_series_changes import letters
+from tests.registration.test_series_dates import registration as registration_of
 from veltrix.console.common.failed_refunds import why_failed
 from veltrix.domain.identifiers import received_id
 from veltrix.formats import calendar_day
@@ -177,6 +179,23 @@ async def test_money_that_was_paid_online_goes_back_from_a_persons_page():
         assert "is on its way back" not in text, "that was not money of this registration"
         assert "The money is on its way back." in await ada.send(given | {"key": strong_key()}, page)
         assert provider.page_of(answer.json()["id"]).refunded_minor == 1000
+
+
+async def test_a_date_that_was_paid_with_others_was_not_passed_on():
+    """Although the payment was begun on the page of another one."""
+    provider = SimulatedProvider()
+    async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
+        await house.adopted()
+        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
+        events = [await house.open_event(slug=slug, payment={"online": {}}) for slug in ("one", "two")]
+        links = [
+            each["link"] for each in (await book(house, booking(events, payment="online"))).json()["dates"]
+        ]
+        provider.pay((await begun(house, links[0]))["id"])
+        await house.public.get(f"/r/{links[0]}/paid")
+        last = await registration_of(house, links[1])
+        text = await (await browser()).open(f"/console/events/{last['event']}/people/{last['id']}")
+        assert "It goes to the card that paid" in text
 
 
 async def test_a_dispute_and_a_failed_refund_wait_on_the_overview(monkeypatch):

@@ -95,7 +95,7 @@ class ConsentOut(msgspec.Struct):
 class MoneyOut(msgspec.Struct):
     """What is left of one payment. `reference` is the bank's, or the provider's id of it. `time` is when it
     was recorded, if that was noted, and `day` when it came, if that was earlier. `give_back_minor` is its
-    part of a refund that is owed."""
+    part of a refund that is owed. `of_giver`: it came with a ticket that was passed on."""
 
     source: str
     amount_minor: int
@@ -103,6 +103,7 @@ class MoneyOut(msgspec.Struct):
     time: str | UnsetType = UNSET
     day: str | UnsetType = UNSET
     give_back_minor: int | UnsetType = UNSET
+    of_giver: bool | UnsetType = UNSET
 
 
 class BalanceOut(msgspec.Struct):
@@ -370,6 +371,7 @@ def add_money(made: RegistrationOut, registration: Registration) -> None:
                 time_of(each.at_ms) if each.at_ms else UNSET,
                 each.day,
                 back.pop((each.source, each.reference, each.at_ms), UNSET),
+                each.of_giver,
             )
             for each in registration.payment.money or ()
         ]
