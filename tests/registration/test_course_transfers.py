@@ -91,6 +91,8 @@ async def test_a_banks_file_pays_for_all_dates_once():
             assert [each["result"] for each in (await desk.send(first, second))["payments"]] == results
         assert await balances(house, ids) == [2500] * 6
         assert [mail["subject"].split(":")[0] for _, mail in mails(house)[1:]] == ["Payment received"] * 2
+        rest = mails(house)[-1][1].get_body(("plain",)).get_content()
+        assert rest.count("Tuesday") == 4, "the first two dates got nothing of it"
 
 
 async def test_a_course_that_is_given_back_has_one_sum_and_one_account():

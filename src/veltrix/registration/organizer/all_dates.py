@@ -159,6 +159,8 @@ class AllDates:
                 for each in dates
             ]
             told = [each for each in dates if each.registration.id in after]
+            amounts = dict(state["parts"])  # a date that only notes the payment is not named
+            told = [each for each in told if amounts[each.registration.id]] or told
             await self.tell(running.organizer, running.id, told, paid_minor, owed_together(dates))
         return None
 
