@@ -4,9 +4,9 @@ import re
 
 import pytest
 
-from tests.registration.test_course_transfers import ACCOUNT, a_school
+from tests.registration.test_course_transfers import ACCOUNT, a_school, booked
 from tests.registration.test_courses import ADA, a_course, hidden, nothing_is_cached  # noqa: F401 - a fixture
-from tests.registration.test_invoices import words
+from tests.registration.test_invoices import ADDRESS, words
 from tests.registration.test_online_payment import eventually
 from tests.registration.test_series import dates as dates_of
 from tests.registration.test_series import settled
@@ -54,6 +54,17 @@ async def replaced(house, paid_minor):
     return (await registration(house, re.findall(r"/r/(\w+)", taken.headers["location"])[0]))["id"]
 
 
+async def open_in_february(house):
+    """What the books of that month have as still to pay, by invoice."""
+    started = await house.organizer.post("/v1/invoice-books", json={"month": "2031-02", "files": False})
+
+    async def written():
+        job = (await house.organizer.get(f"/v1/jobs/{started.json()['id']}")).json()
+        return job["status"] == "done" and job
+
+    return [each["open_minor"] for each in (await eventually(written))["open_invoices"]]
+
+
 @pytest.mark.parametrize(("paid_minor", "still_due"), [(15000, []), (13500, ["€15.00"])])
 async def test_nobody_is_asked_for_money_that_goes_along(paid_minor, still_due):
     """The invoice for the new date is written when the money is there."""
@@ -79,11 +90,27 @@ async def test_the_books_of_the_month_before_stay():
     """The money came then, and paid the invoice that there was."""
     async with a_school() as house:
         await replaced(house, 13500)
-        started = await house.organizer.post("/v1/invoice-books", json={"month": "2031-02", "files": False})
+        assert await open_in_february(house) == [1500]
 
-        async def written():
-            job = (await house.organizer.get(f"/v1/jobs/{started.json()['id']}")).json()
-            return job["status"] == "done" and job
 
-        job = await eventually(written)
-        assert [each["open_minor"] for each in job["open_invoices"]] == [1500]
+async def test_a_refund_whose_correction_follows_in_the_next_month_is_not_owed():
+    """An invoice for several dates is corrected a minute later."""
+    async with a_school() as house:
+        jump(house, "2031-02-10T12:00")
+        _, ids, _ = await booked(
+            house, {"returning": True, "refund_steps": TERMS["refund_steps"]}, invoice="true"
+        )
+        first, last = (f"/v1/registrations/{each}" for each in (ids[0], ids[-1]))
+
+        async def documents():
+            return (await house.organizer.get(f"{first}/invoices")).json()["items"]
+
+        await eventually(documents)
+        await house.organizer.post(f"{first}/dates/payments", json={"amount_minor": 15000})
+        jump(house, "2031-02-28T23:59")
+        await house.organizer.post(f"{last}/cancel", json={})
+        await house.organizer.post(f"{last}/payments", json={"amount_minor": -2500})
+        jump(house, "2031-03-01T00:05")
+        await house.organizer.post(f"{first}/invoices", json={"buyer": ADDRESS})
+        assert len(await documents()) == 3
+        assert await open_in_february(house) == []

@@ -18,6 +18,7 @@ from veltrix.registration.invoices.sales import Movement, with_sales
 from veltrix.registration.organizer.job_operations import OpenInvoice, TaxSum
 
 _MONTH: Final = len("2027-05")
+_DAY: Final = len("2027-05-31")
 
 
 class Document(NamedTuple):
@@ -66,7 +67,8 @@ class Month:
     booked together. `_givers` leads from the corrections of such a ticket to that invoice.
     `last` has the last document of each registration at the end of the month, `_since` the month of its
     first, and `names` who paid. `_given_up` has the dates that people had into the month or beyond, with the
-    month in which they changed, by the registration that they took instead.
+    month in which they changed, by the registration that they took instead. `_lowered` has what the first
+    correction after the month takes off an invoice for several dates, by its registration and their days.
     """
 
     name: str
@@ -81,6 +83,7 @@ class Month:
     _earlier: list[_Earlier] = field(default_factory=list)
     _given_up: dict[str, tuple[Registration, str]] = field(default_factory=dict)
     _since: dict[str, str] = field(default_factory=dict)
+    _lowered: Counter[tuple[str, str]] = field(default_factory=Counter)
 
     def add(
         self,
@@ -105,6 +108,15 @@ class Month:
                 if not (invoice.cancels and invoice.partly):
                     self.last[found.id] = document
                 self._charged[found.id] += _signed(invoice, invoice.total_minor())
+        later = [
+            each for each in found.invoices or () if not each.received and each.date[:_MONTH] > self.name
+        ]
+        for invoice in later:
+            for line in invoice.lines:
+                if line.day and invoice.date == later[0].date:
+                    self._lowered[found.id, line.day[:_DAY]] -= _signed(
+                        invoice, line.price_minor * len(line.seats)
+                    )
         for each in with_sales(event, found, history):
             if each.day[:_MONTH] == self.name:
                 self.movements.append(each)
@@ -175,6 +187,7 @@ class Month:
         for payer, key, amount_minor in paid:
             if owner := self._paid_for(payer, key):
                 left_minor[owner] -= amount_minor
+        left_minor.subtract(self._not_corrected_yet())
         found = []
         for registration, (event, invoice, said) in self.last.items():
             lacks = said is not None and lacks_address(invoice, said)
@@ -219,6 +232,18 @@ class Month:
             for (currency, tax_bp), one in sums.items():
                 _add(together, currency, tax_bp, one.net_minor, one.tax_minor, one.total_minor)
         return Taxes(*([sums[of] for of in sorted(sums)] for sums in (invoiced, uninvoiced, together)))
+
+    def _not_corrected_yet(self) -> Counter[str]:
+        """Refunds that an invoice for several dates shows only after the month, by its registration. Nobody
+        owes them."""
+        refunded, found = Counter[tuple[str, str]](), Counter[str]()
+        for each in self.movements:
+            owner = self._paid_for(each.registration.id, _key(each.registration)) or ""
+            if each.amount_minor < 0 and owner in self.last and each.day >= self.last[owner].invoice.date:
+                refunded[owner, each.event.spec.starts_local[:_DAY]] -= each.amount_minor
+        for (owner, _), minor in (refunded & self._lowered).items():
+            found[owner] += minor
+        return found
 
     def _invoiced_later(self) -> Iterator[tuple[str, _Earlier]]:
         """Money that earlier months count as without an invoice, and whose invoice of this month it pays."""
