@@ -334,6 +334,13 @@ def test_dates_that_share_a_payment_expire_together():
     assert ["other dates" in each for each in told] == [False, True]
 
 
+def test_a_cancelled_date_of_several_says_that_it_is_only_this_one():
+    """The tickets for the others still work."""
+    about = registration(RegistrationStatus.CANCELLED)
+    told = [said(NoticeKind.CANCELLED, each) for each in (about, replace(about, booking="bok_1"))]
+    assert ["only about this date" in each for each in told] == [False, True]
+
+
 def test_a_card_for_a_series_is_no_date():
     """When its sale is called off, no date is."""
     card = Category("ten", text("Ten visits"), ("main",), 9000, card=CardTerms(10, 12, "std"))

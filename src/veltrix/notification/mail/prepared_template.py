@@ -159,7 +159,7 @@ class Variant(NamedTuple):
 
     `moved_from` is the local time when a date of a series began before it moved. `by_card`: the date was
     booked with a card. `for_dates`: it only brings an invoice for several dates, and shows none alone.
-    `with_others`: the date may have been held with others, which have no mail of their own.
+    `with_others`: the date was booked with others; if their hold ends too, they have no mail of their own.
     `visit_back`: the reader's card gets the visit back. `instead_of` is the local time of the date that they
     gave up for this one.
     """

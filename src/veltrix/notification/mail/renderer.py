@@ -246,7 +246,7 @@ def _variant(
         variant = variant._replace(by_card=True, visit_back=not single and _visit_back(registration, kind))
     if person.instead_of is not None and kind in (NoticeKind.CONFIRMED, NoticeKind.HELD):
         variant = variant._replace(instead_of=person.instead_of.starts)
-    if registration.booking and kind is NoticeKind.EXPIRED:
+    if registration.booking and kind in (NoticeKind.EXPIRED, NoticeKind.CANCELLED):
         variant = variant._replace(with_others=True)
     has_addons = any(seat.addon is not UNSET for seat in registration.seats)
     if has_addons or single or data.giver or data.earlier or registration.payment is not UNSET:
