@@ -165,7 +165,7 @@ class Browser:
             own, context = self._session, self._profile["browserContextId"]
             self._ask("Network.emulateNetworkConditions", conditions)
             for target in self._ask("Target.getTargets", {}, None)["targetInfos"]:
-                if target["type"] != "service_worker" or target["browserContextId"] != context:
+                if target["type"] != "service_worker" or target.get("browserContextId") != context:
                     continue
                 found, worker = target["targetId"], {"targetId": target["targetId"], "flatten": True}
                 if found not in self._workers:
