@@ -160,12 +160,16 @@ class BookingMails:
 
     def _money(self, booked: Booked, language: str, sent_minor: int) -> LetterText:
         """What was sent back, or what is kept and what comes back."""
-        words, name = texts(language, "pages"), "booking_sent" if sent_minor else "booking_decided"
+        words = texts(language, "pages")
         sent = amount(sent_minor, booked[0][0].seats[0].currency, language)
         return LetterText(
             language,
-            words[name].format(title=_titles(booked, language)),
-            words[f"{name}_lead"].format(amount=sent, dates=_days(booked, language)),
+            words["booking_sent" if sent_minor else "booking_decided"].format(
+                title=_titles(booked, language)
+            ),
+            words["booking_sent_lead" if sent_minor else "booking_decided_lead"].format(
+                amount=sent, dates=_days(booked, language)
+            ),
             "" if sent_minor else _coming_back(booked, language),
             [LetterLink(self._page(booked[0][0]), words["booking_page"])],
         )
