@@ -59,7 +59,7 @@ class CardLikeness:
             for each in like["categories"]
             if each.get("addon_to") is None
         }
-        made = CardModel(_fields(like), tickets, last, on_sale and not series.only_together)
+        made = CardModel(_fields(like), tickets, last, on_sale)
         return msgspec.json.decode(msgspec.json.encode(made), type=CardModel)  # as it is once it is stored
 
     async def follow(self, record: Record[Series]) -> None:

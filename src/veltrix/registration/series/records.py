@@ -71,8 +71,7 @@ class Warn(msgspec.Struct, forbid_unknown_fields=True):
 
 class CardModel(msgspec.Struct):
     """What the event that sells cards takes from the dates: some `fields` of its request, the price and VAT
-    of the `tickets` by their keys, when the `last` date begins, if there is one, and whether any is sold
-    alone."""
+    of the `tickets` by their keys, when the `last` date begins, if there is one, and whether any is open."""
 
     fields: dict[str, Any]
     tickets: dict[str, dict[str, Any]]
