@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from veltrix.domain.registration import PromisedRefund
+from veltrix.domain.event import EventSpec
+from veltrix.domain.refunds import may_return_moved, promised_to
+from veltrix.domain.registration import PromisedRefund, Registration
 from veltrix.formats import amount, minute, percent
 from veltrix.texts import texts
 
@@ -24,6 +26,22 @@ def refund_terms(promised: Sequence[PromisedRefund], now_ms: int, zone: str, lan
         for each in left
     ]
     return str(words["refund_steps"].format(steps=", ".join(steps)))
+
+
+def terms_for(spec: EventSpec, found: Registration, now_ms: int, language: str) -> str:
+    """The same for one registration. After its event was moved, the full price comes first, and then what
+    holds for longer."""
+    promised, zone = promised_to(spec, found) if found.payment else (), spec.time_zone
+    offer = spec.full_refund
+    if offer is None or not may_return_moved(spec, found, now_ms):
+        return refund_terms(promised, now_ms, zone, language)
+    name = "full_refund_giver" if found.payment and found.payment.goes_to_giver() else "full_refund"
+    words = texts(language, "pages")
+    moved: str = words[name].format(time=minute(offer.until_ms, zone, language))
+    later = [each for each in promised if offer.until_ms < each.until_ms]
+    if not later:
+        return moved
+    return f"{moved} {words['full_refund_later']} {refund_terms(later, now_ms, zone, language)}"
 
 
 def to_giver(giver_minor: int, back_minor: int, currency: str, language: str) -> str:

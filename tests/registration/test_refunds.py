@@ -155,6 +155,15 @@ async def test_later_changes_are_not_for_those_who_bought_before():
         await gone_back(provider, payment, 1250)
 
 
+async def test_after_a_move_people_read_of_terms_that_last_longer():
+    """Else they would think that nothing comes back after two weeks."""
+    async with a_shop(**STEPS) as (house, provider, event):
+        _, link, _ = await paid(house, provider, event)
+        await house.organizer.patch(f"/v1/events/{event}", json={"venue": "New Barn"})
+        page = (await house.public.get(f"/r/{link}?lang=en")).text
+        assert "price back. The usual terms hold after that. Refund if you give a ticket back: 50" in page
+
+
 async def test_when_the_event_is_moved_everything_comes_back():
     """For whoever bought before, for two weeks. A correction of the place can leave that out."""
     async with a_shop(returning=False) as (house, provider, event):
@@ -169,7 +178,8 @@ async def test_when_the_event_is_moved_everything_comes_back():
         assert made.json()["full_refund_until"]
         made = await house.organizer.patch(path, json={"seats_per_registration": 3})
         assert made.json()["full_refund_until"]
-        assert "you get the full price back" in (await house.public.get(f"/r/{link}?lang=en")).text
+        page = (await house.public.get(f"/r/{link}?lang=en")).text
+        assert ("you get the full price back" in page, "The usual terms" in page) == (True, False)
         _, late, _ = await paid(house, provider, event, "Bo")
         assert (await give_back(house, late)).status_code == 403
         assert (await give_back(house, link)).status_code == 200

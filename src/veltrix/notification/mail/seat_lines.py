@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from veltrix.domain.event import BankTransfer, Category, Event, EventStatus
 from veltrix.domain.payers import to_giver_minor
 from veltrix.domain.payment_reference import payment_reference, transfer_code
-from veltrix.domain.refunds import may_return_moved, promised_to, sure_minor, undecided_minor
+from veltrix.domain.refunds import may_return_moved, sure_minor, undecided_minor
 from veltrix.domain.registration import SEATED, PaymentMethod, Registration
 from veltrix.domain.transfers_back import owed_by_transfer
 from veltrix.formats import NO_BREAK, amount, minute, money, percents
@@ -18,7 +18,7 @@ from veltrix.notification.mail.mime import clean, encoded, in_both, measured
 from veltrix.notification.mail.payment_codes import payment_picture
 from veltrix.notification.mail.qr_codes import ticket_codes
 from veltrix.ports.attachments import Attachment
-from veltrix.refund_terms import refund_terms, to_giver
+from veltrix.refund_terms import terms_for, to_giver
 from veltrix.texts import texts
 
 _ROWS_MAX: Final = 500  # rendered lines that are kept
@@ -138,13 +138,9 @@ def _terms(registration: Registration, event: Event, language: str, now_ms: int)
     spec = event.spec
     if event.status is EventStatus.CANCELLED or not registration.payment:
         return ""
-    if spec.full_refund is not None and may_return_moved(spec, registration, now_ms):
-        until = minute(spec.full_refund.until_ms, spec.time_zone, language)
-        name = "full_refund_giver" if registration.payment.goes_to_giver() else "full_refund"
-        return str(texts(language, "pages")[name].format(time=until))
-    if now_ms >= spec.ends_ms():
+    if now_ms >= spec.ends_ms() and not may_return_moved(spec, registration, now_ms):
         return ""
-    return refund_terms(promised_to(spec, registration), now_ms, spec.time_zone, language)
+    return terms_for(spec, registration, now_ms, language)
 
 
 class SeatLines:

@@ -22,8 +22,6 @@ from veltrix.domain.refunds import (
     if_given_back,
     if_returned,
     may_return,
-    may_return_moved,
-    promised_to,
     returnable_minor,
     sure_minor,
     undecided_minor,
@@ -41,7 +39,7 @@ from veltrix.domain.registration import (
 )
 from veltrix.formats import amount, day_and_time, minute, money
 from veltrix.ports.queries import PoolView
-from veltrix.refund_terms import refund_terms, to_giver
+from veltrix.refund_terms import terms_for, to_giver
 from veltrix.registration.bodies.personal_data import RegistrationData
 from veltrix.registration.bodies.responses import arrival_text, is_unknown
 from veltrix.registration.commands.dates_together import DateTogether, keepable_together
@@ -262,13 +260,7 @@ class RegistrationViewer:
 
     def _terms(self) -> str:
         """What was promised to whoever gives tickets back."""
-        spec, registration = self._event.spec, self._registration
-        if spec.full_refund is not None and may_return_moved(spec, registration, self._now_ms):
-            until = minute(spec.full_refund.until_ms, spec.time_zone, self._language)
-            to_giver = registration.payment and registration.payment.goes_to_giver()
-            return self._text["full_refund_giver" if to_giver else "full_refund"].format(time=until)
-        promised = promised_to(spec, registration) if registration.payment else ()
-        return refund_terms(promised, self._now_ms, spec.time_zone, self._language)
+        return terms_for(self._event.spec, self._registration, self._now_ms, self._language)
 
     def _visit(self) -> str:
         """Until when the visit of a card that paid for this date comes back."""
