@@ -14,6 +14,7 @@ from tests.registration.test_invoices import SELLER as INVOICE_DETAILS
 from tests.registration.test_online_payment import eventually
 from tests.registration.test_series import a_series, dates, settled
 from tests.registration.test_series_changes import moved_later
+from veltrix.domain import limits
 from veltrix.ports.members import Role
 
 DAY = {"starts_at": "2031-03-18T19:00", "ends_at": "2031-03-18T21:00"}
@@ -464,6 +465,20 @@ async def test_who_had_a_series_keeps_its_dates_when_it_is_dissolved():
             for page in ("", "/tickets"):
                 assert "/console/series/" not in await who.open(f"/console/events/{last}{page}")
                 assert who.page.status_code == 200, page
+
+
+async def test_who_got_more_dates_than_can_be_chosen_keeps_them():
+    """After a long series was dissolved, their page is saved. They get no more."""
+    async with a_console() as (house, sign_ins, browser):
+        ada, other = await browser(), await house.open_event()
+        events = [f"evt_{number:0{len(other) - 4}x}" for number in range(limits.EVENTS_PER_MEMBER_MAX + 1)]
+        await browser(Role.VIEWER, events=tuple(events))
+        (member,) = [each.id for each in await sign_ins.members.members("acme") if each.role is Role.VIEWER]
+        await ada.open(f"/console/team/{member}")
+        await ada.send({f"event.{each}": "1" for each in events} | {"role": "manager"})
+        assert (await sign_ins.members.member(member)).role is Role.MANAGER
+        await ada.send({f"event.{each}": "1" for each in (*events, other)} | {"role": "manager"})
+        assert list((await sign_ins.members.member(member)).events) == events
 
 
 async def test_a_moved_date_is_found_where_it_is_now():

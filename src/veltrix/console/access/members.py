@@ -22,10 +22,11 @@ from veltrix.registration.http.operations import TEAM, Operation, Shape
 from veltrix.registration.http.problems import FaultAt, Problem, invalid_body
 from veltrix.registration.http.requests import Answer, Call, json_answer
 
-EventIds = Annotated[
-    list[Annotated[str, Meta(max_length=64)]],
-    Meta(max_length=limits.EVENTS_PER_MEMBER_MAX, description="Only these events and series; empty for all"),
+_Ids = Annotated[
+    list[Annotated[str, Meta(max_length=64)]], Meta(description="Only these events and series; empty for all")
 ]
+EventIds = Annotated[_Ids, Meta(max_length=limits.EVENTS_PER_MEMBER_MAX)]
+KeptEventIds = Annotated[_Ids, Meta(max_length=limits.EVENTS_PER_MEMBER_MAX * limits.SERIES_DATES_MAX)]
 
 
 class MemberIn(msgspec.Struct, forbid_unknown_fields=True):
@@ -38,10 +39,11 @@ class MemberIn(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class MemberChange(msgspec.Struct, forbid_unknown_fields=True):
-    """Changes to a member; omitted fields stay."""
+    """Changes to a member; omitted fields stay. Whoever got more events from a dissolved series than you can
+    choose keeps that many."""
 
     role: Role | UnsetType = UNSET
-    events: EventIds | UnsetType = UNSET
+    events: KeptEventIds | UnsetType = UNSET
 
 
 class MemberOut(msgspec.Struct):
@@ -168,7 +170,13 @@ class MemberHandlers:
         member = await self._member(call)
         role = member.role if body.role is UNSET else body.role
         events = list(member.events) if body.events is UNSET else body.events
-        if faults := list(_event_faults(role, events)):
+        faults, most = (
+            list(_event_faults(role, events)),
+            max(limits.EVENTS_PER_MEMBER_MAX, len(member.events)),
+        )
+        if len(events) > most:
+            faults.append(FaultAt("/events", "too_many", {"most": most}))
+        if faults:
             raise invalid_body(*faults)
         await self._check_events(member.organizer, [each for each in events if each not in member.events])
         if role is not Role.OWNER:
