@@ -14,6 +14,7 @@ from tests.registration.test_series_dates import registration, take, told
 from veltrix.domain.event import instant_ms
 
 TERMS = {"payment": {"transfer": ACCOUNT}, "returning": True, "refund_steps": [{"hours": 24, "percent": 100}]}
+HERS = {"account_holder": "Ada Lovelace", "iban": "DE02120300000000202051"}
 
 
 def jump(house, local):
@@ -40,6 +41,7 @@ async def replaced(house, paid_minor):
 
     await eventually(invoiced)
     await house.organizer.post(f"{first}/dates/payments", json={"amount_minor": paid_minor})
+    await house.organizer.put(f"/v1/registrations/{dates[-1]['registration']}/refund-account", json=HERS)
     jump(house, "2031-03-20T12:00")
     await house.organizer.post(f"/v1/events/{events[-1]}/cancel", json={})
     await house.organizer.patch(f"/v1/series/{series}", json={"dates": ["2031-06-03T19:00"]})
@@ -84,6 +86,13 @@ async def test_the_times_for_refunds_stay_those_of_the_course():
         await house.organizer.post(f"{path}/cancel", json={})
         payment = (await house.organizer.get(path)).json()["registration"]["payment"]
         assert (payment.get("undecided_minor"), payment.get("promised_minor")) == (2500, None)
+
+
+async def test_the_account_for_refunds_goes_along():
+    """Nobody is asked for it again."""
+    async with a_school() as house:
+        known = await house.organizer.get(f"/v1/registrations/{await replaced(house, 15000)}/refund-account")
+        assert HERS["iban"] in known.text
 
 
 async def test_the_books_of_the_month_before_stay():

@@ -64,6 +64,12 @@ class RefundAccounts:
         """Store the account that somebody entered. False if they were erased."""
         return await self._store(organizer, owed, account, now_ms, entered=True)
 
+    async def carry(self, organizer: str, before: Registration, new: Registration, now_ms: int) -> None:
+        """Let a date that somebody took instead of another have the account of that, if it is known."""
+        sealed = await self.sealed(organizer, [before])
+        for account in (await self.opened(before.event, sealed)).values():
+            await self._store(organizer, new, account, now_ms, entered=sealed[before.id].entered)
+
     async def sealed(self, organizer: str, owed: Sequence[Registration]) -> dict[str, SealedAccount]:
         """The accounts of these registrations, by their ids, as far as they are known."""
         owners = {each.id: each for each in owed}

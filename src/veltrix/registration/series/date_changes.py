@@ -182,6 +182,7 @@ class DateChanges:
             return 0
         await self._carry(running, found, state["money"])
         new = await self._new(running)
+        await self._core.refund_accounts.carry(running.organizer, found, new, self._core.ports.clock.now_ms())
         if state["confirmed"] and new.status is RegistrationStatus.HELD:
             await self._tell(running, new, ConfirmHold(new.id), "confirm")
         if (wish := new.invoice_wish) is not UNSET and wish.together:
