@@ -22,6 +22,7 @@ from tests.registration.test_payment_questions import Desk
 from tests.registration.test_payments import TERMS, paid_by_transfer
 from tests.registration.test_refund_files import IBAN, Office
 from tests.registration.test_refunds import failed, gone_back
+from tests.registration.test_series import a_series
 from tests.registration.test_series_changes import letters
 from tests.registration.test_series_dates import registration as registration_of
 from veltrix.console.common.failed_refunds import why_failed
@@ -124,7 +125,8 @@ async def test_viewers_see_payments_in_question_and_decide_nothing():
 
 
 async def test_a_trial_of_a_bank_file_says_that_it_is_one():
-    """With the sums of what would be recorded, and no link to payments that are not kept."""
+    """With the sums of what would be recorded, and no link to payments that are not kept. At another
+    event, it leads to this one."""
     async with a_console() as (house, _, browser):
         desk = Desk(house, await house.open_event(**TERMS))
         ada = await paid_by_transfer(house, desk.event, "Ada")
@@ -137,6 +139,14 @@ async def test_a_trial_of_a_bank_file_says_that_it_is_one():
             )
             assert said in answer.text
             assert ("This was a trial" in answer.text) == (action == "check")
+        other = await house.open_event(**TERMS, slug="spring")
+        await a_series(house, event=desk.event)
+        answer = await owner.client.post(
+            f"/console/events/{other}/files",
+            data=fields | {"action": "check", "kind": "payments"},
+            files={"file": ("a.csv", bank)},
+        )
+        assert re.search(f'for another event<br><a href="[^"]+{desk.event}/payments"', answer.text)
 
 
 async def test_money_that_was_paid_online_goes_back_from_a_persons_page():

@@ -201,7 +201,7 @@ async def test_a_transfer_for_another_event_is_left_to_it(desk: Desk):
     bo = await paid_by_transfer(desk.house, other.event, "Bo")
     report = await desk.send(f"Ticket {bo['payment']['reference']};25,00")
     assert [each["result"] for each in report["payments"]] == ["other_event"]
-    assert report["summary"]["other_events"] == 1
+    assert (report["summary"]["other_events"], report["payments"][0]["other_event"]["id"]) == (1, other.event)
     assert (await desk.questions(), await desk.balance(ada)) == ([], ("held", 0, 2500))
     report = await other.send(f"Ticket {bo['payment']['reference']};25,00")
     assert [each["result"] for each in report["payments"]] == ["recorded"]

@@ -65,14 +65,14 @@ def find_payment_references(text: str, event: str) -> list[int]:
     return list(found)
 
 
-def names_another_event(text: str, events: Mapping[str, str]) -> bool:
-    """Whether a bank's text has a reference to one of these events, which are given by `event_key`."""
+def named_event(text: str, events: Mapping[str, str]) -> str:
+    """To which of these events, given by `event_key`, a bank's text has a reference; empty if to none."""
     plain = _plain(text[:_TEXT_MAX_CHARS])
     for at in range(len(plain) - _LENGTHS[0] + 1):
         event = events.get(plain[at : at + _EVENT_CHARS])
         if event is not None and any(_number(plain[at : at + each], event) is not None for each in _LENGTHS):
-            return True
-    return False
+            return event
+    return ""
 
 
 def event_key(event: str) -> str:

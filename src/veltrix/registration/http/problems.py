@@ -9,6 +9,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 from msgspec import UNSET, UnsetType
 
+from veltrix.domain.event import Event
 from veltrix.formats import amount
 from veltrix.registration.http.headers import HeaderFault
 from veltrix.registration.http.problem_codes import STATUS, fault_words, problem_words
@@ -71,11 +72,17 @@ class EarlierCheckIn(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class OtherEvent(msgspec.Struct, frozen=True):
-    """The event that a ticket is for. A date of a series has the local time when it begins."""
+    """The event that a ticket or a payment is for. A date of a series has the local time when it begins."""
 
     id: str
     title: str
     starts_at: str | UnsetType = UNSET
+
+    @classmethod
+    def of(cls, event: Event, language: str) -> OtherEvent:
+        """How an event is named in this language."""
+        spec = event.spec
+        return cls(event.id, spec.title.best(language), spec.starts_local if spec.is_date else UNSET)
 
 
 class ProblemBody(msgspec.Struct, kw_only=True, omit_defaults=True):

@@ -28,7 +28,7 @@ from veltrix.registration.commands.event_cache import CachedEvent
 from veltrix.registration.commands.gateway import Queued, Settled
 from veltrix.registration.events.events import owned
 from veltrix.registration.http.operations import ORGANIZER, Operation, Param, Shape
-from veltrix.registration.http.problems import FaultAt, Problem, invalid_body, invalid_query
+from veltrix.registration.http.problems import FaultAt, OtherEvent, Problem, invalid_body, invalid_query
 from veltrix.registration.http.requests import Answer, Call, json_answer, require_type
 from veltrix.registration.payments.operations import bank_day
 from veltrix.registration.payments.questions import (
@@ -92,6 +92,7 @@ class BankPayment(msgspec.Struct, kw_only=True):
     reason: str | UnsetType = UNSET
     question: str | UnsetType = UNSET
     suggestion: list[Part] | UnsetType = UNSET
+    other_event: OtherEvent | UnsetType = UNSET
 
 
 class BankSummary(msgspec.Struct):
@@ -248,6 +249,11 @@ class BankImport:
         gate = asyncio.Semaphore(_AT_ONCE)
 
         async def recorded(plan: _Plan) -> BankPayment:
+            if plan.other_event and call.organizer_key.sees(plan.row.elsewhere):
+                other = (await self._core.event_cache.find(plan.row.elsewhere)).event
+                return msgspec.structs.replace(
+                    _reported(plan), other_event=OtherEvent.of(other, call.language)
+                )
             if plan.known or plan.other_event or plan.reason is not None or dry_run:
                 return _reported(plan)
             async with gate:
@@ -276,7 +282,7 @@ class BankImport:
 
         await asyncio.gather(*map(look, plans))
         for plan in plans:
-            plan.other_event = plan.row.elsewhere and not plan.row.references
+            plan.other_event = bool(plan.row.elsewhere) and not plan.row.references
             if not plan.known and not plan.other_event:
                 _judge(plan, currency_of(entry))
         unclear = [plan for plan in plans if plan.reason is not None]
@@ -387,7 +393,7 @@ class BankImport:
                     row.day,
                     list(suggestion.parts),
                     suggestion.by,
-                    elsewhere=row.elsewhere,
+                    elsewhere=bool(row.elsewhere),
                 )
                 people = await self._people(suggestion)
                 payer = Payer(row.text, row.payer, row.account)

@@ -146,10 +146,7 @@ class CheckIns:
         )
         for other in (each.event for each in views if each is not None):
             if other.organizer == organizer and links.prove_ticket(other.id, scan.ticket) is not None:
-                title, starts = other.spec.title.best(call.language), other.spec.starts_local
-                problem.members["other_event"] = OtherEvent(
-                    other.id, title, starts if other.spec.is_date else UNSET
-                )
+                problem.members["other_event"] = OtherEvent.of(other, call.language)
                 break
         raise problem
 

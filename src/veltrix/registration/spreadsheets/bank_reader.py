@@ -21,7 +21,7 @@ import msgspec
 
 from veltrix.domain import limits
 from veltrix.domain.currencies import MINOR_DIGITS
-from veltrix.domain.payment_reference import event_key, find_payment_references, names_another_event
+from veltrix.domain.payment_reference import event_key, find_payment_references, named_event
 from veltrix.names import folded, same
 from veltrix.registration.spreadsheets import bank_columns
 from veltrix.registration.spreadsheets.bank_bookings import Booking
@@ -69,7 +69,7 @@ class BankRow(msgspec.Struct):
 
     `amount_minor` is in minor units of `currency`. `day` is ISO 8601 or empty, `text` what the payer wrote,
     `references` the ticket numbers in it. `key` is the same whenever a file has this payment; `old_keys` are
-    those that releases before 0.2 gave it. `elsewhere`: it has a reference to another event.
+    those that releases before 0.2 gave it. `elsewhere` is another event that it has a reference to.
     """
 
     row: int
@@ -83,7 +83,7 @@ class BankRow(msgspec.Struct):
     bank_id: str = ""
     references: list[int] = []
     old_keys: list[str] = []
-    elsewhere: bool = False
+    elsewhere: str = ""
 
 
 class BankFile(msgspec.Struct):
@@ -132,7 +132,7 @@ def _identified(raw: bytes, order: BankOrder) -> Iterator[BankRow]:
             row = _row(booking, order.event, twins)
             if row.amount_minor and row.key not in known:
                 known.add(row.key)
-                row.elsewhere = names_another_event(f"{booking.text} {booking.other}", others)
+                row.elsewhere = named_event(f"{booking.text} {booking.other}", others)
                 yield row
         if len(known) > order.rows_max:
             raise Unreadable(Fault("", "too_many", {"most": order.rows_max}))
