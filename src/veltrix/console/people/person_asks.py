@@ -9,6 +9,7 @@ from urllib.parse import urlencode
 
 from veltrix.console.common.givers import owed_to_giver
 from veltrix.console.common.pages import Visitor
+from veltrix.domain.transfers_back import CURRENCY
 from veltrix.formats import amount, plain_amount, short_minute
 
 _ACTIVE = ("confirmed", "held", "waitlisted")
@@ -46,7 +47,7 @@ async def asks_of(
         return []
     asks = (
         list(_for_all_dates(visitor, it, together))
-        or ([] if _failed(it, online) else list(_back_for_all_dates(visitor, together)))
+        or ([] if _failed(it, online) else list(_back_for_all_dates(visitor, event, it, together)))
         or list(_money(visitor, event, it, online, now_ms))
     )
     if it["status"] not in _ACTIVE:
@@ -84,7 +85,9 @@ def _for_all_dates(visitor: Visitor, it: dict[str, Any], together: dict[str, Any
         yield Ask(words["due"].format(amount=amount(*shown)), text, ways)
 
 
-def _back_for_all_dates(visitor: Visitor, together: dict[str, Any]) -> Iterator[Ask]:
+def _back_for_all_dates(
+    visitor: Visitor, event: dict[str, Any], it: dict[str, Any], together: dict[str, Any]
+) -> Iterator[Ask]:
     """The one decision, or the one refund, for dates that were given back. What is on its way online needs
     neither."""
     refund, words = together.get("refund"), visitor.text["asks"]
@@ -107,6 +110,8 @@ def _back_for_all_dates(visitor: Visitor, together: dict[str, Any]) -> Iterator[
     said = [words["due_together"], words["online_text" if refund["online"] else "give_back_text"]]
     if refund["keepable_minor"]:
         ways.append(Way(words["keep"], "keep_all", fields=(("amount", plain_amount(*kept)),)))
+    if not refund["online"]:
+        ways += _to_bank_file(visitor, event, it)
     if refund["undecided"] and refund["keepable_minor"] < refund["refund_minor"]:
         said.append(words["promised"].format(amount=amount(*promised)))
     title = words["undecided" if refund["undecided"] else "give_back"].format(amount=amount(*owed))
@@ -141,7 +146,8 @@ def _money(
         for giver in [each["owed_to"] for each in _failed(it, online) if each["owed_to"]][:1]:
             said += f" {owed_to_giver(visitor, giver)}"
         disputed = _failed(it, [each for each in online if each["disputed"]])
-        yield Ask(title, words["disputed_text" if disputed else "give_back_text"] + said, (given, *keep))
+        ways = (given, *keep, *_to_bank_file(visitor, event, it))
+        yield Ask(title, words["disputed_text" if disputed else "give_back_text"] + said, ways)
     elif due_minor > 0 and event["status"] != "cancelled" and _is_awaited(event, payment, now_ms):
         remind = Way(words["remind"], "remind")
         if payment["paid_minor"]:
@@ -159,6 +165,14 @@ def _money(
         how = (("source", "transfer"),) if payment["method"] == "transfer" else ()
         paid = Way(words["arrived_all"], "paid", fields=(whole, *how))
         yield Ask(words["due"].format(amount=money(due_minor)), text, (remind, paid))
+
+
+def _to_bank_file(visitor: Visitor, event: dict[str, Any], it: dict[str, Any]) -> Iterator[Way]:
+    """The way to the refunds by transfer, if somebody paid so. Files for the bank are in euros."""
+    payment = it.get("payment") or {}
+    ways = {payment.get("method"), *(each["source"] for each in payment.get("money", ()))}
+    if "transfer" in ways and payment["currency"] == CURRENCY:
+        yield Way(visitor.text["asks"]["bank_file"], link=f"/console/events/{event['id']}/payments/refunds")
 
 
 def _is_awaited(event: dict[str, Any], payment: dict[str, Any], now_ms: int) -> bool:
