@@ -1,10 +1,12 @@
 """What is kept of a course that is given back: the fee for all its dates, as far as that was paid.
 
+The fee is rounded once, not for each date.
 Money pays for the earliest dates first. So if only a part came, those also bear the fee of the others.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
 
@@ -17,18 +19,23 @@ from veltrix.domain.registration import Registration, RegistrationStatus, Seat
 
 def course_fees(dates: Sequence[tuple[EventSpec, Registration]], now_ms: int) -> dict[str, int]:
     """The part of the fee that each date bears if all are given back now, by registration. Empty if each has
-    paid its own, or if the terms do not say what it is."""
+    paid its own and these add up to it, or if the terms do not say what it is."""
     fees, spare, missing = dict[str, int](), dict[str, int](), dict[str, int]()
+    prices, backs, rounded_minor = Counter[tuple[int, str]](), Counter[tuple[int, str]](), 0
     for spec, found in dates:
         percent, places = percent_back(spec, found, now_ms), _places(found)
         if percent is None or found.payment is UNSET or found.checked_in():
             return {}
         price_minor = sum(seat.price_minor for seat in places)
-        back_minor = sum(refund_minor(seat.price_minor, percent, seat.currency) for seat in places)
+        currency = found.seats[0].currency
+        prices[percent, currency] += price_minor
+        back_minor = refund_minor(prices[percent, currency], percent, currency) - backs[percent, currency]
+        backs[percent, currency] += back_minor
+        rounded_minor += sum(refund_minor(seat.price_minor, percent, currency) for seat in places)
         paid_minor = max(0, min(price_minor, found.payment.paid_minor - found.kept_minor()))
         fees[found.id] = fee_minor = price_minor - back_minor
         spare[found.id], missing[found.id] = max(0, paid_minor - fee_minor), max(0, fee_minor - paid_minor)
-    if not any(missing.values()):
+    if not any(missing.values()) and rounded_minor == backs.total():
         return {}
     moved_minor = min(sum(spare.values()), sum(missing.values()))
     for sign, most in ((1, spare), (-1, missing)):

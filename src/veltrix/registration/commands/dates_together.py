@@ -196,12 +196,13 @@ def may_give_back(date: DateTogether, now_ms: int) -> bool:
 
 def back_together(dates: Sequence[DateTogether], fees: Mapping[str, int], now_ms: int) -> tuple[int, int]:
     """What comes back if somebody gives these dates back now, and what is kept, as far as that is known.
-    `fees`: see `DatesTogether.fees`."""
+    What they paid too much comes with it. `fees`: see `DatesTogether.fees`."""
     paid, kept = 0, 0
-    for found, event in dates:
+    for date in dates:
+        found, event = date
         known = back_minor(event.spec, found, {seat.number for seat in found.seats}, now_ms)
         if known is not None:
-            paid += sum(known)
+            paid += sum(known) + refund_together([date]) - undecided_minor(found)
             kept += min(sum(known), fees.get(found.id, known[1]))
     return paid - kept, kept
 
