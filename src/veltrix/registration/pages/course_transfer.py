@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from datetime import date
 from typing import NamedTuple
 
 from msgspec import UNSET
 
 from veltrix.domain.event import BankTransfer, EventSpec
+from veltrix.domain.invoicing import open_invoice
 from veltrix.domain.payment_reference import payment_reference
 from veltrix.domain.registration import PaymentMethod
 from veltrix.formats import amount, calendar_day, local_day
@@ -39,15 +41,19 @@ class TransferView(NamedTuple):
 
 def transfer_view(dates: Sequence[DateTogether], language: str, now_ms: int) -> TransferView | None:
     """None unless somebody chose a transfer for these dates, and still owes it. It has the reference of the
-    first one, like the invoice."""
+    first one, like the invoice, and the day that this names."""
     first, spec, owed_minor = dates[0].registration, dates[0].event.spec, owed_together(dates)
     account = None if spec.payment is None else spec.payment.transfer
     by_transfer = first.payment is not UNSET and first.payment.method is PaymentMethod.TRANSFER
     if account is None or not by_transfer or not owed_minor:
         return None
     due_ms = account.due_ms(first.decided_ms, spec.starts_ms())
-    asked = texts(language, "pages")["transfer_until" if now_ms < due_ms else "transfer_to"].format(
-        due=amount(owed_minor, first.seats[0].currency, language), deadline=day_of(due_ms, spec, language)
+    day, in_time = local_day(due_ms, spec.time_zone), now_ms < due_ms
+    if (invoice := open_invoice(first)) is not None and invoice.due not in (UNSET, day.isoformat()):
+        day = date.fromisoformat(str(invoice.due))
+        in_time = local_day(now_ms, spec.time_zone) <= day
+    asked = texts(language, "pages")["transfer_until" if in_time else "transfer_to"].format(
+        due=amount(owed_minor, first.seats[0].currency, language), deadline=calendar_day(day, language)
     )
     instructions = "" if account.instructions is None else account.instructions.best(language)
     return TransferView(asked, account, grouped(account.iban), payment_reference(first), instructions)
