@@ -430,6 +430,9 @@ async def test_people_withdraw_in_two_steps():
         assert done.status_code == 303, done.text
         page = (await house.public.get(done.headers["location"])).text
         assert "You have withdrawn from the contract" in page
+        again = await house.public.post(f"/r/{link}/withdraw?lang=en", data=form)
+        for path in (again.headers["location"], unescape(re.findall(r'data-page="([^"]+)', page)[0])):
+            assert "You have withdrawn" in (await house.public.get(path)).text, "tapped twice, or shown anew"
         assert "Withdraw from contract here" not in page
         ((recipient, mail),) = mails(house)
         text = mail.get_body(("plain",)).get_content()

@@ -1,17 +1,21 @@
 """The money of a course is one sum: its fee, what the organizer decides, and the transfer back."""
 
 import re
+from datetime import date
 
 import pytest
 
 from tests.console.browsing import a_console, mails
 from tests.registration.house import strong_key
+from tests.registration.test_all_dates import PRICED
 from tests.registration.test_booking_invoices import a_course, invoices
 from tests.registration.test_course_transfers import a_school, booked, reference_on
 from tests.registration.test_courses import nothing_is_cached, sums  # noqa: F401 - it is used by itself
 from tests.registration.test_invoices import SELLER, sheets_of_month
 from tests.registration.test_online_payment import a_shop, eventually
+from tests.registration.test_replaced_dates import jump
 from veltrix.domain import limits
+from veltrix.formats import calendar_day
 
 HALF = {"returning": True, "refund_steps": [{"hours": 0, "percent": 50}]}
 ACCOUNT = {"account_holder": "Ada Lovelace", "iban": "DE02120300000000202051"}
@@ -99,6 +103,51 @@ async def test_the_fee_is_that_of_the_whole_course(euros, kept, back):
         assert [row[-1] for row in (await sheets_of_month(house))[2][4:]] == [0, 0, max(0, euros - 75), 0]
 
 
+@pytest.mark.parametrize(("more_minor", "back"), [(0, "€123.45"), (310, "€126.55")])
+async def test_people_get_back_what_they_read_before(more_minor, back):
+    """Half of six times €41.15 is rounded once. What they paid too much comes with it."""
+    async with a_school() as house:
+        ticket = PRICED["categories"][0]
+        odd = [ticket | {"price": {"amount_minor": 4115, "currency": "EUR"}}]
+        own, ids, _, _ = await paid(house, 0, HALF | {"categories": odd}, invoice="true")
+        money = {"amount_minor": 24690 + more_minor}
+        await house.organizer.post(f"/v1/registrations/{ids[0]}/dates/payments", json=money)
+        assert re.findall(r"(€\S+) comes back in all", (await house.public.get(own)).text) == [back]
+        shown = await given_back(house, own)
+        assert (shown["The organizer keeps"], shown["You get back"]) == ("€123.45", back)
+        await invoiced(house, ids[0], 12345)
+
+
+async def test_the_page_asks_for_a_transfer_by_the_day_of_the_invoice():
+    """A correction gives people their days anew."""
+    async with a_school() as house:
+        jump(house, "2031-01-10T12:00")
+        own, ids, _, _ = await paid(house, 0, invoice="true")
+        before = await invoiced(house, ids[0], 15000)
+        jump(house, "2031-01-12T12:00")
+        await house.organizer.post(f"/v1/registrations/{ids[-1]}/cancel", json={})
+        due = (await invoiced(house, ids[0], 12500)).due
+        assert due != before.due
+        assert calendar_day(date.fromisoformat(due), "en") in (await house.public.get(own)).text
+
+
+async def test_a_date_that_stays_leads_to_the_cancelled_ones_and_their_money():
+    """The organizer cancels the others after the first evening, and finds the file for the bank."""
+    async with a_console() as (house, _, browser):
+        own, ids, _, _ = await paid(house, 150)
+        ada, now_ms = await browser(), house.clock.now_ms
+        jump(house, "2031-03-20T12:00")
+        await house.organizer.post(f"/v1/registrations/{ids[0]}/dates/cancel")
+        page = (await house.public.get(f"{own}?all=1")).text
+        gone = page.partition("Dates that you no longer have")[2].partition("</section>")[0]
+        assert (gone.count('href="/r/'), sums(gone)) == (5, {"Not decided yet": "€125.00"})
+        house.clock.now_ms = now_ms  # her session would be over
+        second = (await house.service.core.ports.queries.registration(ids[1])).event
+        page = await ada.open(f"/console/events/{second}/people/{ids[1]}")
+        (link,) = re.findall(r'href="([^"]+/payments/refunds)"', page)
+        assert "€125.00" in await ada.open(link)
+
+
 @pytest.mark.parametrize(("before", "late"), [(0, 100), (60, 40)])
 async def test_the_fee_can_be_kept_of_a_transfer_that_is_recorded_late(before, late):
     """The pages speak of the course, and one decision has one mail and one invoice."""
@@ -115,6 +164,7 @@ async def test_the_fee_can_be_kept_of_a_transfer_that_is_recorded_late(before, l
         await desk.send(f"{reference} late;{late},00")
         (question,) = await desk.questions()
         assert (await desk.answer(question)).is_success
+        assert "23 April" not in last_mail(house), "they never had that day"
         page = (await house.public.get(own)).text
         assert ("Payment for these 6 dates" in page, "still has to decide" in page) == (True, True)
         assert "At least €25.00 comes back" in page
@@ -127,7 +177,7 @@ async def test_the_fee_can_be_kept_of_a_transfer_that_is_recorded_late(before, l
         shown = sums((await house.public.get(own)).text)
         assert shown == {"The organizer keeps": "€75.00", "Paid": "€100.00", "You get back": "€25.00"}
         assert "The organizer keeps €75.00. €25.00 comes back by bank transfer." in last_mail(house)
-        assert len(mails(house)) == told + 1
+        assert (len(mails(house)), "23 April" in last_mail(house)) == (told + 1, False)
         assert (await invoiced(house, ids[0], 7500)).ends == "2031-04-22"
         assert len(await invoices(house, ids[0])) == (5 if before else 3)
 

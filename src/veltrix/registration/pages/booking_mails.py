@@ -131,13 +131,15 @@ class BookingMails:
     def _paid(self, booked: Booked, language: str, paid_minor: int, due_minor: int) -> LetterText:
         """That money has arrived or was taken back, and what is left to pay."""
         words, currency = texts(language, "pages"), booked[0][0].seats[0].currency
-        note = words["booking_paid_gone"] if all(each.status not in ACTIVE for each, _ in booked) else ""
+        gone = all(each.status not in ACTIVE for each, _ in booked)  # so they may have moved since
+        note = words["booking_paid_gone"] if gone else ""
+        lead = words["booking_late_lead" if gone else "booking_paid_lead"]
         return LetterText(
             language,
             words["booking_paid" if paid_minor > 0 else "booking_unpaid"].format(
                 title=_titles(booked, language)
             ),
-            words["booking_paid_lead" if paid_minor > 0 else "booking_unpaid_lead"].format(
+            (lead if paid_minor > 0 else words["booking_unpaid_lead"]).format(
                 amount=amount(abs(paid_minor), currency, language), dates=_days(booked, language)
             ),
             words["booking_paid_due"].format(due=amount(due_minor, currency, language))
@@ -159,7 +161,8 @@ class BookingMails:
         )
 
     def _money(self, booked: Booked, language: str, sent_minor: int) -> LetterText:
-        """What was sent back, or what is kept and what comes back."""
+        """What was sent back, or what is kept and what comes back. It names no days: the dates may have
+        moved since somebody had them."""
         words = texts(language, "pages")
         sent = amount(sent_minor, booked[0][0].seats[0].currency, language)
         return LetterText(
@@ -167,9 +170,7 @@ class BookingMails:
             words["booking_sent" if sent_minor else "booking_decided"].format(
                 title=_titles(booked, language)
             ),
-            words["booking_sent_lead" if sent_minor else "booking_decided_lead"].format(
-                amount=sent, dates=_days(booked, language)
-            ),
+            words["booking_sent_lead" if sent_minor else "booking_decided_lead"].format(amount=sent),
             "" if sent_minor else _coming_back(booked, language),
             [LetterLink(self._page(booked[0][0]), words["booking_page"])],
         )

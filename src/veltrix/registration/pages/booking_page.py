@@ -17,7 +17,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.event import Event, EventSpec
 from veltrix.domain.identifiers import SERIES
-from veltrix.domain.refunds import Course, may_return_moved
+from veltrix.domain.refunds import Course, may_return_moved, undecided_minor
 from veltrix.domain.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus
 from veltrix.domain.rules.bookings import awaits_payment, is_incomplete
 from veltrix.formats import amount, day_and_time, money
@@ -29,6 +29,8 @@ from veltrix.registration.commands.dates_together import (
     back_together,
     may_give_back,
     owed_together,
+    refund_together,
+    was_paid,
 )
 from veltrix.registration.commands.event_cache import PUBLIC
 from veltrix.registration.http.headers import is_strong
@@ -94,13 +96,22 @@ class OtherDate(NamedTuple):
     called_off: bool
 
 
+class GoneView(NamedTuple):
+    """Dates of the same booking that were cancelled or given back, and the sums of their money, each with the
+    key of its text."""
+
+    dates: list[OtherDate]
+    sums: list[tuple[str, str]]
+
+
 class TogetherView(NamedTuple):
     """The other dates of the same booking, and what all cost together. `due` is still to be paid, and
     `online` is the button for one payment, if there is one. `returns` are the dates that can be given back
     together, `back` is what comes back for them, and `kept` what does not. `whole`: none can be given back
     alone, and `terms` say until when all can be. `transfer` says where one transfer for all goes, if that is
     how they are paid. `others_stay`: no other date has ended. `pays_by` is the link with which the payment
-    begins, and `expired` are the dates whose hold ran out with this one."""
+    begins, and `expired` are the dates whose hold ran out with this one. `gone` is shown beside a date that
+    stays."""
 
     dates: list[OtherDate]
     total: str
@@ -115,6 +126,7 @@ class TogetherView(NamedTuple):
     others_stay: bool
     pays_by: str
     expired: list[str]
+    gone: GoneView | None
 
 
 def _ways(
@@ -329,11 +341,7 @@ class BookingPages:
         now_ms = self._core.ports.clock.now_ms()
         returned = [each for each in yours if may_give_back(each, now_ms)]
         dates = [
-            OtherDate(
-                day_and_time(each.event.spec.starts_local, language),
-                signer.link(each.registration.id, each.registration.holder),
-                each.is_called_off,
-            )
+            self._other(each, language)
             for each in found
             if each.registration.status in ACTIVE and each.registration.id != registration.id
         ]
@@ -361,7 +369,30 @@ class BookingPages:
         return TogetherView(
             dates, total, due, online, returns, back, kept, whole and not moved, terms, transfer, stay,
             signer.link(payer.id, payer.holder), _expired(registration, found, language),
+            self._gone(found, language) if registration.status in ACTIVE else None,
         )  # fmt: skip
+
+    def _other(self, date: DateTogether, language: str) -> OtherDate:
+        link = self._core.signer.link(date.registration.id, date.registration.holder)
+        return OtherDate(day_and_time(date.event.spec.starts_local, language), link, date.is_called_off)
+
+    def _gone(self, dates: Sequence[DateTogether], language: str) -> GoneView | None:
+        """Those that somebody does not have any more; None unless money came for them."""
+        gone = [each for each in dates if each.registration.status is RegistrationStatus.CANCELLED]
+        paid = [each.registration for each in gone if was_paid(each.registration)]
+        if not paid:
+            return None
+        returned = [back for each in paid if each.payment for back in each.payment.returned or ()]
+        sums = {
+            "kept": sum(each.kept_minor() for each in paid),
+            "sent_back": sum(each.amount_minor for each in returned),
+            "undecided" if any(map(undecided_minor, paid)) else "refund": refund_together(gone),
+        }
+        currency = paid[0].seats[0].currency
+        return GoneView(
+            [self._other(each, language) for each in gone],
+            [(name, amount(minor, currency, language)) for name, minor in sums.items() if minor],
+        )
 
     async def _pay_button(self, own: Registration, dates: Sequence[DateTogether], language: str) -> str:
         """What one online payment pays now, and for how many dates; empty if there is none."""

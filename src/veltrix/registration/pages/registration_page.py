@@ -38,6 +38,7 @@ _SEAT_DIGITS: Final = 9
 _KEY_MAX_CHARS: Final = 64
 _DONE: Final = {
     "cancel": RegistrationStatus.CANCELLED,
+    "withdraw": RegistrationStatus.CANCELLED,
     "confirm": RegistrationStatus.CONFIRMED,
     "paid": RegistrationStatus.CONFIRMED,
 }
