@@ -294,6 +294,7 @@ async def test_a_card_promises_no_more_dates_than_there_are():
         series, sale = await a_sale(house)
         link, page = await a_card(house, sale), f"/e/acme/{series}"
         assert "Dates still planned" not in (await house.public.get(page)).text
+        visit = (await book(house, link, (await dates_of(house, series))[0]["event"])).json()["link"]
         now_ms = house.clock.now_ms
         ahead_ms = instant_ms("2031-04-10T12:00", "UTC") - now_ms()
         house.clock.now_ms = lambda: now_ms() + ahead_ms
@@ -301,6 +302,7 @@ async def test_a_card_promises_no_more_dates_than_there_are():
         ahead_ms += 20 * limits.DAY_MS
         shown = (await house.public.get(f"/r/{link}")).text
         assert ("No further dates are planned" in shown, "Choose your dates" in shown) == (True, False)
+        assert "This event is over." in (await house.public.get(f"/r/{visit}")).text
         ahead_ms += 60 * 31 * limits.DAY_MS
         assert (await house.organizer.get(f"/v1/series/{series}/cards")).json()["left"] == 0
 

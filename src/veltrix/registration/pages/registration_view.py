@@ -387,7 +387,8 @@ class RegistrationViewer:
         if event.status is EventStatus.CANCELLED:
             lead = date_cancelled(event, self._language) or text["lead_event_cancelled"]
             return RegistrationStatus.CANCELLED, lead
-        if event.status is EventStatus.ENDED and status in ACTIVE:
+        is_past = status is RegistrationStatus.CONFIRMED and event.spec.ends_ms() <= self._now_ms
+        if is_past or (event.status is EventStatus.ENDED and status in ACTIVE):
             return status, text["not_open_ended"]
         if status is RegistrationStatus.HELD:
             deadline_ms = min(registration.hold_deadline_ms or 0, event.spec.ends_ms())
