@@ -118,6 +118,25 @@ async def test_people_get_back_what_they_read_before(more_minor, back):
         await invoiced(house, ids[0], 12345)
 
 
+async def test_what_was_kept_before_is_no_part_of_what_comes_back():
+    """One of two tickets of a date was cancelled, and the organizer has kept its fee."""
+    async with a_school() as house:
+        own, ids, _, _ = await paid(house, 300, seats="2")
+        first = f"/v1/registrations/{ids[0]}"
+        seat = (await house.service.core.ports.queries.registration(ids[0])).seats[-1].number
+        for path, body in (
+            ("cancel", {"seat": seat}),
+            ("money-returns", {"keep": True}),
+            ("payments", {"amount_minor": -1250}),
+        ):
+            done = await house.organizer.post(f"{first}/{path}", json=body)
+            assert done.is_success, done.text
+        page = (await house.public.get(own)).text
+        assert re.findall(r"(€\S+) comes back in all", page) == ["€137.50"]
+        assert "<p>The organizer keeps €137.50.</p>" in page
+        assert (await given_back(house, own))["You get back"] == "€137.50"
+
+
 async def test_the_page_asks_for_a_transfer_by_the_day_of_the_invoice():
     """A correction gives people their days anew."""
     async with a_school() as house:

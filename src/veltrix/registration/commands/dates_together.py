@@ -200,7 +200,7 @@ def back_together(dates: Sequence[DateTogether], fees: Mapping[str, int], now_ms
     paid, kept = 0, 0
     for date in dates:
         found, event = date
-        known = back_minor(event.spec, found, {seat.number for seat in found.seats}, now_ms)
+        known = back_minor(event.spec, found, {seat.number for seat in found.active_seats()}, now_ms)
         if known is not None:
             paid += sum(known) + refund_together([date]) - undecided_minor(found)
             kept += min(sum(known), fees.get(found.id, known[1]))

@@ -238,7 +238,7 @@ class AllDates:
         """Whether the mail about all dates says what comes back for this one. If the organizer decides that
         later, there is a mail about it then."""
         event = (await self._core.event_cache.latest(found.event)).event
-        now_ms, numbers = self._core.ports.clock.now_ms(), {each.number for each in found.seats}
+        now_ms, numbers = self._core.ports.clock.now_ms(), {each.number for each in found.active_seats()}
         gives = running.job.order.get("by") == _BY_REGISTRANT and may_give_back(
             DateTogether(found, event), now_ms
         )
