@@ -315,9 +315,9 @@ async def books(house, month):
     return (await house.organizer.get(f"/v1/jobs/{started.json()['id']}/file")).content
 
 
-async def sheets_of_month(house):
-    """The rows of this month's workbook without the taxes: documents, money, sums and open invoices."""
-    month = datetime.now(ZoneInfo("Europe/Berlin")).strftime("%Y-%m")
+async def sheets_of_month(house, month=""):
+    """The rows of a month's workbook without the taxes: documents, money, sums and open invoices."""
+    month = month or datetime.now(ZoneInfo("Europe/Berlin")).strftime("%Y-%m")
     with zipfile.ZipFile(io.BytesIO(await books(house, month))) as archive:
         sheets = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))
     return [sheets.get_sheet_by_index(at).to_python()[1:] for at in (0, 1, 3, 4)]

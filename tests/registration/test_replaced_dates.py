@@ -6,7 +6,7 @@ import pytest
 
 from tests.registration.test_course_transfers import ACCOUNT, a_school, booked
 from tests.registration.test_courses import ADA, a_course, hidden, nothing_is_cached  # noqa: F401 - a fixture
-from tests.registration.test_invoices import ADDRESS, words
+from tests.registration.test_invoices import ADDRESS, sheets_of_month, words
 from tests.registration.test_online_payment import eventually
 from tests.registration.test_series import dates as dates_of
 from tests.registration.test_series import settled
@@ -40,7 +40,8 @@ async def replaced(house, paid_minor):
         return (await house.organizer.get(f"{first}/invoices")).json()["items"]
 
     await eventually(invoiced)
-    await house.organizer.post(f"{first}/dates/payments", json={"amount_minor": paid_minor})
+    money = {"amount_minor": paid_minor, "source": "transfer", "reference": "statement 4"}
+    await house.organizer.post(f"{first}/dates/payments", json=money)
     await house.organizer.put(f"/v1/registrations/{dates[-1]['registration']}/refund-account", json=HERS)
     jump(house, "2031-03-20T12:00")
     await house.organizer.post(f"/v1/events/{events[-1]}/cancel", json={})
@@ -96,10 +97,11 @@ async def test_the_account_for_refunds_goes_along():
 
 
 async def test_the_books_of_the_month_before_stay():
-    """The money came then, and paid the invoice that there was."""
+    """The money came then as one payment, and paid the invoice that there was."""
     async with a_school() as house:
         await replaced(house, 13500)
         assert await open_in_february(house) == [1500]
+        assert [row[-1] for row in (await sheets_of_month(house, "2031-02"))[1]] == [135]
 
 
 async def test_a_refund_whose_correction_follows_in_the_next_month_is_not_owed():

@@ -130,6 +130,12 @@ class Month:
         if month >= self.name:
             self._given_up[instead] = found, month
 
+    def booking_of(self, found: Registration) -> str:
+        """The booking that a registration's money came for, also if it went along to another date since."""
+        while found.id in self._given_up:
+            found = self._given_up[found.id][0]
+        return found.booking or ""
+
     def invoice_names(self, found: Registration) -> list[str]:
         """The invoices that a registration's money is for: its own, or those of all its dates."""
         while (given := self._given_up.get(found.id)) and given[1] > self.name:

@@ -7,7 +7,7 @@ The rest is owed back, and is the first that a refund takes.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from types import MappingProxyType
 from typing import Final, NamedTuple
@@ -86,15 +86,17 @@ def with_sales(event: Event, found: Registration, history: Sequence[Registration
         sold = after
 
 
-def as_on_the_account(movements: Iterable[Movement]) -> list[Movement]:
+def as_on_the_account(
+    movements: Iterable[Movement], booking_of: Callable[[Registration], str]
+) -> list[Movement]:
     """The movements, with one for an amount that several dates of a booking shared: that of the first date.
     A provider returns money for each date by itself."""
     found, places = list[Movement](), dict[tuple[object, ...], int]()
     for each in movements:
-        booking, currency = each.registration.booking, each.registration.seats[0].currency
+        booking, currency = booking_of(each.registration), each.registration.seats[0].currency
         key = booking, each.day, each.source, each.reference, currency, each.amount_minor > 0
         at = places.get(key)
-        alone = booking is UNSET or (each.source == MoneySource.PROVIDER and each.amount_minor < 0)
+        alone = not booking or (each.source == MoneySource.PROVIDER and each.amount_minor < 0)
         if alone or at is None or (not each.reference and abs(each.at_ms - found[at].at_ms) > _TOGETHER_MS):
             places[key] = len(found)
             found.append(each)

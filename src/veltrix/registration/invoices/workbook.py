@@ -49,7 +49,7 @@ def sheets_of(month: Month, language: str) -> Iterator[Sheet]:
         return Sheet(WriteOrder(made, "UTC", title=words[title]), _once(rows))
 
     yield sheet("documents", _DOCUMENTS, [row for each in month.documents for row in _rows(each, language)])
-    moved = as_on_the_account(month.movements)
+    moved = as_on_the_account(month.movements, month.booking_of)
     yield sheet("money", _MONEY, [_row(each, month, language, payments) for each in moved])
     taxes = [
         [
