@@ -11,6 +11,7 @@ from tests.console.browsing import mails
 from tests.registration.house import EVENT, a_house, notices_of, person, strong_key
 from tests.registration.test_invoices import SELLER, invoiced, words
 from tests.registration.test_online_payment import begun, eventually
+from tests.registration.test_payments import TERMS
 from tests.registration.test_series import a_series, settled
 from tests.registration.test_series import dates as dates_of
 from veltrix.domain import limits
@@ -542,3 +543,13 @@ async def test_cards_follow_their_dates_unless_they_were_changed_by_hand():
         assert NoticeKind.EVENT_CHANGED not in await notices_of(house)
         assert (await house.organizer.delete(f"/v1/series/{series}")).is_success
         assert (await house.organizer.get(f"/v1/events/{sale}")).json()["status"] == "closed"
+
+
+async def test_no_transfer_is_too_late_for_a_card():
+    """A card has no day on which it takes place, whenever transfers end for the dates."""
+    async with a_house() as house:
+        payment = {"transfer": TERMS["payment"]["transfer"] | {"ends_days": 5}}
+        _, sale = await a_sale(house, payment=payment)
+        assert await a_card(house, sale)
+        page = (await house.public.get(f"/e/{sale}")).text
+        assert ("bank transfer" in page, "before the event" in page) == (True, False)

@@ -143,6 +143,8 @@ def _fields(date: Mapping[str, Any]) -> dict[str, Any]:
     payment = date.get("payment") or {"at_door": True, "transfer": None, "online": None}
     if payment.get("transfer") or payment.get("online"):  # a card is used before anybody comes
         payment = payment | {"at_door": False}
+    if (payment.get("transfer") or {}).get("ends_days"):  # counted from the start, which is over for a sale
+        payment = payment | {"transfer": payment["transfer"] | {"ends_days": 0}}
     return {
         "title": title_of_sale(Text(**title_of(date))),
         "payment": payment,
