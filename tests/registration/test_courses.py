@@ -426,7 +426,7 @@ async def test_a_date_that_is_added_to_a_course_can_be_taken_instead_of_a_cancel
         first = (await registration(house, links[0]))["id"]
         await house.organizer.post(f"/v1/registrations/{first}/dates/payments", json={"amount_minor": 15000})
         await house.organizer.post(f"/v1/events/{events[1]}/cancel", json={})
-        assert 'id="other-date"' not in (await house.public.get(f"/r/{links[1]}")).text
+        assert "there is no date to change to" in (await house.public.get(f"/r/{links[1]}")).text
         added = await house.organizer.patch(f"/v1/series/{series}", json={"dates": ["2031-06-03T19:00"]})
         assert added.status_code == 200, added.text
         await settled(house, series)

@@ -321,3 +321,33 @@ async def test_nobody_takes_two_dates_instead_of_one():
         page = (await house.public.get(f"/r/{link}")).text
         assert "Your new date" in page
         assert "Take another date" not in page
+
+
+async def test_dates_with_another_price_are_not_called_full():
+    """The page names both conditions, and leads to the dates."""
+    async with a_house() as house:
+        series, events = await a_course(house, categories=EVENT["categories"], **TERMS)
+        link = (await house.register(events[0], person("Ada", payment="transfer"))).json()["link"]
+        dearer = [EVENT["categories"][0] | {"price": {"amount_minor": 2600}}, *EVENT["categories"][1:]]
+        for each in events[1:]:
+            assert (await house.organizer.patch(f"/v1/events/{each}", json={"categories": dearer})).is_success
+        page = (await house.public.get(f"/r/{link}")).text
+        assert "at the same price" in page
+        assert f'/{series}?lang=en">Other dates' in page
+
+
+async def test_the_page_of_a_cancelled_date_says_if_there_is_no_changing():
+    """The mail has promised an answer there."""
+    async with a_house() as house:
+        series, events = await a_course(house, passing_on=True)
+        made = (await house.register(events[0], person("Ada") | {"seats": [{"category": "std"}] * 2})).json()
+        seat = made["registration"]["seats"][1]["number"]
+        offer = await house.public.post(f"/v1/registrations/{made['link']}/offers", json={"seat": seat})
+        passed = await house.public.post(
+            f"/v1/offers/{offer.json()['offer']}/accept", json={"contact": person("Bo")["contact"]}
+        )
+        assert passed.is_success, passed.text
+        assert (await house.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
+        page = (await house.public.get(f"/r/{made['link']}")).text
+        assert "cannot change to another date" in page
+        assert f'/{series}?lang=en">Other dates' in page

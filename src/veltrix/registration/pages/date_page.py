@@ -48,18 +48,24 @@ class DatePages:
 
     async def part(self, call: Call, subject: Subject) -> dict[str, Any] | None:
         """The `dates` to choose from: event, when, and how many places are left, with what is `due` there
-        again; or the one that they have taken `instead`; or `why` they cannot. None if the registration
-        cannot change."""
+        again; or the one that they have taken `instead`; or `why` they cannot. Whoever has no choice
+        is led to the page of the `series`. None if there is nothing to say."""
         if subject.seat is not None:
             return None
         if instead := await self._instead(call, subject):
             return {"dates": [], "instead": instead, "why": ""}
         if why := await self._why_not(call, subject):
-            return {"dates": [], "instead": None, "why": why}
+            return {"dates": [], "instead": None, "why": why, "series": ""}
         found = await self._changes.offered(subject.registration, subject.entry.event)
+        language, event = self._pages.language(call), subject.entry.event
+        series = "" if event.spec.series is None else f"/e/{event.organizer}/{event.spec.series.id}"
         if found is None:
-            return None
-        language = self._pages.language(call)
+            lost = event.status is EventStatus.CANCELLED and subject.registration.status in ACTIVE
+            if not (lost and event.spec.is_date):  # else their mail has promised an answer
+                return None
+            perhaps_later = await self._changes.allowed(subject.registration, event)  # as in a course
+            why = "" if perhaps_later else texts(language, "pages")["date_not"]
+            return {"dates": [], "instead": None, "why": why, "series": series}
         zone = subject.entry.event.spec.time_zone
         dates = [
             (
@@ -72,7 +78,14 @@ class DatePages:
         due_minor = due_again_minor(subject.registration)
         due = amount(due_minor, subject.registration.seats[0].currency, language) if due_minor else ""
         from_ms = await self._changes.refunds_from_ms(subject.registration, subject.entry.event)
-        return {"dates": dates, "instead": None, "why": "", "due": due, "same_refunds": from_ms is not None}
+        return {
+            "dates": dates,
+            "instead": None,
+            "why": "",
+            "due": due,
+            "same_refunds": from_ms is not None,
+            "series": series,
+        }
 
     async def _why_not(self, call: Call, subject: Subject) -> str:
         """Why somebody cannot change where others can."""
