@@ -632,3 +632,18 @@ async def test_the_invoice_for_several_dates_is_changed_from_any_of_them():
         assert ada.page.url.path == path
         assert (await house.organizer.post(f"/v1/events/{events[1]}/cancel")).is_success
         assert '19:00</strong> <span class="badge plain">Cancelled' in await ada.open(path)
+
+
+async def test_the_preview_says_whose_places_change():
+    """If the event has several numbers of them."""
+    async with a_console() as (house, _, browser):
+        kinds = [{"key": key, "title": key.title(), "pools": [key]} for key in ("seat", "wine")]
+        pools = [{"key": each["key"], "capacity": 5} for each in kinds]
+        event = await house.open_event(
+            starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00", categories=kinds, pools=pools
+        )
+        series = await a_series(house, event=event)
+        more = [pools[0], pools[1] | {"capacity": 6}]
+        await house.organizer.patch(f"/v1/events/{event}", json={"pools": more})
+        page = await (await browser()).open(f"/console/series/{series}/later?event={event}")
+        assert new_in(page) == {"Number of places": ("5 (Wine)", "6 (Wine)")}

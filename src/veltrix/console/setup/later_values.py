@@ -27,7 +27,7 @@ class NewValue(NamedTuple):
 
 def new_values(visitor: Visitor, event: Mapping[str, Any], found: Mapping[str, Any]) -> list[NewValue]:
     """The fields in which an event differs from the later dates, as the preview of their change has them."""
-    values, made = _Values(visitor, event["time_zone"]), []
+    values, made = _Values(visitor, event), []
     for name in found["fields"]:
         old, new = found["before"].get(name), event.get(name)
         before, now = values.shown(name, old, new), values.shown(name, new, old)
@@ -39,7 +39,7 @@ def new_values(visitor: Visitor, event: Mapping[str, Any], found: Mapping[str, A
 
 def changes_in(visitor: Visitor, event: Mapping[str, Any], patch: Mapping[str, Any]) -> list[NewValue]:
     """What a merge patch changes about an event, as far as people can read it."""
-    values, after = _Values(visitor, event["time_zone"]), merge_patch(event, patch)
+    values, after = _Values(visitor, event), merge_patch(event, patch)
     found = []
     for name in visitor.text["later"]["fields"]:
         old, new = event.get(name), after.get(name)
@@ -51,9 +51,10 @@ def changes_in(visitor: Visitor, event: Mapping[str, Any], patch: Mapping[str, A
 class _Values:
     """Writes values of an event in the member's language."""
 
-    def __init__(self, visitor: Visitor, zone: str) -> None:
+    def __init__(self, visitor: Visitor, event: Mapping[str, Any]) -> None:
         self._visitor = visitor
-        self._zone = zone
+        self._event = event
+        self._zone: str = event["time_zone"]
         self.words: Mapping[str, str] = visitor.text["later"]
 
     def shown(self, name: str, value: Any, other: Any) -> str:
@@ -95,6 +96,13 @@ class _Values:
         if payment.get("at_door"):
             yield words["at_door"]
 
+    def _places(self, pool: Mapping[str, Any]) -> str:
+        """A number of places; if there are several, with the tickets that take them."""
+        takers = [each for each in self._event["categories"] if pool["key"] in each["pools"]]
+        if len(self._event["pools"]) == 1 or not takers:
+            return str(pool["capacity"])
+        return f"{pool['capacity']} ({', '.join(best(each['title'], self._visitor) for each in takers)})"
+
     def _items(self, name: str, items: Sequence[Any]) -> Iterable[str]:
         for each in items:
             if not isinstance(each, dict):
@@ -103,7 +111,7 @@ class _Values:
                 colon = texts(self._visitor.language, "formats")["colon"]
                 yield f"{best(each['title'], self._visitor)}{colon} {self._price(each)}"
             elif name == "pools":
-                yield str(each["capacity"])
+                yield self._places(each)
             elif name == "refund_steps":
                 rate = percent(each["percent"] * 100, self._visitor.language)
                 yield f"{rate} ({self._hours(each['hours'])})"
