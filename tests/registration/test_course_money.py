@@ -15,7 +15,9 @@ from tests.registration.test_invoices import SELLER, sheets_of_month
 from tests.registration.test_online_payment import a_shop, eventually
 from tests.registration.test_replaced_dates import jump
 from veltrix.domain import limits
+from veltrix.domain.event import instant_ms
 from veltrix.formats import calendar_day
+from veltrix.ports.members import Role
 
 HALF = {"returning": True, "refund_steps": [{"hours": 0, "percent": 50}]}
 ACCOUNT = {"account_holder": "Ada Lovelace", "iban": "DE02120300000000202051"}
@@ -188,6 +190,9 @@ async def test_the_fee_can_be_kept_of_a_transfer_that_is_recorded_late(before, l
         assert ("Payment for these 6 dates" in page, "still has to decide" in page) == (True, True)
         assert "At least €25.00 comes back" in page
         ada, told = await browser(), len(mails(house))
+        series = (await house.organizer.get(f"/v1/events/{desk.event}")).json()["series"]
+        page = await ada.open(f"/console/series/{series}")
+        assert re.findall(r"still decide to keep[^€]*([^<]+)", page) == [f"€{75 - before}.00"]
         page = await ada.open(f"/console/events/{desk.event}/people/{ids[0]}")
         assert "for all dates" in page
         assert kept_on(page) == f"{75 - before}.00"
@@ -275,3 +280,16 @@ async def test_a_card_gets_everything_back_with_one_decision():
             return "refund" not in (await house.organizer.get(dates)).json()
 
         await eventually(returned)
+
+
+async def test_dates_that_are_over_are_not_offered_for_cancelling():
+    """The button could only be refused."""
+    async with a_console() as (house, _, browser):
+        _, ids, desk = await booked(house)
+        path = f"/console/events/{desk.event}/people/{ids[0]}"
+        assert "Cancel all dates" in await (await browser()).open(path)
+        now_ms = house.clock.now_ms
+        ahead_ms = instant_ms("2031-06-01T12:00", "UTC") - now_ms()
+        house.clock.now_ms = lambda: now_ms() + ahead_ms
+        page = await (await browser(Role.MANAGER)).open(path)
+        assert ("Ada Lovelace" in page, "Cancel all dates" in page) == (True, False)

@@ -51,6 +51,7 @@ class DateTogetherOut(msgspec.Struct):
     total_minor: int
     due_minor: int
     called_off: bool
+    over: bool
     link: str | UnsetType = UNSET
 
 
@@ -217,6 +218,7 @@ class DateOperations:
                 registration.total_minor(),
                 each.due_minor,
                 each.is_called_off,
+                spec.ends_ms() <= self._core.ports.clock.now_ms(),
             )
             if subject.link is not None:
                 shown.link = signer.link(registration.id, registration.holder)

@@ -11,7 +11,7 @@ from veltrix.domain import limits
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Filter
 from veltrix.registration.commands.core import Core
-from veltrix.registration.commands.dates_together import DateTogether
+from veltrix.registration.commands.dates_together import DateTogether, keepable_together
 from veltrix.registration.http.operations import EVENTS, Operation, Shape
 from veltrix.registration.http.requests import Answer, Call, json_answer
 from veltrix.registration.series.records import SeriesStore
@@ -19,13 +19,15 @@ from veltrix.registration.series.records import SeriesStore
 
 class SeriesSum(msgspec.Struct):
     """The money of all dates in one currency. `paid_minor` is what arrived, less `returned_minor`, which was
-    given back. `due_minor` is still to come, and `refund_minor` still to go back."""
+    given back. `due_minor` is still to come, and `refund_minor` still to go back. Of that, you have not
+    decided about `undecided_minor`."""
 
     currency: str
     paid_minor: int = 0
     due_minor: int = 0
     refund_minor: int = 0
     returned_minor: int = 0
+    undecided_minor: int = 0
 
 
 class SeriesSums(msgspec.Struct):
@@ -79,4 +81,5 @@ def _add(sums: dict[str, SeriesSum], date: DateTogether) -> None:
     total.paid_minor += found.payment.paid_minor
     total.due_minor += max(0, date.due_minor)
     total.refund_minor += max(0, -date.due_minor)
+    total.undecided_minor += keepable_together([date])
     total.returned_minor += sum(each.amount_minor for each in found.payment.returned or ())
