@@ -91,6 +91,20 @@ async def test_somebody_asks_for_it_later():
         assert (await house.public.get(f"{path}/{made['id']}/pdf")).content.startswith(b"%PDF")
 
 
+async def test_somebody_asks_for_it_after_changing_the_first_date():
+    """Nothing is to be paid for that any more, but for the others."""
+    async with a_house() as house:
+        await house.organizer.put("/v1/invoice-details", json=SELLER)
+        series = await a_series(house, event=await house.open_event(**TIMES, **PRICED), changeable_until=24)
+        dates = [each["event"] for each in await dates_of(house, series)]
+        made = (await book(house, booking(dates[:3], payment="at_door"))).json()
+        first, second, _ = (each["link"] for each in made["dates"])
+        await house.public.post(f"/r/{first}/date", data={"key": strong_key(), "date": dates[3]})
+        assert "Get an invoice" in (await house.public.get(f"/r/{second}")).text
+        await house.public.post(f"/r/{second}/invoice", data={"key": strong_key()})
+        assert await invoices(house, second) == [(False, 2 * CARD)]
+
+
 async def test_people_order_it_with_their_dates():
     """The page asks for the company. An invoice over more than 250 euros for all dates needs its address."""
     async with a_shop(starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00") as (house, _, event):

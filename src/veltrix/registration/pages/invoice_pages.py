@@ -70,7 +70,8 @@ class InvoicePages:
         subject = await self._invoices.together.first(subject, None)
         found, language = subject.registration, self._pages.language(call)
         paid_minor = 0 if found.payment is UNSET else found.payment.paid_minor
-        if subject.seat is not None or not (found.invoices or found.total_minor() or paid_minor):
+        costs = found.invoices or found.total_minor() or paid_minor
+        if subject.seat is not None or not (costs or await self._invoices.total_minor(subject)):
             return None
         try:
             details = await self._invoices.details.of(subject.entry.event.organizer)
