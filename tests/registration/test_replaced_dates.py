@@ -125,3 +125,20 @@ async def test_a_refund_whose_correction_follows_in_the_next_month_is_not_owed()
         await house.organizer.post(f"{first}/invoices", json={"buyer": ADDRESS})
         assert len(await documents()) == 3
         assert await open_in_february(house) == []
+
+
+async def test_an_invoice_stays_open_when_only_its_first_date_is_cancelled():
+    """The other dates are still owed."""
+    async with a_school() as house:
+        jump(house, "2031-02-10T12:00")
+        _, ids, _ = await booked(house, {}, invoice="true")
+        first = f"/v1/registrations/{ids[0]}"
+
+        async def documents():
+            return (await house.organizer.get(f"{first}/invoices")).json()["items"]
+
+        await eventually(documents)
+        jump(house, "2031-03-02T12:00")
+        event = (await house.organizer.get(first)).json()["registration"]["event"]
+        await house.organizer.post(f"/v1/events/{event}/cancel", json={})
+        assert await open_in_february(house) == [15000]

@@ -69,6 +69,7 @@ class Month:
     first, and `names` who paid. `_given_up` has the dates that people had into the month or beyond, with the
     month in which they changed, by the registration that they took instead. `_lowered` has what the first
     correction after the month takes off an invoice for several dates, by its registration and their days.
+    `_going_on` has the bookings with a date that is not cancelled.
     """
 
     name: str
@@ -84,6 +85,7 @@ class Month:
     _given_up: dict[str, tuple[Registration, str]] = field(default_factory=dict)
     _since: dict[str, str] = field(default_factory=dict)
     _lowered: Counter[tuple[str, str]] = field(default_factory=Counter)
+    _going_on: set[str] = field(default_factory=set)
 
     def add(
         self,
@@ -93,6 +95,8 @@ class Month:
         history: Sequence[Registration],
     ) -> None:
         """Add a registration with the texts of its invoices. `history`: see `with_sales`."""
+        if found.booking is not UNSET and event.status is not EventStatus.CANCELLED:
+            self._going_on.add(found.booking)
         for invoice, texts in zip(found.invoices or (), said, strict=True):
             if invoice.received:
                 self._givers[found.id] = event.id, invoice.number
@@ -184,7 +188,8 @@ class Month:
 
     def open(self, language: str = "") -> list[OpenInvoice]:
         """The invoices that were not paid at the end of the month, or that lack the buyer's address, also
-        earlier ones, the oldest first. For a cancelled event, nobody owes anything."""
+        earlier ones, the oldest first. For a cancelled event, nobody owes anything, unless its invoice is
+        also for dates that take place."""
         left_minor = Counter[str]()
         for registration, charged_minor in self._charged.items():
             left_minor[self._buyer(registration)] += charged_minor
@@ -194,10 +199,12 @@ class Month:
             if owner := self._paid_for(payer, key):
                 left_minor[owner] -= amount_minor
         left_minor.subtract(self._not_corrected_yet())
+        shared = {first.id for booking, first in self._together.items() if booking in self._going_on}
         found = []
         for registration, (event, invoice, said) in self.last.items():
             lacks = said is not None and lacks_address(invoice, said)
-            is_open = left_minor[registration] > 0 and event.status is not EventStatus.CANCELLED
+            takes_place = event.status is not EventStatus.CANCELLED or registration in shared
+            is_open = left_minor[registration] > 0 and takes_place
             if is_open or lacks:
                 found.append(
                     OpenInvoice(
