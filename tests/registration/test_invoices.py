@@ -638,7 +638,7 @@ async def test_the_sums_say_what_was_paid_without_an_invoice():
             ("Payments", 496.0),
             ("Refunds", 0.0),
             ("Paid without an invoice, refunds deducted", 119.0),
-            ("Invoiced this month, but not paid in it", 119.0),
+            ("Invoiced this month but not paid in it, or refunded for an earlier month", 119.0),
             ("Paid beyond the invoices of this month", 20.0),
             ("Open invoices", 119.0),
         ]
