@@ -551,6 +551,18 @@ async def test_what_is_to_go_back_stands_at_one_payment():
         assert text.count("€25.00 to give back") == 1
 
 
+async def test_cash_to_give_back_does_not_lead_to_the_file_for_the_bank():
+    """The list there would be empty. An empty list of payments does not say that nobody has ever paid."""
+    async with a_console() as (house, _, browser):
+        event, owner = await house.open_event(payment={"at_door": True}), await browser()
+        assert "No payment is listed here." in await owner.open(f"/console/events/{event}/payments")
+        ada = (await house.register(event, person())).json()["registration"]
+        path = f"/v1/registrations/{ada['id']}"
+        await house.organizer.post(f"{path}/payments", json={"amount_minor": 5000, "source": "at_door"})
+        text = await owner.open(f"/console/events/{event}/payments")
+        assert ("€25.00 to give back" in text, "/payments/refunds" in text) == (True, False)
+
+
 async def test_an_organizer_gives_money_back_online_with_one_button():
     """Somebody gave a ticket back, and nothing was promised: the organizer decides, and sends nothing
     themselves. Until then the buyer does not read that it comes by itself."""
@@ -730,7 +742,8 @@ async def test_the_console_says_what_was_promised_back():
         await gone_back(provider, payments[0], 2500)
         await owner.open(f"/console/events/{event}")
         asks = await owner.client.post(f"/console/events/{event}", data=owner.hidden() | {"action": "cancel"})
-        assert "Everybody gets their money back, as was promised when the event was moved" in asks.text
+        assert "Everybody gets their money back: €25.00" in asks.text
+        assert "Whoever had bought before the event was moved" in asks.text, "later buyers have no promise"
         assert 'name="return_money" hidden>\n1</textarea>' in asks.text
         await house.organizer.post(f"/v1/events/{event}/cancel")
         text = await owner.open(f"/console/events/{event}/people/{made[1][0]}")

@@ -518,7 +518,7 @@ async def test_a_card_is_sold_in_a_minute_and_corrected_by_hand():
         assert "10 of 10 visits are left." in await ada.open(path)
         page = await ada.send({"action": "card", "visits": "12", "until": "2031-06-30"})
         assert "12 of 12 visits are left. Valid until Monday, 30 June 2031." in page.replace("\xa0", " ")
-        assert "Cards sold: 1" in await ada.open(f"/console/series/{series}")
+        assert "Cards that people have: 1" in await ada.open(f"/console/series/{series}")
         paid = await house.organizer.post(
             f"/v1/registrations/{made['id']}/payments", json={"amount_minor": 9000, "source": "at_door"}
         )

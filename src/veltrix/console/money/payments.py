@@ -87,13 +87,13 @@ class PaymentPages:
             typed = [name.removeprefix(_AMOUNT) for name in fields if name.startswith(_AMOUNT)]
             people = await self._people(visitor, event["id"], chosen, sought, typed)
         path, cursor = f"/v1/events/{event['id']}", given.get("cursor", "")
-        owed = await visitor.api.get(f"{path}/transfer-refunds", limit=_LISTED) if event["series"] else {}
+        owed = await visitor.api.get(f"{path}/transfer-refunds", limit=_LISTED)
         return visitor.page(
             "payments.html",
             problem,
             sums=(await visitor.api.get(f"{path}/summary"))["payments"],
             listed=await visitor.api.get(f"{path}/payments", cursor=cursor, limit=_LISTED),
-            for_other_dates=bool(owed.get("items")),
+            by_transfer=bool(owed["items"] or owed.get("next_cursor")),
             event=event,
             practising=await practises(visitor, event),
             questions=questions,
