@@ -6,7 +6,7 @@ import pytest
 
 from tests.registration.test_course_transfers import ACCOUNT, a_school, booked
 from tests.registration.test_courses import ADA, a_course, hidden, nothing_is_cached  # noqa: F401 - a fixture
-from tests.registration.test_invoices import ADDRESS, sheets_of_month, words
+from tests.registration.test_invoices import ADDRESS, invoiced, sheets_of_month, words
 from tests.registration.test_online_payment import eventually
 from tests.registration.test_series import dates as dates_of
 from tests.registration.test_series import settled
@@ -36,10 +36,10 @@ async def replaced(house, paid_minor):
     dates = (await house.public.get(f"/v1/registrations/{link}/dates")).json()["dates"]
     first = f"/v1/registrations/{dates[0]['registration']}"
 
-    async def invoiced():
+    async def has_invoice():
         return (await house.organizer.get(f"{first}/invoices")).json()["items"]
 
-    await eventually(invoiced)
+    await eventually(has_invoice)
     money = {"amount_minor": paid_minor, "source": "transfer", "reference": "statement 4"}
     await house.organizer.post(f"{first}/dates/payments", json=money)
     await house.organizer.put(f"/v1/registrations/{dates[-1]['registration']}/refund-account", json=HERS)
@@ -142,3 +142,16 @@ async def test_an_invoice_stays_open_when_only_its_first_date_is_cancelled():
         event = (await house.organizer.get(first)).json()["registration"]["event"]
         await house.organizer.post(f"/v1/events/{event}/cancel", json={})
         assert await open_in_february(house) == [15000]
+
+
+async def test_an_invoice_was_open_in_the_months_before_its_event_was_cancelled():
+    """The books of a month do not change afterwards."""
+    async with a_school() as house:
+        jump(house, "2031-02-10T12:00")
+        times = {"starts_at": "2031-03-18T19:00", "ends_at": "2031-03-18T21:00"}
+        event = await house.open_event(payment={"at_door": True}, **times)
+        await invoiced(house, (await house.register(event)).json()["registration"]["id"])
+        assert await open_in_february(house) == [2500]
+        jump(house, "2031-03-02T12:00")
+        await house.organizer.post(f"/v1/events/{event}/cancel", json={})
+        assert await open_in_february(house) == [2500]

@@ -95,7 +95,7 @@ class Month:
         history: Sequence[Registration],
     ) -> None:
         """Add a registration with the texts of its invoices. `history`: see `with_sales`."""
-        if found.booking is not UNSET and event.status is not EventStatus.CANCELLED:
+        if found.booking is not UNSET and self._goes_on(event):
             self._going_on.add(found.booking)
         for invoice, texts in zip(found.invoices or (), said, strict=True):
             if invoice.received:
@@ -127,6 +127,11 @@ class Month:
             elif each.day[:_MONTH] < self.name and (_key(found) or event.spec.series is not None):
                 currency = found.seats[0].currency
                 self._earlier.append(_Earlier(found.id, _key(found), each.amount_minor, currency, each.sold))
+
+    def _goes_on(self, event: Event) -> bool:
+        """Whether an event was not cancelled by the end of the month."""
+        changed = local_day(event.changed_ms, event.spec.time_zone).isoformat()[:_MONTH]
+        return event.status is not EventStatus.CANCELLED or changed > self.name
 
     def add_change(self, event: Event, found: Registration, instead: str, at_ms: int) -> None:
         """Somebody took another date, and their money went along. Until then, it paid for this one."""
@@ -203,7 +208,7 @@ class Month:
         found = []
         for registration, (event, invoice, said) in self.last.items():
             lacks = said is not None and lacks_address(invoice, said)
-            takes_place = event.status is not EventStatus.CANCELLED or registration in shared
+            takes_place = self._goes_on(event) or registration in shared
             is_open = left_minor[registration] > 0 and takes_place
             if is_open or lacks:
                 found.append(
