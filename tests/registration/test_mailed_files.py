@@ -1,5 +1,7 @@
 """The invoices of mails are made in the background, and a mail never waits for one that cannot be made."""
 
+from dataclasses import replace
+
 from tests.notification.mails import notice_data, opened
 from tests.notification.stage import SENDER, SIGNER, TEXTS
 from tests.registration.test_booking_invoices import at_the_door
@@ -76,7 +78,7 @@ async def test_a_rush_gets_links(monkeypatch):
 
 
 async def test_the_mail_with_an_invoice_for_several_dates_is_about_all():
-    """It has their days and the sum of the invoice, and not the tickets and the sum of the first one."""
+    """It has their days and the sum of the invoice, and not the place, tickets and sum of the first one."""
     async with a_shop() as (house, _, _event):
         events, (first, *_) = await at_the_door(house)
         registration = await house.service.core.ports.queries.registration(first)
@@ -84,8 +86,9 @@ async def test_the_mail_with_an_invoice_for_several_dates_is_about_all():
         files = await files_of(house, Broken())
         attached = await found(files, "ntc_1", event, registration, registration.invoices)
         await files.close()
+    event = replace(event, spec=replace(event.spec, venue=event.spec.title))
     data = notice_data(NoticeKind.INVOICE, about=registration, of=event)
     mail = opened(Renderer(SENDER, SIGNER, TEXTS).mail(data, attached).content)
     for said in (mail.text, mail.seen):
         assert "over €75.00 is for: " in said
-        assert [each for each in ("€25.00", "When:", "Your tickets") if each in said] == []
+        assert [each for each in ("€25.00", "When:", "Where:", "Your tickets") if each in said] == []
