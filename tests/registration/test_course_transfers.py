@@ -95,6 +95,20 @@ async def test_a_banks_file_pays_for_all_dates_once():
         assert rest.count("Tuesday") == 4, "the first two dates got nothing of it"
 
 
+@pytest.mark.parametrize("typed", [[60], [150], [25, 30, 20]])
+async def test_what_was_recorded_by_hand_for_all_dates_is_not_recorded_again(typed):
+    """Each date has only a share of it."""
+    async with a_console() as (house, _, browser):
+        own, ids, desk = await booked(house)
+        reference, ada = reference_on((await house.public.get(own)).text), await browser()
+        for euros in typed:
+            await ada.open(f"/console/events/{desk.event}/people/{ids[0]}")
+            await ada.send({"action": "paid_all", "amount": str(euros), "source": "transfer"})
+        report = await desk.send(*(f"{reference};{euros},00" for euros in typed))
+        assert [each.get("reason") for each in report["payments"]] == ["recorded_before"] * len(typed)
+        assert sum(await balances(house, ids)) == sum(typed) * 100
+
+
 async def test_a_course_that_is_given_back_has_one_sum_and_one_account():
     """Also if only a part was paid, and when the refund is in a file or sent."""
     async with a_school() as house:

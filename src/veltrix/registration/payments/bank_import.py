@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Collection, Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Final, TypeVar
 
 import msgspec
@@ -126,7 +126,7 @@ class _Balance:
     registration: Registration
     owes_minor: int
     paid_minor: int
-    by_hand: list[int] = field(default_factory=list)
+    by_hand: set[int]
 
 
 @dataclass(slots=True)
@@ -325,7 +325,8 @@ class BankImport:
     async def _balance(self, key: ApiKey, found: Registration) -> _Balance:
         """What a registration owes, with its other dates and the tickets that were passed on from it."""
         paid_minor = 0 if found.payment is UNSET else found.payment.paid_minor
-        made = _Balance(found, await self._shared.owes_minor(key, found), paid_minor, _amounts_by_hand(found))
+        by_hand = await self._shared.amounts_by_hand(key, found)
+        made = _Balance(found, await self._shared.owes_minor(key, found), paid_minor, by_hand)
         made.owes_minor += sum(map(owes_minor, await received_from(self._core.ports.queries, found)))
         return made
 
@@ -473,18 +474,6 @@ def _judge(plan: _Plan, currency: str) -> None:
         else:
             found.owes_minor -= row.amount_minor
             found.paid_minor += row.amount_minor
-
-
-def _amounts_by_hand(found: Registration) -> list[int]:
-    """The amounts that were perhaps recorded by hand, and not from a file. What came online is other
-    money."""
-    if found.payment is UNSET:
-        return []
-    money = found.payment.money or ()
-    unknown_minor = found.payment.paid_minor - sum(each.amount_minor for each in money)
-    known = (MoneySource.TRANSFER, MoneySource.PROVIDER)
-    by_hand = [each.amount_minor for each in money if each.source not in known or not each.reference]
-    return [*by_hand, unknown_minor] if unknown_minor else by_hand
 
 
 def _suggested(plan: _Plan) -> Suggestion:

@@ -2,8 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
+from itertools import accumulate, combinations
+from typing import Final
+
+from msgspec import UNSET
+
 from veltrix.domain.commands import RecordPayment
-from veltrix.domain.registration import MoneySource, Registration, RegistrationStatus
+from veltrix.domain.registration import Money, MoneySource, Registration, RegistrationStatus
 from veltrix.ports.access import ApiKey
 from veltrix.registration.commands.core import Core
 from veltrix.registration.commands.dates_together import DateTogether, owed_together
@@ -11,6 +17,8 @@ from veltrix.registration.organizer.all_dates import AllDates, SharedPayment, is
 from veltrix.registration.payments.questions import Payer
 from veltrix.registration.payments.suggestions import owes_minor
 from veltrix.registration.records.refund_accounts import BankAccount
+
+_SHARES_APART_MS: Final = 60_000
 
 
 class SharedTransfers:
@@ -23,6 +31,18 @@ class SharedTransfers:
     async def owes_minor(self, key: ApiKey, found: Registration) -> int:
         """What money could be used for, with the dates that were booked together."""
         return owes_minor(found) + owed_together(await self._others(key, found))
+
+    async def amounts_by_hand(self, key: ApiKey, found: Registration) -> set[int]:
+        """The amounts that were perhaps recorded by hand, and not from a file. Of a payment for several dates
+        each knows only its share, so shares that were recorded in a row may be one payment."""
+        dates = (found, *(each.registration for each in await self._others(key, found)))
+        amounts = set[int]()
+        for shares in _in_a_row(money for each in dates for money in _by_hand(each)):
+            if len(dates) == 1:
+                amounts.update(shares)
+            else:
+                amounts.update(last - first for first, last in combinations(accumulate(shares, initial=0), 2))
+        return amounts
 
     async def record(self, key: ApiKey, found: Registration, command: RecordPayment, identity: str) -> bool:
         """Record a payment for all dates, if it is not for this one alone: then return False. The decision
@@ -52,3 +72,26 @@ class SharedTransfers:
         """The other dates; none if the key is only for some of them."""
         others = [each for each in await self._all.dates.of(found) if each.registration.id != found.id]
         return others if all(key.sees(each.event.id) for each in others) else []
+
+
+def _by_hand(found: Registration) -> Iterator[Money]:
+    """The money that did not come online or with a bank's file, as far as that is known."""
+    if found.payment is UNSET:
+        return
+    money = found.payment.money or ()
+    known = (MoneySource.TRANSFER, MoneySource.PROVIDER)
+    yield from (each for each in money if each.source not in known or not each.reference)
+    if unknown_minor := found.payment.paid_minor - sum(each.amount_minor for each in money):
+        yield Money(MoneySource.BY_HAND, unknown_minor)
+
+
+def _in_a_row(money: Iterable[Money]) -> list[list[int]]:
+    """The amounts in the order in which they were recorded, with a new list after each pause."""
+    rows, last_ms = list[list[int]](), 0
+    for each in sorted(money, key=lambda each: each.at_ms or 0):
+        at_ms = each.at_ms or 0
+        if not rows or at_ms - last_ms > _SHARES_APART_MS:
+            rows.append([])
+        rows[-1].append(each.amount_minor)
+        last_ms = at_ms
+    return rows
