@@ -476,9 +476,14 @@ class EventSpec:
         return self.one_per_email or self.seats_per_person is not None
 
     @property
+    def sells_cards(self) -> bool:
+        """Whether it is the event that sells the cards of a series."""
+        return any(each.card is not None for each in self.categories)
+
+    @property
     def is_date(self) -> bool:
         """Whether it is a date of a series. The event that sells its cards is none."""
-        return self.series is not None and all(each.card is None for each in self.categories)
+        return self.series is not None and not self.sells_cards
 
     def access_code(self, hashed: str | None) -> AccessCode | None:
         """The access code with that hash, if there is one."""

@@ -241,7 +241,7 @@ class PreparedTemplate:
         method = layout.method
         if method == REQUEST and variant.status is not _CONFIRMED:
             method = None
-        if any(category.card is not None for category in spec.categories):
+        if spec.sells_cards:
             method = None  # it takes place whenever its visits do
         if method == CANCEL and variant.status not in _IN_CALENDAR:
             method = None
@@ -285,7 +285,7 @@ class PreparedTemplate:
             "has_link": self.has_link,
             "has_seats": self.layout.seats,
             "has_deadline": self.layout.deadline and held,
-            "has_card": any(category.card is not None for category in spec.categories),
+            "has_card": spec.sells_cards,
             "has_invite": self.invite is not None,
             "has_unsubscribe": bool(choice_in(variant.kind)),
             "optional": self._optional,

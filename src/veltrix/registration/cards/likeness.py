@@ -7,7 +7,6 @@ from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
 from hashlib import blake2b
-from http import HTTPStatus
 from typing import Any, Final
 
 import msgspec
@@ -114,7 +113,7 @@ class CardLikeness:
         try:
             await self._requests.ask(running, method, path, body, series=series)
         except Problem as problem:
-            if problem.status >= HTTPStatus.INTERNAL_SERVER_ERROR or problem.status == 429:
+            if problem.may_pass:
                 raise
 
 

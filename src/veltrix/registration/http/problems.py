@@ -126,6 +126,11 @@ class Problem(Exception):
         self.headers = list(headers)
         self.members = dict(members or {})
 
+    @property
+    def may_pass(self) -> bool:
+        """Whether the same request may work later, so that a job repeats it."""
+        return self.status >= 500 or self.status == 429
+
     def retry_after(self, seconds: int) -> Problem:
         """Add a Retry-After header."""
         self.headers.append((b"retry-after", b"%d" % seconds))

@@ -101,7 +101,7 @@ class Invoices:
         by_transfer = found.payment is not UNSET and found.payment.method is PaymentMethod.TRANSFER
         if by_transfer or (texts.at_door and is_over):
             texts.account, texts.at_door = _account(entry.event.spec, payment_reference(found)), False
-        texts.any_day = _sells_cards(entry.event.spec)
+        texts.any_day = entry.event.spec.sells_cards
         texts.paid_on = _paid_on(entry.event.spec, found) if details.receipts else ""
         holds = open_invoice(found)
         if subject.link is None:
@@ -149,7 +149,7 @@ class Invoices:
         texts = _texts(details, buyer, body.contact.name.strip())
         texts.account = _account(event.spec)
         texts.at_door = event.spec.payment is not None and event.spec.payment.at_door
-        texts.any_day = _sells_cards(event.spec)
+        texts.any_day = event.spec.sells_cards
         texts.paid_on = WITH_IT if details.receipts else ""
         for seat in body.seats:
             texts.places.append((seat.attendee or body.contact).name.strip())
@@ -276,10 +276,6 @@ def _is_right(
         {(line.category, line.price_minor, line.tax_bp) for line in each} for each in (holds.lines, charged)
     ]
     return known is not None and known.seller == texts.seller and rates[0] == rates[1]
-
-
-def _sells_cards(spec: EventSpec) -> bool:
-    return any(each.card is not None for each in spec.categories)
 
 
 def _account(spec: EventSpec, reference: str = "") -> Account | None:

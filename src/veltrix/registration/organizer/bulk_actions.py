@@ -386,7 +386,7 @@ class BulkActions:
                     version = planned.version if first and not _in_any_version(running.job.order) else None
                     await self._requests.ask(running, "POST", path, body, key=key, version=version)
         except Problem as problem:
-            if problem.status >= 500 or problem.status == 429:
+            if problem.may_pass:
                 raise  # the chunk is repeated
             result.result = CHANGED if problem.code in _SINCE_CHANGED else REFUSED
             if result.result == REFUSED:

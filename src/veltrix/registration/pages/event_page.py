@@ -41,7 +41,6 @@ from veltrix.registration.pages.event_view import (
     changes,
     event_view,
     returning_terms,
-    sells_cards,
     terms_of,
 )
 from veltrix.registration.pages.forms import (
@@ -413,7 +412,7 @@ class EventPages:
             "caution": ""
             if shown.closed or (call.caution == NOT_SET_UP and shown.ways_to_pay)
             else call.caution,
-            "sells_cards": sells_cards(event.spec),
+            "sells_cards": event.spec.sells_cards,
             "few_dates": call.few_dates,
             "of_course": call.course is not None,
             "others": "" if series is None else f"/e/{event.organizer}/{series.id}",

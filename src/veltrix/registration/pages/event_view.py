@@ -205,15 +205,10 @@ def returning_terms(spec: EventSpec, language: str, now_ms: int, course: Course 
     return words.format(time=minute(ends_ms, spec.time_zone, language))
 
 
-def sells_cards(spec: EventSpec) -> bool:
-    """Whether it is the event that sells the cards of a series."""
-    return any(each.card is not None for each in spec.categories)
-
-
 def transfer_is_late(spec: EventSpec, now_ms: int) -> bool:
     """Whether a bank transfer that is made now may arrive only after the event has begun. For a card,
     none is late."""
-    return not sells_cards(spec) and now_ms > spec.starts_ms() - limits.TRANSFER_TAKES_MS
+    return not spec.sells_cards and now_ms > spec.starts_ms() - limits.TRANSFER_TAKES_MS
 
 
 def _ways_to_pay(spec: EventSpec, language: str, now_ms: int, *, waits: bool) -> list[WayToPay]:

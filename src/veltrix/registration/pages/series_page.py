@@ -133,7 +133,7 @@ class SeriesPages:
     async def few_dates(self, sale: Event) -> int | None:
         """How many dates are left, if this event sells cards with more visits than that."""
         spec = sale.spec
-        if spec.series is None or all(each.card is None for each in spec.categories):
+        if spec.series is None or not spec.sells_cards:
             return None
         series = await self.store.recent(sale.organizer, spec.series.id)
         return None if series is None else _few(spec, series, self._core.ports.clock.now_ms())

@@ -6,8 +6,6 @@ from collections.abc import Iterable, Iterator
 from itertools import accumulate, combinations
 from typing import Final
 
-from msgspec import UNSET
-
 from veltrix.domain.commands import RecordPayment
 from veltrix.domain.registration import Money, MoneySource, Registration, RegistrationStatus
 from veltrix.ports.access import ApiKey
@@ -17,6 +15,7 @@ from veltrix.registration.organizer.all_dates import AllDates, SharedPayment, is
 from veltrix.registration.payments.questions import Payer
 from veltrix.registration.payments.suggestions import owes_minor
 from veltrix.registration.records.refund_accounts import BankAccount
+from veltrix.registration.series.date_changes import money_of
 
 _SHARES_APART_MS: Final = 60_000
 
@@ -76,13 +75,8 @@ class SharedTransfers:
 
 def _by_hand(found: Registration) -> Iterator[Money]:
     """The money that did not come online or with a bank's file, as far as that is known."""
-    if found.payment is UNSET:
-        return
-    money = found.payment.money or ()
     known = (MoneySource.TRANSFER, MoneySource.PROVIDER)
-    yield from (each for each in money if each.source not in known or not each.reference)
-    if unknown_minor := found.payment.paid_minor - sum(each.amount_minor for each in money):
-        yield Money(MoneySource.BY_HAND, unknown_minor)
+    return (each for each in money_of(found) if each.source not in known or not each.reference)
 
 
 def _in_a_row(money: Iterable[Money]) -> list[list[int]]:

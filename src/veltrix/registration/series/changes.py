@@ -280,7 +280,7 @@ class SeriesChanges:
             if cancels:
                 await self._cancel(running, date, cancelled=cancelled)
         except Problem as problem:
-            if problem.status >= 500 or problem.status == 429:
+            if problem.may_pass:
                 raise
             return False
         after = await self._core.ports.queries.event(date.event)

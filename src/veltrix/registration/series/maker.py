@@ -237,7 +237,7 @@ class SeriesMaker:
         try:
             await self._requests.ask(running, "POST", f"/v1/events/{event}/{action}", key=f"{action}-{event}")
         except Problem as problem:
-            if problem.status >= 500 or problem.status == 429:
+            if problem.may_pass:
                 raise
 
     async def _removed(self, running: Running, event: str) -> bool:
@@ -253,7 +253,7 @@ class SeriesMaker:
                 await self._requests.ask(running, "POST", f"{path}/cancel", key=f"cancel-{event}")
             await self._requests.ask(running, "DELETE", path, key=f"delete-{event}")
         except Problem as problem:
-            if problem.status >= 500 or problem.status == 429:
+            if problem.may_pass:
                 raise
             return False  # somebody registered just now
         return True
@@ -283,7 +283,7 @@ class SeriesMaker:
             spec = view.event.spec
             return SeriesDate(date.number, date.at, event, mark_of(spec)).beginning(spec.starts_local)
         except Problem as problem:
-            if problem.status >= 500 or problem.status == 429:
+            if problem.may_pass:
                 raise  # the step is repeated
             return msgspec.structs.replace(date, problem=problem.code)
 
