@@ -12,9 +12,9 @@ import veltrix.console.service
 import veltrix.registration.service  # noqa: F401 - that they are loaded is all
 from veltrix.cli.app import app
 from veltrix.notification.mail.built_in_texts import built_in_texts
-from veltrix.notification.mail.qr_codes import ticket_codes
+from veltrix.qr_codes import prepare_ticket_qr_codes
 
 built_in_texts().load()
-ticket_codes("http://127.0.0.1:40000", "evt_" + "0" * 32)
+prepare_ticket_qr_codes("http://127.0.0.1:40000")
 # Typer loads what it reads options with only when it meets one. This command is refused.
 CliRunner().invoke(app, ["serve", "--port", "none"])

@@ -35,9 +35,9 @@ from veltrix.domain.registration import CardVisit, Payment, PaymentMethod, Regis
 from veltrix.notification.mail.branding import MailBrandings
 from veltrix.notification.mail.built_in_texts import BuiltInTexts
 from veltrix.notification.mail.prepared_template import LAYOUTS, locale_of
-from veltrix.notification.mail.qr_codes import ticket_codes
 from veltrix.notification.mail.renderer import MailImpossible, Renderer
 from veltrix.ports.branding import NO_BRANDING, Branding
+from veltrix.qr_codes import ticket_qr_code
 from veltrix.sealing import AddressHashes, DateBefore, Person
 
 ADA = Person("Ada Lovelace", "ada@example.org")
@@ -104,7 +104,7 @@ def test_every_ticket_is_a_picture_too():
     parsed = rendered(notice_data(NoticeKind.CONFIRMED))
     assert [f"<{source.removeprefix('cid:')}>" for source in parsed.images] == list(parsed.pictures)
     assert list(parsed.pictures.values()) == [
-        ticket_codes("https://tickets.example", notice_data(NoticeKind.CONFIRMED).event.id).png(ticket)
+        ticket_qr_code("https://tickets.example", notice_data(NoticeKind.CONFIRMED).event.id, ticket).png()
         for ticket in TICKETS
     ]
     assert all(f"{'cd' * 16}@tickets.example>" in each for each in parsed.pictures)

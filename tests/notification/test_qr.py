@@ -1,28 +1,39 @@
-"""Ticket codes as pictures: the same as a library draws, and readable."""
+"""QR codes in mails and on pages: the same as a library draws, readable, and cheap."""
 
 from __future__ import annotations
 
 import base64
+import io
+import re
 import struct
+import tracemalloc
+import uuid
 import zlib
-from functools import cache
+from unittest.mock import patch
 
 import pytest
 import segno
+import typst
+import zxingcpp
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from PIL import Image
 
+from tests.registration.house import a_house, person, quick
 from veltrix.domain.credentials import Signer, ticket_url
-from veltrix.notification.mail.payment_codes import payment_picture
-from veltrix.notification.mail.qr_codes import (
+from veltrix.domain.event import BankTransfer
+from veltrix.domain.payment_reference import transfer_code
+from veltrix.qr_codes import (
     ERROR,
     MASK,
     MODULE_PIXELS,
     QUIET_MODULES,
-    TicketCodes,
-    picture_of,
+    QrCode,
+    qr_code,
+    ticket_qr_code,
 )
 
+TICKET = Signer(b"s" * 32).ticket("evt_" + "1" * 32, 4_000_000_000, 9)
 EVENT = "evt_01a3185c50000003fd9b4a6b28a68dee"
 HOSTS = (
     "https://tickets.example.org",
@@ -31,12 +42,6 @@ HOSTS = (
     "https://example.org/tickets",  # small letters, which take more room
     *(f"https://{'long.' * parts}example.org/tickets" for parts in (6, 12, 19, 24, 40)),
 )
-
-
-@cache
-def codes(host: str) -> TicketCodes:
-    """The codes of this host's tickets: to prepare them takes a tenth of a second."""
-    return TicketCodes(host, EVENT)
 
 
 @settings(max_examples=25)
@@ -48,23 +53,23 @@ def test_every_ticket_is_drawn_as_the_library_would(host, seat, secret):
     ticket = Signer(secret).ticket(EVENT, seat, 1)
     text = ticket_url(host, EVENT, ticket)
     code = segno.make_qr(text, error=ERROR, mask=MASK, boost_error=False)
-    assert codes(host).png(ticket) == picture_of(code.matrix)
+    assert ticket_qr_code(host, EVENT, ticket) == QrCode.from_matrix(code.matrix)
 
 
 def test_what_is_no_ticket_is_no_picture():
     """Another alphabet or length is a programmer's error."""
     with pytest.raises(ValueError, match="substring"):
-        codes(HOSTS[0]).png("t1" + "a" * 23)
+        ticket_qr_code(HOSTS[0], EVENT, "t1" + "a" * 23)
     with pytest.raises(AssertionError):
-        codes(HOSTS[0]).png("T1")
+        ticket_qr_code(HOSTS[0], EVENT, "T1")
 
 
 @pytest.mark.parametrize("length", [1, 78, 150, 331])
 def test_other_texts_are_drawn_by_the_library(length):
     """The PNG has each module that segno draws of the text as a square, and a quiet zone around them."""
     text = "BCD\n002 ü"[:length].ljust(length, "x")
-    modules = segno.make_qr(text, error="m", mode="byte", mask=MASK, boost_error=False).matrix
-    side, pixels = len(modules), unpacked(payment_picture(text))
+    modules = segno.make_qr(text, error="m", encoding="utf-8", mask=MASK, boost_error=False).matrix
+    side, pixels = len(modules), unpacked(qr_code(text).png())
     assert len(pixels) == len(pixels[0]) == (side + 2 * QUIET_MODULES) * MODULE_PIXELS
     for y, row in enumerate(pixels):
         for x, pixel in enumerate(row):
@@ -76,7 +81,107 @@ def test_other_texts_are_drawn_by_the_library(length):
 def test_a_picture_is_small():
     """A picture adds well under a KiB to a mail, base64 included."""
     ticket = Signer(b"s" * 32).ticket(EVENT, 4_000_000_000, 9)
-    assert len(base64.b64encode(codes(HOSTS[0]).png(ticket))) < 700
+    assert len(base64.b64encode(ticket_qr_code(HOSTS[0], EVENT, ticket).png())) < 700
+
+
+def test_a_bank_transfer_is_encoded_as_utf_8():
+    """The code declares UTF-8, so a banking app would misread a name in Latin-1."""
+    account = BankTransfer(account_holder="Müller", iban="DE89370400440532013000", bic="COBADEFFXXX", days=10)
+    text = transfer_code(account, 4900, "4J7KH-39XJ8")
+    assert scan(qr_code(text).png()) == text.encode()
+
+
+@pytest.mark.parametrize(
+    "base_url",
+    [
+        *HOSTS,
+        "https://ab.de",  # one character more, which shifts the pairs of characters
+        "https://bücher.example",
+        "https://билеты.example",
+        f"https://{'long.' * 40}example.org",
+    ],
+)
+def test_a_scanner_reads_a_ticket_in_both_formats(base_url):
+    """An independent renderer and scanner get the ticket's link back, whatever the public URL is."""
+    code, link = ticket_qr_code(base_url, EVENT, TICKET), ticket_url(base_url, EVENT, TICKET).encode()
+    assert scan(code.png()) == link
+    assert scan(render(code.svg())) == link
+
+
+@pytest.mark.parametrize("border", [0, 2])
+def test_the_svg_has_exactly_the_modules_of_the_code(border):
+    """Error correction would hide a few wrong modules from a scanner."""
+    matrix = segno.make_qr(HOSTS[0], error=ERROR, mask=MASK, boost_error=False)
+    expected = [255 * (1 - module) for row in matrix.matrix_iter(border=border) for module in row]
+    side = len(matrix.matrix) + 2 * border
+    picture = Image.open(io.BytesIO(render(qr_code(HOSTS[0]).svg(border), side_pixels=side)))
+    assert list(picture.convert("L").tobytes()) == expected
+
+
+@pytest.mark.parametrize("base_url", ["http://house", f"https://{'long.' * 19}example.org"])
+async def test_pages_show_each_ticket_without_the_library(base_url):
+    """The own page and the tickets page show each seat's link, and call segno only once for the event."""
+    async with a_house(quick(base_url=base_url)) as house:
+        event = await house.open_event()
+        order = person("Ada", seats=2)
+        answer = (await house.register(event, order)).json()
+        links = [
+            ticket_url(base_url, answer["registration"]["event"], seat["ticket"]).encode()
+            for seat in answer["registration"]["seats"]
+        ]
+        compute_shared_tables(base_url)
+        with patch.object(segno, "make_qr", wraps=segno.make_qr) as library:
+            for path in (f"/r/{answer['link']}", f"/r/{answer['link']}/tickets"):
+                page = (await house.public.get(path)).text
+                pictures = re.findall(r'role="img" aria-label="[^"]*">(<svg.*?</svg>)', page)
+                assert [scan(render(svg)) for svg in pictures] == links
+        assert library.call_count <= 1
+
+
+def test_many_events_need_bounded_time_and_memory():
+    """Each event costs one call of the library, and events beyond the cache's size add no memory."""
+    drawn_once = segno.make_qr(ticket_url(HOSTS[0], EVENT, TICKET), error=ERROR, mask=MASK, boost_error=False)
+    compute_shared_tables(HOSTS[0])
+    calls = 0
+
+    def count_call(*_arguments, **_options):
+        nonlocal calls
+        calls += 1
+        return drawn_once
+
+    tracemalloc.start()
+    try:
+        # The stand-in draws wrong codes, so these events have ids that no other test uses.
+        with patch.object(segno, "make_qr", count_call):
+            for number in range(600):
+                ticket_qr_code(HOSTS[0], f"evt_ffff{number:028x}", TICKET)
+        kept_bytes, _ = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert calls == 600
+    assert kept_bytes < 2_500_000  # all 600 events would need twice as much
+
+
+def compute_shared_tables(base_url: str) -> None:
+    """Draw a ticket of a new event, because tests with other URLs may have evicted this URL's tables."""
+    ticket_qr_code(base_url, f"evt_{uuid.uuid4().hex}", TICKET)
+
+
+def render(svg: str, side_pixels: int = 400) -> bytes:
+    """An SVG as PNG, drawn by Typst on a black page, as in dark mode."""
+    source = (
+        f"#set page(width: {side_pixels}pt, height: {side_pixels}pt, margin: 0pt, fill: black)\n"
+        '#image(bytes(sys.inputs.svg), format: "svg", width: 100%)'
+    )
+    return typst.compile(
+        source.encode(), format="png", ppi=72, sys_inputs={"svg": svg}, ignore_system_fonts=True
+    )
+
+
+def scan(png: bytes) -> bytes:
+    """The content of the only QR code in a picture."""
+    (barcode,) = zxingcpp.read_barcodes(Image.open(io.BytesIO(png)), zxingcpp.BarcodeFormat.QRCode)
+    return barcode.bytes
 
 
 def unpacked(png: bytes) -> list[list[bool]]:

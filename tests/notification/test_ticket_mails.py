@@ -50,9 +50,9 @@ from veltrix.domain.rules.version_7 import VERSION_7
 from veltrix.domain.rules.version_8 import VERSION_8
 from veltrix.domain.seating import TICKETING
 from veltrix.notification.admin_actions import AdminActionRunner
-from veltrix.notification.mail.payment_codes import payment_picture
 from veltrix.ports.admin_actions import AdminAction, AdminActionKind
 from veltrix.ports.notices import NoticeStatus, Wanted
+from veltrix.qr_codes import qr_code
 from veltrix.sealing import Person
 
 DAY_MS = 24 * 3_600_000
@@ -238,7 +238,7 @@ async def test_a_transfer_has_a_code_to_scan(desk):
     made = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
     mail = (await desk.mails())["Ada"]
     code = transfer_code(ACCOUNT, 4900, payment_reference(made))
-    assert list(mail.pictures.values()) == [payment_picture(code)]
+    assert list(mail.pictures.values()) == [qr_code(code).png()]
     assert [f"<{source.removeprefix('cid:')}>" for source in mail.images] == list(mail.pictures)
 
 

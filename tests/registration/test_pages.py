@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from tests.registration.house import EVENT, House, a_house, person, strong_key
-from veltrix.registration.pages.registration_view import qr_code
+from veltrix.qr_codes import qr_code
 from veltrix.texts import texts
 
 FORM: dict[str, Any] = {
@@ -418,7 +418,7 @@ async def test_hostile_forms_are_refused(data, content_type, status):
 
 def test_a_qr_code_needs_nothing_else():
     """A ticket's QR code is one SVG without script, style or reference."""
-    drawn = qr_code("T1AAAAATJN6KR7KK5JHRNKYNY")
+    drawn = qr_code("T1AAAAATJN6KR7KK5JHRNKYNY").svg()
     assert drawn.startswith("<svg")
     assert "href" not in drawn
     assert "style=" not in drawn

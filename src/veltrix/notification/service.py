@@ -6,7 +6,6 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 
 from veltrix.domain import limits
-from veltrix.domain.identifiers import EVENT
 from veltrix.notification.admin_actions import AdminActionRunner
 from veltrix.notification.channels import all_channels
 from veltrix.notification.circuit_breaker import CircuitBreakers
@@ -14,7 +13,6 @@ from veltrix.notification.config import NotificationConfig, OptionalStores
 from veltrix.notification.dispatcher import Dispatcher
 from veltrix.notification.fanout import FanOuts
 from veltrix.notification.mail.built_in_texts import built_in_texts
-from veltrix.notification.mail.qr_codes import ticket_codes
 from veltrix.notification.metrics import NoMetrics, NotificationMetrics
 from veltrix.notification.notice_data import NoticeDataLoader, NoticeEvents, RecentFacts
 from veltrix.notification.planner import NoticeMaker, Planner
@@ -29,6 +27,7 @@ from veltrix.ports.notices import OPEN, Notices
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock, Entropy
 from veltrix.ports.vault import Vault
+from veltrix.qr_codes import prepare_ticket_qr_codes
 
 
 async def _yield() -> None:
@@ -111,7 +110,7 @@ class NotificationService:
         """Begin to plan and to send."""
         assert self._dispatching is None, "a service starts once"
         built_in_texts().load()
-        ticket_codes(self._base_url, EVENT + "0" * 32)  # prepares those of all events before a mail is due
+        prepare_ticket_qr_codes(self._base_url)
         self._dispatching = asyncio.create_task(self._dispatcher.run(), name="notification/dispatcher")
         self._planning = [
             asyncio.create_task(self._planner.run(), name="notification/planner"),

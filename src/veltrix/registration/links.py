@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 from veltrix.domain.credentials import Link, Receipt, Signer, read_short_event, ticket_url
 from veltrix.domain.event import Event
 from veltrix.domain.registration import Registration
+from veltrix.qr_codes import QrCode, ticket_qr_code
 from veltrix.sealing import KeyedHashes
 
 OFFSET_UNKNOWN: Final = (1 << 63) - 1
@@ -92,6 +93,10 @@ class Links:
     def ticket_page(self, event: str, ticket: str) -> str:
         """The URL in a ticket's QR code. It shows only the event and the ticket."""
         return ticket_url(self._base_url, event, ticket)
+
+    def ticket_qr_code(self, event: str, ticket: str) -> QrCode:
+        """The QR code of `ticket_page`."""
+        return ticket_qr_code(self._base_url, event, ticket)
 
     def prove(self, link: Link, newest: int = HOLDERS_TRIED) -> LinkClaim | None:
         """The holder version of a link, tried from `newest` down; None if the link is forged."""

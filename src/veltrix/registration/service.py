@@ -24,6 +24,7 @@ from veltrix.ports.people_search import PeopleSearch
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock, Entropy
 from veltrix.ports.vault import Vault
+from veltrix.qr_codes import prepare_ticket_qr_codes
 from veltrix.registration.app.background import job_handlers
 from veltrix.registration.app.health import Probes
 from veltrix.registration.app.http import App
@@ -457,6 +458,7 @@ class RegistrationService:
 
     async def start(self) -> None:
         """Reserve keys, read the partitions' positions, and follow the facts."""
+        prepare_ticket_qr_codes(self.core.settings.base_url)
         subscription = self.core.ports.feed.subscribe()
         await self.core.reserve.start()
         await self.core.gateway.start()

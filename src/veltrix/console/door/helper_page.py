@@ -17,6 +17,7 @@ from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.domain.event import EventStatus
 from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.formats import language_of, span
+from veltrix.qr_codes import qr_code
 from veltrix.registration.bodies.responses import time_of
 from veltrix.registration.http.operations import Operation, html_page
 from veltrix.registration.http.problems import Problem
@@ -24,7 +25,6 @@ from veltrix.registration.http.requests import Answer, Call, json_answer, requir
 from veltrix.registration.http.url_repair import parameters
 from veltrix.registration.http.who import Who
 from veltrix.registration.pages.pages import FORM, SECURITY
-from veltrix.registration.pages.registration_view import qr_code
 from veltrix.texts import texts
 
 _FIELDS_MAX: Final = 10
@@ -209,7 +209,7 @@ class HelperPages:
         found = await core.ports.queries.registration(identity) if is_id(REGISTRATION, identity) else None
         if found is None or found.event != helper.entry.event.id:
             raise Problem("unknown_registration")
-        return Answer(200, qr_code(core.links.payer_page(found)).encode(), [*SECURITY], _SVG)
+        return Answer(200, qr_code(core.links.payer_page(found)).svg().encode(), [*SECURITY], _SVG)
 
     @_request("POST", "sales", "sales")
     async def sell(self, call: Call) -> Answer:

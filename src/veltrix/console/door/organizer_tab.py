@@ -12,9 +12,9 @@ from veltrix.console.door.helper_page import HelperPages
 from veltrix.console.door.scans import RESULTS, ticket_of
 from veltrix.console.setup.event_patches import instant_of
 from veltrix.ports.access import Scope
+from veltrix.qr_codes import qr_code
 from veltrix.registration.http.problems import Problem
 from veltrix.registration.http.requests import Answer
-from veltrix.registration.pages.registration_view import qr_code
 
 _HERE_MS: Final = 18 * 3_600_000
 

@@ -15,9 +15,8 @@ from veltrix.formats import NO_BREAK, amount, minute, money, percents
 from veltrix.notification.mail import mime
 from veltrix.notification.mail.built_in_texts import BuiltInTexts, MailText
 from veltrix.notification.mail.mime import clean, encoded, in_both, measured
-from veltrix.notification.mail.payment_codes import payment_picture
-from veltrix.notification.mail.qr_codes import ticket_codes
 from veltrix.ports.attachments import Attachment
+from veltrix.qr_codes import qr_code, ticket_qr_code
 from veltrix.refund_terms import terms_for, to_giver
 from veltrix.texts import texts
 
@@ -190,7 +189,7 @@ class SeatLines:
             values = {"number": ascii_of(number), "ticket": ascii_of(seat.ticket)}
             if seat.ticket:
                 picture = f"ticket-{seat.number}.{notice}@{self._domain}"
-                png = ticket_codes(self._base_url, self._event.id).png(seat.ticket)
+                png = ticket_qr_code(self._base_url, self._event.id, seat.ticket).png()
                 pictures.append(_picture(f"ticket-{seat.number}", picture, png))
                 values["picture"] = encoded(picture)
             attendee = clean(seat.attendee)
@@ -323,7 +322,7 @@ class SeatLines:
         template = self._transfers[variant]
         if code:
             name = f"payment.{notice}@{self._domain}"
-            pictures.append(_picture("payment", name, payment_picture(code)))
+            pictures.append(_picture("payment", name, qr_code(code).png()))
             both["picture"] = encoded(name), encoded(name)
         text.append(template.text.fill({name: plain for name, (plain, _) in both.items()}))
         html.append(template.html.fill({name: rich for name, (_, rich) in both.items()}))

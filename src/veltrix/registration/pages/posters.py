@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
-import io
 from typing import Final
 
 import msgspec
-import segno
 
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.identifiers import EVENT, is_id
@@ -16,6 +14,7 @@ from veltrix.formats import language_of
 from veltrix.ports.access import Scope
 from veltrix.ports.branding import Branding
 from veltrix.ports.isolation import Isolation
+from veltrix.qr_codes import poster_qr_file
 from veltrix.registration.commands.core import Core
 from veltrix.registration.events.events import owned
 from veltrix.registration.http.operations import WEBSITE, Operation, Param, Shape, html_page
@@ -84,13 +83,9 @@ class Posters:
         address = (await self._addresses.of(event.id)).url or self._core.links.named_page(event)
         if kind == "pdf":
             return await self._poster(call, event, address)
-        drawn, code = io.BytesIO(), segno.make_qr(address, error="m")
-        if kind == "svg":
-            code.save(drawn, kind="svg", xmldecl=False, omitsize=True, light="#fff")
-        else:
-            code.save(drawn, kind="png", scale=_PIXELS)
+        picture = poster_qr_file(address, kind, _PIXELS)
         name = f'attachment; filename="{event.spec.slug}-qr.{kind}"'.encode()
-        return Answer(200, drawn.getvalue(), [(b"content-disposition", name)], _TYPES[kind].encode())
+        return Answer(200, picture, [(b"content-disposition", name)], _TYPES[kind].encode())
 
     @html_page("GET", "/e/{event}/preview.png", "eventPreview", Who.EVERYBODY)
     async def preview(self, call: Call) -> Answer:

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import io
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 import msgspec
-import segno
 from msgspec import UNSET
 
 from veltrix.domain import limits
@@ -453,7 +451,7 @@ class RegistrationViewer:
             email,
             seat.checked_in_ms is not None,
             ticket,
-            qr_code(self._links.ticket_page(event.id, ticket)) if ticket else "",
+            self._links.ticket_qr_code(event.id, ticket).svg() if ticket else "",
             active and several and self._may_return(going),
             self._back(going),
             active and event.spec.passing_on and seat.checked_in_ms is None,
@@ -609,15 +607,6 @@ def grouped(iban: str) -> str:
     """An IBAN in groups of four, as banks print it."""
     plain = "".join(iban.split())
     return " ".join(plain[at : at + 4] for at in range(0, len(plain), 4))
-
-
-def qr_code(text: str) -> str:
-    """A QR code as SVG without styles and scripts, which the page's security policy blocks."""
-    drawn = io.BytesIO()
-    segno.make_qr(text, error="m").save(
-        drawn, kind="svg", xmldecl=False, svgns=True, omitsize=True, border=2, dark="#000", light="#fff"
-    )
-    return drawn.getvalue().decode()
 
 
 def group_operations(description: dict[str, Any]) -> list[tuple[str, list[dict[str, Any]]]]:

@@ -5,17 +5,16 @@ The content is data for a template and never part of its source, so text cannot 
 
 from __future__ import annotations
 
-import io
 from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Mapping
 from importlib.resources import files
 from typing import Any, BinaryIO, Final
 
 import msgspec
-import segno
 
 from veltrix.domain import limits
 from veltrix.observability.logging import get_logger
 from veltrix.ports.isolation import Isolation, Limits, TaskFailed
+from veltrix.qr_codes import qr_code
 from veltrix.registration.http.problems import Problem
 from veltrix.registration.http.requests import Answer
 from veltrix.registration.organizer.jobs import GiveWay
@@ -97,7 +96,7 @@ def write_pdf(source: BinaryIO, target: BinaryIO, _folder: str) -> None:
     order = msgspec.json.decode(source.read(), type=PrintOrder)
     for each in order.data.get("people", ()):
         if each.get("code"):
-            each["code"] = _qr_code(each["code"])
+            each["code"] = qr_code(each["code"]).svg(border_modules=0)
     folder = files("veltrix.registration.printing") / "templates"
     template = b"".join((folder / f"{name}.typ").read_bytes() for name in ("common", order.template))
     data = msgspec.json.encode(order.data).decode()
@@ -111,10 +110,3 @@ def write_pdf(source: BinaryIO, target: BinaryIO, _folder: str) -> None:
         part, written = renumbered(written, order.first)
         target.write(msgspec.json.encode(part) + b"\n")
     target.write(written)
-
-
-def _qr_code(text: str) -> str:
-    drawn = io.BytesIO()
-    # Trying all masks for the best one takes seven times as long, and scanners read each of them.
-    segno.make_qr(text, error="m", mask=0).save(drawn, kind="svg", border=0, xmldecl=False)
-    return drawn.getvalue().decode()

@@ -1,22 +1,28 @@
-"""Draws the QR codes of tickets as PNG, in some microseconds each.
+"""Draws all QR codes: as PNG for mails, whose readers do not show SVG, and as SVG for pages and PDFs.
 
-Mail programs do not show SVG, and a library (segno) takes milliseconds for a code. But QR codes of the same
-length, version and mask are a linear function of their bits over GF(2), error correction included. The codes
-of an event's tickets are links that differ only at their end. So the library draws the link of one ticket,
-and every other one is that picture with the modules changed that depend on its other bits.
+The library segno needs about 2 ms for a code with a fixed mask, and several times as long to choose the best
+mask. Scanners read every mask, so the mask is fixed.
+
+Tickets are drawn without the library, in microseconds. QR codes of the same length, version and mask are a
+linear function of their bits over GF(2), error correction included, and the ticket links of an event differ
+only at their end. So the library draws one link per event, and every ticket is that picture with the modules
+flipped that depend on the differing bits.
 """
 
 from __future__ import annotations
 
+import io
+import re
 import zlib
 from collections.abc import Iterator, Sequence
-from functools import lru_cache
+from functools import cache, lru_cache
 from typing import Final, NamedTuple
 
 import segno
 from segno import consts
 
 from veltrix.domain.credentials import ticket_url
+from veltrix.domain.identifiers import EVENT
 
 ERROR: Final = "m"
 MASK: Final = 4
@@ -35,6 +41,7 @@ _GROUP_BITS: Final = 4
 _GROUP: Final = (1 << _GROUP_BITS) - 1
 _DATA: Final = frozenset({consts.TYPE_DATA_DARK, consts.TYPE_DATA_LIGHT})
 _SAME_AS_ABOVE: Final = 2  # the filter "Up" of a row of pixels
+_LIGHT_THEN_DARK: Final = re.compile("f*0+")
 
 
 class Blocks(NamedTuple):
@@ -60,40 +67,97 @@ _BLOCKS: Final = {
 """ISO/IEC 18004, table 9, for the error correction M."""
 
 
-class TicketCodes:
-    """Draws the tickets of one event. A very long public URL makes larger codes, which the library draws."""
+class QrCode(NamedTuple):
+    """A drawn code: its width in modules, and its pixel rows with the quiet zone, as PNG stores them."""
+
+    modules: int
+    pixels: bytes
+
+    @classmethod
+    def from_matrix(cls, matrix: Sequence[Sequence[int]]) -> QrCode:
+        """The code with these rows of modules, in which 1 is dark."""
+        return cls(len(matrix), _pixels_of(matrix))
+
+    def png(self) -> bytes:
+        """The code as a black and white PNG, with its quiet zone."""
+        return _png_head(self.modules) + _png_chunk(b"IDAT", zlib.compress(self.pixels, 1)) + _PNG_END
+
+    def svg(self, border_modules: int = 2) -> str:
+        """The code as SVG without styles or scripts, which the pages' security policy would block."""
+        row_bytes, path = _row_bytes(self.modules), []
+        for row in range(self.modules):
+            start = (QUIET_MODULES + row) * MODULE_PIXELS * row_bytes + 1  # after the filter byte
+            digits = self.pixels[start : start + row_bytes - 1].hex()
+            path.append(f"M{border_modules} {border_modules + row}.5")
+            path.extend(map(_svg_line, _LIGHT_THEN_DARK.findall(digits[QUIET_MODULES:].rstrip("f"))))
+        side = self.modules + 2 * border_modules
+        return (
+            f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {side} {side}">'
+            f'<path fill="#fff" d="M0 0h{side}v{side}h-{side}z"/>'
+            f'<path stroke="#000" d="{"".join(path)}"/></svg>'
+        )
+
+
+def qr_code(text: str) -> QrCode:
+    """The code of any text, encoded as UTF-8. For tickets, `ticket_qr_code` is much faster."""
+    return QrCode.from_matrix(_by_library(text).matrix)
+
+
+def ticket_qr_code(base_url: str, event: str, ticket: str) -> QrCode:
+    """The code of a ticket's link. The first ticket of an event costs as much as `qr_code`."""
+    return _event_tickets(base_url, event).draw(ticket)
+
+
+def prepare_ticket_qr_codes(base_url: str) -> None:
+    """Compute the tables that all events share, so that the first ticket does not wait for them."""
+    _event_tickets(base_url, EVENT + "0" * 32)
+
+
+def poster_qr_file(url: str, file_format: str, png_module_pixels: int) -> bytes:
+    """A code as an "svg" or "png" file for organizers to print.
+
+    Paper gets creased and the download is rare, so this code has the best mask, and the strongest error
+    correction that fits its size.
+    """
+    file, code = io.BytesIO(), segno.make_qr(url, error=ERROR)
+    if file_format == "svg":
+        code.save(file, kind="svg", xmldecl=False, omitsize=True, light="#fff")
+    else:
+        code.save(file, kind="png", scale=png_module_pixels)
+    return file.getvalue()
+
+
+class _EventTickets:
+    """Draws the tickets of one event. A public URL of over 158 bytes may need a version that `_BLOCKS`
+    lacks; then the library draws every ticket."""
 
     def __init__(self, base_url: str, event: str) -> None:
         self._start = ticket_url(base_url, event, "")
         code = _by_library(self._start + _FIRST)
-        mode = code.mode or "byte"
-        side = (len(code.matrix) + 2 * QUIET_MODULES) * MODULE_PIXELS
-        self._head = SIGNATURE + chunk(b"IHDR", side.to_bytes(4, "big") * 2 + bytes((1, 0, 0, 0, 0)))
-        self._pixels = _pixels_of(code.matrix)
-        self._size = len(self._pixels)
-        self._drawn = int.from_bytes(self._pixels, "big")
-        self._text = self._changing(_FIRST, mode)
-        self._mode = mode
+        self._mode = code.mode or "byte"
+        self._first = QrCode.from_matrix(code.matrix)
+        self._first_pixels = int.from_bytes(self._first.pixels, "big")
+        self._first_bits = self._ending_bits(_FIRST)
         self._changes: tuple[tuple[int, ...], ...] = ()
         if code.version in _BLOCKS:
-            before = len(self._start) - len(self._start) % 2 if mode == "alphanumeric" else len(self._start)
-            self._changes = _changes_of(code.version, mode, before, len(self._start) + len(_FIRST))
+            length = len(self._start.encode())
+            before = length - length % 2 if self._mode == "alphanumeric" else length
+            self._changes = _changes_of(code.version, self._mode, before, length + len(_FIRST))
 
-    def png(self, ticket: str) -> bytes:
-        """The picture of a ticket's link with its quiet zone."""
+    def draw(self, ticket: str) -> QrCode:
+        """The code of a ticket's link."""
         assert len(ticket) == len(_FIRST), "a ticket code has one length"
         if not self._changes:
-            return picture_of(_by_library(self._start + ticket).matrix)
-        drawn, other = self._drawn, self._changing(ticket, self._mode) ^ self._text
+            return qr_code(self._start + ticket)
+        pixels, differing_bits = self._first_pixels, self._ending_bits(ticket) ^ self._first_bits
         for changes in self._changes:
-            drawn ^= changes[other & _GROUP]
-            other >>= _GROUP_BITS
-        data = zlib.compress(drawn.to_bytes(self._size, "big"), 1)
-        return self._head + chunk(b"IDAT", data) + _END
+            pixels ^= changes[differing_bits & _GROUP]
+            differing_bits >>= _GROUP_BITS
+        return QrCode(self._first.modules, pixels.to_bytes(len(self._first.pixels), "big"))
 
-    def _changing(self, ticket: str, mode: str) -> int:
+    def _ending_bits(self, ticket: str) -> int:
         """The bits of a link's end, from the first pair of characters that differs between tickets."""
-        if mode != "alphanumeric":
+        if self._mode != "alphanumeric":
             return int.from_bytes(ticket.encode(), "big")
         text = self._start[len(self._start) - len(self._start) % 2 :] + ticket
         bits = 0
@@ -103,29 +167,34 @@ class TicketCodes:
 
 
 @lru_cache(maxsize=200)
-def ticket_codes(base_url: str, event: str) -> TicketCodes:
-    """The shared instance of an event. The first call takes some milliseconds."""
-    return TicketCodes(base_url, event)
+def _event_tickets(base_url: str, event: str) -> _EventTickets:
+    return _EventTickets(base_url, event)
 
 
-def picture_of(matrix: Sequence[Sequence[int]]) -> bytes:
-    """The modules of a code as PNG, with its quiet zone."""
-    side = (len(matrix) + 2 * QUIET_MODULES) * MODULE_PIXELS
+@lru_cache(maxsize=1024)
+def _svg_line(digits: str) -> str:
+    """The path commands that skip the light modules ("f") and draw the dark modules ("0") after them."""
+    return f"m{digits.count('f')} 0h{digits.count('0')}"
+
+
+@cache  # there are 40 sizes
+def _png_head(modules: int) -> bytes:
+    side = (modules + 2 * QUIET_MODULES) * MODULE_PIXELS
     header = side.to_bytes(4, "big") * 2 + bytes((1, 0, 0, 0, 0))  # one bit a pixel, grey
-    return SIGNATURE + chunk(b"IHDR", header) + chunk(b"IDAT", zlib.compress(_pixels_of(matrix), 1)) + _END
+    return SIGNATURE + _png_chunk(b"IHDR", header)
 
 
-def chunk(kind: bytes, data: bytes) -> bytes:
-    """A part of a PNG file."""
+def _png_chunk(kind: bytes, data: bytes) -> bytes:
     body = kind + data
     return len(data).to_bytes(4, "big") + body + zlib.crc32(body).to_bytes(4, "big")
 
 
-_END: Final = chunk(b"IEND", b"")
+_PNG_END: Final = _png_chunk(b"IEND", b"")
 
 
 def _by_library(text: str) -> segno.QRCode:
-    return segno.make_qr(text, error=ERROR, mask=MASK, boost_error=False)
+    # segno prefers Latin-1, but the code of a bank transfer declares UTF-8.
+    return segno.make_qr(text, error=ERROR, mask=MASK, encoding="utf-8", boost_error=False)
 
 
 def _row_bytes(modules: int) -> int:
@@ -153,7 +222,7 @@ def _changes_of(version: int, mode: str, before: int, length: int) -> tuple[tupl
     the text. The result is the same for all events.
     """
     counted = {"alphanumeric": (9, 11), "byte": (8, 16)}[mode][version > 9]
-    start, end = (_MODE_BITS + counted + _bits_of(mode, each) for each in (before, length))
+    start, end = (_MODE_BITS + counted + _bits_of(mode, characters) for characters in (before, length))
     places = _places_of(version, mode, length)
     single = [
         sum(
@@ -167,8 +236,8 @@ def _changes_of(version: int, mode: str, before: int, length: int) -> tuple[tupl
     groups = []
     for first in range(0, len(single), _GROUP_BITS):
         sums = [0]
-        for each in single[first : first + _GROUP_BITS]:
-            sums += [known ^ each for known in sums]
+        for flipped in single[first : first + _GROUP_BITS]:
+            sums += [known ^ flipped for known in sums]
         groups.append(tuple(sums))
     return tuple(groups)
 
@@ -183,8 +252,8 @@ def _codewords(version: int, at: int) -> Iterator[tuple[int, int]]:
     number, value, block = at // 8, 0x80 >> at % 8, 0
     while number >= blocks.data[block]:
         number, block = number - blocks.data[block], block + 1
-    longer = [each for each in blocks.data[:block] if each > number]
-    yield sum(min(each, number) for each in blocks.data) + len(longer), value
+    longer = [size for size in blocks.data[:block] if size > number]
+    yield sum(min(size, number) for size in blocks.data) + len(longer), value
     correction = _correction(blocks.correction, blocks.data[block] - number, value)
     for index, changed in enumerate(correction):
         yield sum(blocks.data) + index * len(blocks.data) + block, changed
@@ -201,7 +270,7 @@ def _correction(size: int, left: int, value: int) -> list[int]:
     for data in [value] + [0] * (left - 1):
         first = data ^ rest[0]
         rest = [
-            each ^ _times(first, factor) for each, factor in zip([*rest[1:], 0], factors[1:], strict=True)
+            word ^ _times(first, factor) for word, factor in zip([*rest[1:], 0], factors[1:], strict=True)
         ]
     return rest
 
