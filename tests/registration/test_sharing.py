@@ -36,6 +36,20 @@ async def test_a_short_address_leads_to_the_event():
         assert shown.json()["url"].endswith("/s/fest-27")
 
 
+@pytest.mark.parametrize("step_ms", [0, -1_000])
+async def test_the_word_chosen_last_is_the_short_address(step_ms):
+    """Also within one millisecond, or if the clock of the next process is behind."""
+    async with a_house() as house:
+        event = await house.open_event()
+        now_ms = house.clock.now_ms()
+        house.clock.now_ms = lambda: now_ms
+        for word in ("party", "fest", "ball", "party", "fest"):
+            assert (await choose(house.organizer, event, word)).status_code == 200
+            shown = await house.organizer.get(f"/v1/events/{event}/short-address")
+            assert shown.json()["word"] == word
+            now_ms += step_ms
+
+
 async def test_nobody_takes_a_word_that_is_in_use():
     """Neither for another event of the organizer, until the first one is cancelled, nor as somebody else."""
     async with a_house() as house:

@@ -117,8 +117,10 @@ class ShortAddresses:
                 raise invalid_body(FaultAt("/word", "short_address_taken"))
             await self._records.remove(_EVERYBODY, word)
         target, now_ms = Target(event.id, event.organizer), self._core.ports.clock.now_ms()
+        # The time decides which word is the newest, so it must rise even if the clock does not.
+        created_ms = max(now_ms, kept[0].document.created_ms + 1) if kept else now_ms
         (added,) = await self._records.add(
-            self._records.new(_EVERYBODY, word, target, now_ms, event=event.id)
+            self._records.new(_EVERYBODY, word, target, created_ms, event=event.id)
         )
         if not added:
             raise invalid_body(FaultAt("/word", "short_address_taken"))
