@@ -177,6 +177,15 @@ class House:
         await self.access.add(key)
         return text
 
+    def freeze_clock(self) -> None:
+        """Stop the time of day, so that everything from now on has the same timestamp."""
+        now_ms = self.clock.now_ms()
+        self.clock.now_ms = lambda: now_ms
+
+    def thaw_clock(self) -> None:
+        """Return to the real time of day."""
+        del self.clock.now_ms
+
     async def decide(self) -> None:
         """Begin to decide commands."""
         assert self._processing is None

@@ -389,8 +389,10 @@ async def test_links_are_not_in_the_log():
 
 
 async def test_a_change_of_personal_data_is_made_from_what_still_stands():
-    """It is sealed anew as a whole: what was decided since it was read would be undone."""
+    """It is sealed anew as a whole: what was decided since it was read would be undone. The refusal is
+    reported even if it has the same timestamp as the transfer."""
     async with a_house() as house:
+        house.freeze_clock()
         event = await house.open_event()
         made = (await house.register(event)).json()
         path, at_once = f"/v1/registrations/{made['registration']['id']}", {"prefer": "respond-async"}
@@ -443,6 +445,41 @@ async def test_a_change_does_not_outlive_the_erasure_that_it_met():
             while not (await house.organizer.get(path)).json()["erased"]:  # noqa: ASYNC110 - a moment later
                 await asyncio.sleep(0.01)
         assert (await house.organizer.get(f"/v1/registrations/{other}")).json()["metadata"] == {"table": "1"}
+
+
+async def test_a_refusal_keeps_its_reason_after_a_transfer():
+    """A refusal shows no registration, so its receipt has nothing to hide from a former holder."""
+    async with a_house() as house:
+        made = await registered(house, await house.open_event())
+        path = f"/v1/registrations/{made['link']}"
+        refused = await house.public.post(f"{path}/confirm", headers={"prefer": "respond-async"})
+        receipt = refused.headers["location"]
+        assert (await house.public.get(receipt)).json()["refusal"] == "not_held"
+        transfer = await house.public.post(f"{path}/transfer", json={"contact": person("Mary")["contact"]})
+        assert transfer.status_code == 200
+        assert (await house.public.get(receipt)).json()["refusal"] == "not_held"
+
+
+@pytest.mark.parametrize("frozen", [False, True])
+async def test_a_new_holder_s_receipt_stays_valid(frozen):
+    """A command that changed nothing is answered until the next transfer, whatever else changes, and also if
+    all decisions have the same timestamp."""
+    async with a_house() as house:
+        if frozen:
+            house.freeze_clock()
+        made = await registered(house, await house.open_event(holds={"ttl_s": 600}))
+        await house.public.post(f"/v1/registrations/{made['link']}/confirm")
+        mary, eve = ({"contact": person(name)["contact"]} for name in ("Mary", "Eve"))
+        await house.public.post(f"/v1/registrations/{made['link']}/transfer", json=mary)
+        path = f"/v1/registrations/{house.signer.link(made['registration']['id'], 2)}"
+        unchanged = await house.public.post(f"{path}/confirm", headers={"prefer": "respond-async"})
+        receipt = unchanged.headers["location"]
+        assert (await house.public.get(receipt)).status_code == 200
+        move = {"seat": made["registration"]["seats"][0]["number"], "category": "vip"}
+        assert (await house.public.post(f"{path}/move", json=move)).status_code == 200
+        assert (await house.public.get(receipt)).status_code == 200
+        assert (await house.public.post(f"{path}/transfer", json=eve)).status_code == 200
+        assert (await house.public.get(receipt)).status_code == 410
 
 
 async def test_an_old_receipt_shows_a_new_holder_s_registration_to_nobody():

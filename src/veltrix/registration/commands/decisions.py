@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from veltrix.domain import limits
 from veltrix.domain.credentials import Receipt
 from veltrix.domain.identifiers import REGISTRATION
-from veltrix.domain.outcomes import Decision, Refusal
+from veltrix.domain.outcomes import Decision, Outcome, Refusal
+from veltrix.domain.registration import Registration
 from veltrix.registration.bodies.events import EventOut
 from veltrix.registration.bodies.responses import Changed, CheckedIn, Erased, Registered
 from veltrix.registration.commands.core import Core
@@ -87,7 +89,7 @@ class Decisions:
         settled = await core.gateway.first_decision(receipt.command, fingerprint)
         if settled is not None:
             settled.replayed = receipt.offset not in (settled.decision.offset, OFFSET_UNKNOWN)
-            if settled.own is None:
+            if settled.own is None and settled.decision.outcome is Outcome.ACCEPTED:
                 await self._check_holder(settled.decision)
             return settled
         if receipt.offset < core.gateway.progress[receipt.partition].next_offset:
@@ -103,8 +105,25 @@ class Decisions:
         if not decision.subject.startswith(REGISTRATION):
             return
         core = self._core
-        found = await core.ports.queries.registration(decision.subject)
+        registration = await core.ports.queries.registration(decision.subject)
+        if registration is None or registration.holder == 1:
+            return
         # A decision in the future followed a wrong clock, and its time says nothing about the order.
         before_ms = 0 if decision.log_time_ms > core.ports.clock.now_ms() else decision.log_time_ms
-        if found is not None and found.holder > 1 and found.changed_ms >= before_ms:
+        if registration.changed_ms >= before_ms and not await self._had_same_holder(registration, decision):
             raise Problem("link_replaced")
+
+    async def _had_same_holder(self, registration: Registration, decision: Decision) -> bool:
+        """Whether the ledger shows that the present holder already had the registration at this decision.
+        Compares offsets, because several decisions can have the same timestamp."""
+        queries, after = self._core.ports.queries, -1
+        while after < decision.offset:
+            page = await queries.history(registration.event, registration.person, after, limits.PAGE_MAX_ROWS)
+            if not page:
+                break
+            for earlier, answer in page:
+                state = answer.fact.registration if answer and earlier.offset < decision.offset else None
+                if state is not None and (state.id, state.holder) == (registration.id, registration.holder):
+                    return True
+            after = page[-1][0].offset
+        return False
