@@ -104,3 +104,15 @@ async def test_a_reminder_to_pay_is_only_shown_while_something_is_due(paid):
         else:
             await house.organizer.post(f"/v1/events/{event}/cancel")
         assert "payment_due" not in [each.get("notice") for each in await history(house, made)]
+
+
+async def test_facts_of_one_millisecond_keep_their_order():
+    """The history follows the order of the decisions where timestamps are equal."""
+    async with a_house() as house:
+        house.freeze_clock()
+        made = (await house.register(await house.open_event())).json()
+        assert (await house.public.post(f"/v1/registrations/{made['link']}/cancel")).status_code == 200
+        await mail(house)
+        entries = await history(house, made["registration"]["id"])
+        kinds = [entry["kind"] for entry in entries if entry["kind"] != "mail"]
+        assert kinds == ["registration.confirmed", "registration.cancelled"]

@@ -129,8 +129,9 @@ class HistoryOperations:
             organizer, limits.HISTORY_MAX_ROWS, about=registration.id
         )
         notes = await self._core.notes.changes(organizer, registration.id)
+        # The sort is stable: entries with the same timestamp must already be in order, the newest first.
         found = [
-            *await self._of_facts(facts, {each.value.decision: each.value for each in changes}),
+            *reversed(await self._of_facts(facts, {each.value.decision: each.value for each in changes})),
             *_of_changes(changes, facts),
             *_check_ins(registration, changes),
             *(_of_mail(each) for each in deliveries if not _is_needless(each, registration, event)),
