@@ -195,6 +195,21 @@ async def test_a_message_moves_with_its_event(monkeypatch):
         assert len(office.told()) == 1
 
 
+async def test_a_cancellation_stops_only_earlier_messages(monkeypatch):
+    """A message that was scheduled after the cancellation is sent, even within the same millisecond."""
+    monkeypatch.setattr(limits, "MESSAGE_LOOK_S", 0.01)
+    async with an_office() as office:
+        await office.register("Ada")
+        office.house.freeze_clock()
+        earlier = await office.write(send={"when": "after_end", "hours": 1})
+        await office.house.organizer.post(f"/v1/events/{office.event}/cancel")
+        later = await office.write(send=NOW)
+        office.house.thaw_clock()
+        stopped = (await office.ended(earlier["message"]["id"]))["message"]
+        assert (stopped["status"], stopped["reason"]) == ("stopped", "cancelled")
+        assert (await office.ended(later["message"]["id"]))["message"]["status"] == "sent"
+
+
 async def test_a_message_whose_job_ended_says_so():
     """Somebody stopped the job, or the question whose answer chose the people was removed."""
     diet = {"version": 1, "questions": [{"key": "diet", "label": "Diet", "kind": "text"}]}

@@ -95,7 +95,8 @@ class Message(msgspec.Struct):
 
     `turn` counts how often it was scheduled, and `job` sends it. `number` is that of the admin action that
     has its text, once it is being sent. `reason` says why it was stopped, if nobody did that. `request` is a
-    hash of the first body.
+    hash of the first body. `after_cancellation`: its event was already cancelled when it was last saved; None
+    if version 0.7.0 or an older one saved it.
     """
 
     body: MessageIn
@@ -109,6 +110,7 @@ class Message(msgspec.Struct):
     ended_ms: int = 0
     people: int = 0
     reason: str = ""
+    after_cancellation: bool | None = None
 
 
 class MessageDeliveries(msgspec.Struct):

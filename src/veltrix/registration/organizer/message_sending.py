@@ -313,7 +313,10 @@ def _texts_in(content: Any) -> Iterator[str]:
 
 def _why_not(message: Message, event: Event, now_ms: int) -> str:
     """Why a message that was scheduled is not sent; empty if it is."""
-    if event.status is EventStatus.CANCELLED and event.changed_ms > message.changed_ms:
+    after_cancellation = message.after_cancellation
+    if after_cancellation is None:
+        after_cancellation = message.changed_ms >= event.changed_ms
+    if event.status is EventStatus.CANCELLED and not after_cancellation:
         return "cancelled"
     send = message.body.send
     too_late = send is not None and send.when is When.BEFORE_START and event.spec.starts_ms() <= now_ms

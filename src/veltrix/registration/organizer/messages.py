@@ -12,7 +12,7 @@ from msgspec import Meta
 
 from veltrix.addresses import mailable_email
 from veltrix.domain import limits
-from veltrix.domain.event import Event
+from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.ports.access import Scope
 from veltrix.ports.notice_partitions import MESSAGE_PARTITION
@@ -355,7 +355,10 @@ class MessageHandlers:
         if body.send is not None:
             await self._core.rules.require_ticketing(entry.partition)
         status = MessageStatus.DRAFT if body.send is None else MessageStatus.SCHEDULED
-        message = msgspec.structs.replace(message, status=status, changed_ms=now_ms)
+        cancelled = entry.event.status is EventStatus.CANCELLED
+        message = msgspec.structs.replace(
+            message, status=status, changed_ms=now_ms, after_cancellation=cancelled
+        )
         return await self._sender.scheduled(call.organizer_key, message_id, message, entry.event)
 
     def _require(self, event: Event, texts: Texts, to: Group, *more: FaultAt) -> None:
