@@ -10,6 +10,7 @@ import pytest
 
 from tests.docs import pages
 from tests.project import rules
+from veltrix import __version__
 
 _LINK = re.compile(r"(?<!!)\[(?:[^\]\[]|\[[^\]]*\])*\]\(([^)\s]+)\)")
 # A path in backticks that begins with one of the repository's own folders.
@@ -56,6 +57,15 @@ def test_named_files_exist(page):
 def test_no_package_registry_is_named(page):
     """Where packages come from is the reader's business: no document names a registry's host."""
     assert list(rules.registry_findings(pages.read(page))) == []
+
+
+def test_updating_has_a_section_for_every_earlier_release():
+    """The release notes are emptied after a release, so its steps need a lasting place that they link to."""
+    releases = {folder.name for folder in (pages.ROOT / "tests" / "released").glob("*.*.*/")}
+    sections = set(re.findall(r"^## From (\S+)$", pages.read(pages.DOCS / "updating.md"), re.MULTILINE))
+    assert "0.3.0" in releases
+    assert releases - sections <= {__version__}
+    assert "(updating.md)" in pages.read(pages.DOCS / "new.md")
 
 
 def test_every_page_is_reachable_from_the_readme():

@@ -69,13 +69,14 @@ def test_the_page_works_as_it_is_printed(tmp_path, engine_tools):
         home = system / "root"
         wheel = build_wheel(ROOT, home)
         name, setup, *others = commands("server.md", wheel.name)
+        update, go_back = commands("updating.md", wheel.name)
         install(system, name + setup)
         authority(system, engine_tools)
         shutil.copy(HERE / "mailbox.py", home)
         shutil.copy(HERE / "nano.py", system / "usr" / "local" / "bin" / "nano")  # what a reader types
         (system / "usr" / "local" / "bin" / "nano").chmod(0o755)
         (system / "etc" / "hosts").write_text("127.0.0.1 localhost tickets.example.org mail.example.org\n")
-        said = start(system, "\n".join([BEFORE, *others, AFTERWARDS]))
+        said = start(system, "\n".join([BEFORE, *others, update, go_back, AFTERWARDS]))
     assert "is fit for production" in said
     assert said.count("The deployment works") == 1
     assert re.search(r"https://tickets\.example\.org/console/sign-in/\w+", said)
