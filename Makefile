@@ -142,13 +142,13 @@ simulate: $(DEV) ## run the simulator with new seeds (MINUTES=10, JOBS=2); failu
 	@$(BIN)/veltrix simulate soak --minutes $(or $(MINUTES),10) --jobs $(or $(JOBS),2)
 
 mutants: $(DEV) ## plant every known bug, one at a time, and check that the simulator finds it (JOBS=2)
-	@$(BIN)/python -m tests.simulator.mutants --jobs $(or $(JOBS),2)
+	@$(BIN)/python -m tests.support.simulator.mutants --jobs $(or $(JOBS),2)
 
 released: engines ## write tests/released/NAME: what this version offers and stores (NAME=0.7.0)
-	@$(BIN)/python -m tests.released.write $(or $(NAME),$(error NAME is missing: make released NAME=0.7.0))
+	@$(BIN)/python -m tests.support.released.write $(or $(NAME),$(error NAME is missing: make released NAME=0.7.0))
 
 pictures: $(DEV) ## take the pictures in the README again, with Chromium (after changes of the pages)
-	@$(BIN)/python -m tests.filling.pictures
+	@$(BIN)/python -m tests.support.filling.pictures
 
 format: $(DEV) ## format the code
 	$(BIN)/ruff check --fix-only --quiet $(SOURCES)

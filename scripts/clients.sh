@@ -1,7 +1,7 @@
 #!/bin/sh
-# Puts what makes clients of the API within reach of tests/clients: generators for Python and TypeScript, event
+# Puts what makes clients of the API within reach of tests/support/clients: generators for Python and TypeScript, event
 # stream clients, and the linters of API descriptions and pages. They go below .engines/clients, with a Node.js of their own;
-# nothing is installed on the system. Their versions are locked in tests/clients.
+# nothing is installed on the system. Their versions are locked in tests/support/clients.
 #
 #   VELTRIX_REQUIRE_ENGINES=1      it is an error if they cannot be had (otherwise their tests are skipped)
 #
@@ -9,7 +9,7 @@
 set -eu
 
 cd "$(dirname "$0")/.."
-locks=$(pwd -P)/tests/clients
+locks=$(pwd -P)/tests/support/clients
 python=$(pwd -P)/.venv/bin/python
 mkdir -p .engines
 engines=$(cd .engines && pwd -P)

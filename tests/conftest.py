@@ -10,7 +10,6 @@ from pathlib import Path
 import pytest
 from hypothesis import HealthCheck, settings
 
-from tests.goldens import Goldens
 from veltrix.observability import logging as logs
 
 # "ci" looks at the same examples each time: the gate must not say yes and no to one commit. "full" (--full)
@@ -28,12 +27,15 @@ settings.register_profile(
 PROFILE = os.environ.get("HYPOTHESIS_PROFILE", "ci")
 settings.load_profile(PROFILE)
 
+pytest.register_assert_rewrite("tests.support")
 pytest_plugins = [
-    "tests.engines",
-    "tests.shared_engines",
-    "tests.platforms",
-    "tests.notification.stores",
-    "tests.registration.browser",
+    "tests.support.engines",
+    "tests.support.shared_engines",
+    "tests.support.fixtures",
+    "tests.support.goldens",
+    "tests.support.platforms",
+    "tests.support.notification.stores",
+    "tests.support.browser",
 ]
 
 TESTS = Path(__file__).parent
@@ -63,12 +65,6 @@ def pytest_configure(config: pytest.Config) -> None:
     """Has Hypothesis look longer where long searches run in full."""
     if config.getoption("--full") and PROFILE == "ci":
         settings.load_profile("full")
-
-
-@pytest.fixture
-def goldens(request: pytest.FixtureRequest) -> Goldens:
-    """The golden files."""
-    return Goldens(regenerate=bool(request.config.getoption("--regenerate")))
 
 
 @pytest.fixture(autouse=True)

@@ -8,8 +8,8 @@ from contextlib import suppress
 
 import pytest
 
-from tests.domain.partition import event_spec
-from tests.processing.bench import Bench
+from tests.support.domain.partition import event_spec
+from tests.support.processing.bench import Bench
 from veltrix.adapters.memory import MemoryLedger
 from veltrix.ops import audit as audits
 from veltrix.ops.audit import audit

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.domain.partition import event_spec
+from tests.support.domain.partition import event_spec
 from veltrix.domain.event import instant_ms
 from veltrix.formats import amount, language_of, minute, money, span, zone_label
 

@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-import json
 from itertools import combinations
-from pathlib import Path
 
 import pytest
 
+from tests.support.names import EXAMPLES
 from veltrix.names import by_last_name, folded, same, search_words, sounding
-
-EXAMPLES = json.loads(Path(__file__).with_name("names.json").read_text("utf-8"))
 
 
 @pytest.mark.parametrize("names", EXAMPLES["same"], ids=lambda names: names[0])

@@ -2,7 +2,7 @@
 
 `folded` ignores what keyboards and countries write differently: case, accents, quotes, dashes. `sounding`
 also ignores spellings that are mixed up when somebody says a name: Müller and Mueller, Schmitt and Schmidt.
-The door's `console/assets/names.js` does the same; `tests/names.json` has examples for both.
+The door's `console/assets/names.js` does the same; `tests/support/names.json` has examples for both.
 """
 
 from __future__ import annotations

@@ -12,8 +12,8 @@ from schemathesis.generation.feedback import FeedbackSources
 from schemathesis.pytest._test_builder import build_operation_test
 from schemathesis.specs.openapi import checks
 
-from tests.api.conftest import Server
-from tests.registration.house import House
+from tests.support.api.server import Server, serving
+from tests.support.house import House
 from veltrix.adapters.memory import MemoryMembers
 from veltrix.console.service import console_of
 
@@ -66,6 +66,13 @@ OPERATIONS = {
 }
 PUBLIC = [name for name, operation in OPERATIONS.items() if operation.get("security") != [{"organizer": []}]]
 _turns = itertools.count()
+
+
+@pytest.fixture(scope="module")
+def server():
+    """The house, for the tests of this file. Its thread would take time from all later ones."""
+    with serving() as running:
+        yield running
 
 
 @pytest.fixture(scope="module")

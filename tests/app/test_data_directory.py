@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.released.stored import RELEASES, Release
+from tests.support.released.stored import RELEASES, Release
 from veltrix.app.data_directory import DataDirectory, Moved, Restoring
 from veltrix.cli.failures import no_data
 from veltrix.cli.stores import store_exists

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from tests.e2e.running import small_disk
+from tests.support.e2e.running import small_disk
 from veltrix.app.disk_check import DiskCheck
 
 

@@ -11,10 +11,10 @@ from typing import Any
 import httpx
 import pytest
 
-from tests.domain.partition import event_spec
-from tests.filling.served import EVERYTHING, config_of, new_key, served
-from tests.processing.bench import Bench
-from tests.registration.house import EVENT, person, strong_key
+from tests.support.domain.partition import event_spec
+from tests.support.filling.served import EVERYTHING, config_of, new_key, served
+from tests.support.house import EVENT, person, strong_key
+from tests.support.processing.bench import Bench
 from veltrix.app.log_check import LogCheck
 from veltrix.ports.errors import Mismatch, PortError, Unavailable
 from veltrix.ports.log import LogIdentity

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.notification.mail_server import MailServer, certificate, serving
+from tests.support.notification.mail_server import MailServer, certificate, serving
 from veltrix.app.service_settings import channel_of, registration_settings
 from veltrix.config import Config, ConfigError, load
 from veltrix.observability.metrics import Metrics

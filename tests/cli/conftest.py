@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 import pytest
 
-from tests.cli.console import environment
+from tests.support.cli.console import environment
 from veltrix.cli import app
 
 

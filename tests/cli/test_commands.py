@@ -11,7 +11,7 @@ import pytest
 from typer.main import get_command
 from typer.testing import CliRunner
 
-from tests.cli.console import environment, veltrix
+from tests.support.cli.console import environment, veltrix
 from veltrix import __version__
 from veltrix.cli.app import app
 from veltrix.cli.exit_codes import MEANINGS

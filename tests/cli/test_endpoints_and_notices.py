@@ -7,7 +7,7 @@ import json
 
 import pytest
 
-from tests.registration.test_notices import a_notice
+from tests.support.messaging.notices import a_notice
 from veltrix.adapters.sql.notification_settings import SqlNotificationSettings
 from veltrix.adapters.sqlite import OutreachFile, SqliteNotices
 from veltrix.cli.exit_codes import ExitCode

@@ -7,7 +7,7 @@ from datetime import datetime
 
 from typer.main import get_command
 
-from tests.docs.test_commands import unknown
+from tests.support.docs.commands import unknown
 from veltrix.cli.app import app, with_commands
 from veltrix.cli.help import EXAMPLES, GROUPS
 

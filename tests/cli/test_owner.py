@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from tests.cli.console import veltrix
+from tests.support.cli.console import veltrix
 from veltrix.cli.owner import hand_over
 from veltrix.config import load
 

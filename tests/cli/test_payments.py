@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 
-from tests.e2e.running import Platform, key_of, person
+from tests.support.e2e.running import Platform, key_of, person
 
 
 async def test_payments_are_compared(shared_platform: Platform) -> None:

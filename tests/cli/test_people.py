@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import json
 
-from tests.e2e.running import Platform, key_of, person, veltrix
-from tests.registration.test_invoices import SELLER, TAXED
+from tests.support.e2e.running import Platform, key_of, person, veltrix
+from tests.support.invoices.business import SELLER, TAXED
 
 
 async def test_a_person_is_shown_and_forgotten(shared_platform: Platform) -> None:

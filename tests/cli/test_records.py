@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.domain.partition import Partition, event_spec
+from tests.support.domain.partition import Partition, event_spec
 from veltrix.adapters.sqlite import DataDirectoryLock, SqliteLedger, SqliteLog
 from veltrix.ports.ledger import Term
 from veltrix.ports.log import Record

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.cli.console import veltrix
+from tests.support.cli.console import veltrix
 from veltrix.lab.cluster.plan import Profile, make_plan
 
 

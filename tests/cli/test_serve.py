@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cli.console import environment, veltrix
+from tests.support.cli.console import environment, veltrix
 
 TIMEOUT_S = 60
 

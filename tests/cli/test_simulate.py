@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from tests.cli.console import veltrix
+from tests.support.cli.console import veltrix
 
 
 def test_exploring_says_what_was_reached(tmp_path):

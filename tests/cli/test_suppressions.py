@@ -6,8 +6,8 @@ import sys
 
 import pytest
 
-from tests.notification.stage import event_spec
-from tests.registration.test_bounce_parser import dsn, failed
+from tests.support.messaging.bounces import dsn, failed
+from tests.support.notification.stage import event_spec
 from veltrix.adapters.master_key import create_master_key, derive, read_master_key
 from veltrix.adapters.sql.notification_settings import SqlNotificationSettings
 from veltrix.adapters.sqlite import (

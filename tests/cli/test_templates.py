@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-from tests.e2e.running import Platform, until
+from tests.support.e2e.running import Platform, until
 
 
 async def test_a_text_is_saved_looked_at_tried_and_removed(shared_platform: Platform, tmp_path: Path) -> None:

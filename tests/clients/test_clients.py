@@ -15,11 +15,12 @@ from pathlib import Path
 import httpx
 import pytest
 
-from tests.api.conftest import Server, server  # noqa: F401 - a fixture
-from tests.engines import unavailable
+from tests.support.api.server import Server, serving
+from tests.support.engines import unavailable
+from tests.support.paths import SUPPORT
 from veltrix.lab.cluster.tools import CHECKOUT, EngineMissing, Tools
 
-FLOWS = Path(__file__).parent / "flows"
+FLOWS = SUPPORT / "clients" / "flows"
 SPECTRAL = "extends: ['spectral:oas']\n"
 GENERATOR_JAR = "import openapi_generator_cli as cli; print(cli.__path__[0] + '/openapi-generator.jar')"
 # Without tests and pages, which take most of the time and are not used.
@@ -69,8 +70,15 @@ class Workshop:
         return str(shutil.copy(FLOWS / name, self.directory / name))
 
 
+@pytest.fixture(scope="module")
+def server():
+    """The house, for the tests of this file. Its thread would take time from all later ones."""
+    with serving() as running:
+        yield running
+
+
 @pytest.fixture
-def workshop(tmp_path: Path, server: Server) -> Workshop:  # noqa: F811 - the fixture
+def workshop(tmp_path: Path, server: Server) -> Workshop:
     """A place to make a client of the server in."""
     script = ["sh", str(CHECKOUT / "scripts/clients.sh"), "--where"]
     tools = Path(subprocess.run(script, check=True, capture_output=True, text=True).stdout.strip())
@@ -81,7 +89,7 @@ def workshop(tmp_path: Path, server: Server) -> Workshop:  # noqa: F811 - the fi
     return made
 
 
-def test_openapi_python_client(workshop, server):  # noqa: F811 - the fixture
+def test_openapi_python_client(workshop, server):
     """The generated client makes, changes and opens an event, registers, lists, imports and cancels."""
     command = ("-m", "openapi_python_client", "generate", "--path", "openapi.json", "--meta", "none")
     said = workshop.run(workshop.python, *command, "--output-path", "generated")
@@ -89,7 +97,7 @@ def test_openapi_python_client(workshop, server):  # noqa: F811 - the fixture
     workshop.run(workshop.python, workshop.take("openapi_python_client.py"), server.url, server.key)
 
 
-def test_openapi_generator(workshop, server, engine_tools: Tools):  # noqa: F811 - the fixture
+def test_openapi_generator(workshop, server, engine_tools: Tools):
     """The Python client that openapi-generator makes does the same."""
     try:
         java = engine_tools.kafka()[0]
@@ -104,7 +112,7 @@ def test_openapi_generator(workshop, server, engine_tools: Tools):  # noqa: F811
     workshop.run(workshop.python, workshop.take("openapi_generator.py"), server.url, server.key)
 
 
-def test_openapi_typescript(workshop, server):  # noqa: F811 - the fixture
+def test_openapi_typescript(workshop, server):
     """With the generated types the same flow compiles strictly, and works through openapi-fetch."""
     workshop.run_node("openapi-typescript/bin/cli.js", "openapi.json", "-o", "generated.d.ts")
     workshop.take("openapi_fetch.ts")
@@ -114,7 +122,7 @@ def test_openapi_typescript(workshop, server):  # noqa: F811 - the fixture
 
 
 @pytest.mark.parametrize("name", ["first_event.py", "first_event.mjs"])
-def test_the_first_event_of_a_stream_has_data(workshop, server, name):  # noqa: F811 - the fixture
+def test_the_first_event_of_a_stream_has_data(workshop, server, name):
     """httpx-sse and eventsource yield the seats as the first event, and nothing before."""
     program = workshop.python if name.endswith("py") else workshop.node
     url = f"{server.url}/v1/events/{server.event}/seats/stream"

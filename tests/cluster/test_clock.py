@@ -9,8 +9,8 @@ from pathlib import Path
 import httpx
 import pytest
 
-from tests.cluster.running import START_TIMEOUT_S, Cluster, Process, open_event, register, sound
-from tests.e2e.running import wrong_clock
+from tests.support.cluster.running import START_TIMEOUT_S, Cluster, Process, open_event, register, sound
+from tests.support.e2e.running import wrong_clock
 
 DAY_S = 24 * 3600
 

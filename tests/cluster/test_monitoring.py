@@ -17,10 +17,10 @@ from typing import Any
 import httpx
 import pytest
 
-from tests.cluster.conftest import Console
-from tests.e2e.running import EVENT, key_of, person
-from tests.engines import answers_http, unavailable
-from tests.observability.asking import Prometheus, until
+from tests.support.cluster.console import Console
+from tests.support.e2e.running import EVENT, key_of, person
+from tests.support.engines import answers_http, unavailable
+from tests.support.observability.asking import Prometheus, until
 from veltrix.lab.cluster.monitoring import SCRAPE_S, WATCHERS, grafana_command
 from veltrix.lab.cluster.tools import EngineMissing, Tools
 from veltrix.observability import catalogue

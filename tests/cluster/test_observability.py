@@ -12,10 +12,10 @@ from typing import Any
 import httpx
 import pytest
 
-from tests.cluster.conftest import COMMAND_S, Console
-from tests.e2e.running import EVENT, key_of, person
-from tests.observability.asking import until
-from tests.observability.collector import collecting
+from tests.support.cluster.console import COMMAND_S, Console
+from tests.support.e2e.running import EVENT, key_of, person
+from tests.support.observability.asking import until
+from tests.support.observability.collector import collecting
 
 REQUEST = "POST /v1/events/{event}/registrations"
 WHERE = {

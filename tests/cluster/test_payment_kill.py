@@ -10,10 +10,10 @@ import httpx
 import psutil
 import pytest
 
-from tests.cluster.running import START_TIMEOUT_S, sound
-from tests.e2e.running import EVENT
-from tests.e2e.test_payment_kill import BACK_MINOR, LOOKS, PAYS, REFUNDS, Buyer
 from tests.payment_doubles import stripe
+from tests.support.cluster.running import START_TIMEOUT_S, sound
+from tests.support.e2e.buyers import BACK_MINOR, LOOKS, PAYS, REFUNDS, Buyer
+from tests.support.e2e.running import EVENT
 
 MOMENTS = [
     ("registration", PAYS, "before"),

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.paths import ROOT
 from veltrix.lab.cluster import kafka, launch, postgres
 from veltrix.lab.cluster.launch import Launcher
 from veltrix.lab.cluster.monitoring import deployed
@@ -12,7 +13,6 @@ from veltrix.lab.cluster.plan import ENGINES, SERVICES, Kind, Plan, Profile, fre
 from veltrix.lab.cluster.tools import EngineMissing, Tools
 
 HERE = Tools(Path("/nowhere"), system=False)
-ROOT = Path(__file__).parents[2]
 
 
 def small() -> Plan:
@@ -155,9 +155,8 @@ def test_the_newest_of_debians_versions_is_taken(tmp_path: Path, monkeypatch):
 
 def test_engines_and_dashboards_are_looked_for_in_the_checkout():
     """Programs come from `.engines` and dashboards from `deploy/`, both at the top of the checkout."""
-    checkout = Path(__file__).parents[2]
-    assert Tools.here({}).own == (checkout / ".engines").resolve()
-    assert deployed() == checkout / "deploy"
+    assert Tools.here({}).own == (ROOT / ".engines").resolve()
+    assert deployed() == ROOT / "deploy"
 
 
 def test_a_plan_knows_whether_it_is_what_is_asked_for():

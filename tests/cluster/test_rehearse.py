@@ -19,9 +19,9 @@ import httpx
 import pytest
 from confluent_kafka.admin import AdminClient
 
-from tests.cluster.conftest import COMMAND_S
-from tests.engines import unavailable
-from tests.observability.asking import until
+from tests.support.cluster.console import COMMAND_S
+from tests.support.engines import unavailable
+from tests.support.observability.asking import until
 from veltrix.app.process import run_on_fast_loop
 from veltrix.lab.cluster.local import LocalCluster
 from veltrix.lab.cluster.plan import Kind, Profile

@@ -4,13 +4,13 @@ import asyncio
 import io
 import subprocess
 import zipfile
-from pathlib import Path
 
 import httpx
 import pytest
 
-from tests.cluster.running import Cluster, open_event, sound
-from tests.e2e.running import key_of, person, until
+from tests.support.cluster.running import Cluster, open_event, sound
+from tests.support.e2e.running import key_of, person, until
+from tests.support.paths import ROOT
 
 RELEASES = {
     "0.6.0": "4818f6e2",
@@ -26,9 +26,8 @@ PEOPLE_AT_ONCE = 3
 def released(tmp_path, request):
     """The source of a release, for PYTHONPATH."""
     commit = RELEASES[request.param]
-    root = Path(__file__).parents[2]
     done = subprocess.run(
-        ["git", "archive", "--format=zip", commit, "src"], cwd=root, capture_output=True, check=False
+        ["git", "archive", "--format=zip", commit, "src"], cwd=ROOT, capture_output=True, check=False
     )
     if done.returncode:
         pytest.skip(f"the upgrade from {commit} needs a checkout with history: git fetch --unshallow")

@@ -12,10 +12,10 @@ from email import message_from_bytes
 import httpx
 import pytest
 
-from tests.cluster.running import PARTITIONS, START_TIMEOUT_S, Cluster, open_event, register, sound
-from tests.e2e.running import told, until
-from tests.notification.mail_server import MailServer, serving
-from tests.webhook.receiver import a_receiver, accept, hang
+from tests.support.cluster.running import PARTITIONS, START_TIMEOUT_S, Cluster, open_event, register, sound
+from tests.support.e2e.running import told, until
+from tests.support.notification.mail_server import MailServer, serving
+from tests.support.webhook.receiver import a_receiver, accept, hang
 
 ALL = ("registration", "processing", "notification", "ticker")
 

@@ -7,7 +7,7 @@ import time
 import psutil
 import pytest
 
-from tests.cluster.conftest import Console
+from tests.support.cluster.console import Console
 
 ENGINES = ("etcd-1", "kafka-1", "postgres-1")
 

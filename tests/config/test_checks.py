@@ -1,16 +1,15 @@
 """Settings that contradict each other, settings that are worth a second look, and the printed reference."""
 
 import re
-from pathlib import Path
 
 import pytest
 
+from tests.support.paths import ROOT
 from veltrix.config import ConfigError, load
 from veltrix.config.loading import WITH_PASSWORDS
 from veltrix.config.model import SETTINGS, is_loopback
 from veltrix.config.reference import reference
 
-ROOT = Path(__file__).parents[2]
 HOME = {"HOME": "/home/someone"}
 
 

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from tests.conformance.adapters import (
+from tests.support.conformance.adapters import (
     ACCESS,
     CHANNELS,
     CLUSTER_SETTINGS,
@@ -33,8 +33,8 @@ from tests.conformance.adapters import (
     opened,
     params,
 )
-from tests.conformance.at_providers import AtProvider
-from tests.conformance.on_simulation import ENGINE, Worlds, simulated_loop
+from tests.support.conformance.at_providers import AtProvider
+from tests.support.conformance.on_simulation import ENGINE, Worlds, simulated_loop
 from veltrix.ports.access import Access
 from veltrix.ports.channel import MailTransport
 from veltrix.ports.coordinator import Coordinator

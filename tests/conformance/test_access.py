@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.conformance.adapters import Subject
+from tests.support.conformance.adapters import Subject
 from veltrix.ports.access import Access, ApiKey, Scope
 from veltrix.ports.errors import Rejected, Unavailable
 

@@ -4,23 +4,22 @@ from __future__ import annotations
 
 import asyncio
 import json
-import string
 import tempfile
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from random import Random
 from typing import Any
 
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from tests.conformance.adapters import LEDGERS, HandClock, WholeLedger
-from tests.domain.partition import ORGANIZER, Partition, event_spec, sealed
-from tests.processing.replaying import Replay
-from tests.wire.examples import BODIES
+from tests.support.conformance.adapters import LEDGERS, HandClock, WholeLedger
+from tests.support.conformance.any_record import letters
+from tests.support.domain.partition import ORGANIZER, Partition, event_spec, sealed
+from tests.support.processing.replaying import Replay
+from tests.support.wire.examples import BODIES
 from veltrix.adapters.memory import MemoryCoordinator, MemoryFeed, MemoryLog, MemoryReplies, MemoryVault
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
@@ -41,11 +40,6 @@ from veltrix.wire import encode_command
 REAL = [name for name in LEDGERS if name != "simulated"]
 FAST = {"sqlite": {"synchronous": "OFF"}}  # these tests cut no power
 Opener = Callable[..., Awaitable[WholeLedger]]
-
-
-def letters(count: int) -> str:
-    """Letters that cannot be compressed, as an index of PostgreSQL would do with others."""
-    return "".join(Random(count).choices(string.ascii_letters, k=count))
 
 
 anything = st.one_of(

@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from tests.conformance.batches import LOG, rows
-from tests.conformance.on_postgres import (
+from tests.support.conformance.batches import LOG, rows
+from tests.support.conformance.delivery_examples import FREE, LEASE_MS, hook, mail, plan, result
+from tests.support.conformance.on_postgres import (
     emptied,
     postgres_ledger,
     postgres_notices,
     postgres_outreach,
     settings_of,
 )
-from tests.conformance.test_deliveries import FREE, LEASE_MS, hook, mail, plan, result
-from tests.conformance.test_outreach import ENDPOINT, secret, template
-from tests.conformance.test_ticketing import conference, ticketing, with_guest
-from tests.engines import PostgresServer
+from tests.support.conformance.settings_examples import ENDPOINT, secret, template
+from tests.support.conformance.ticketing_examples import conference, ticketing, with_guest
+from tests.support.engines import PostgresServer
 from veltrix.adapters.postgres.database_import import DatabaseImport
 from veltrix.adapters.postgres.roles import OWNER
 from veltrix.adapters.sql.notification_settings import SqlNotificationSettings

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.conformance.adapters import Subject
+from tests.support.conformance.adapters import Subject
 from veltrix.adapters.memory import MemoryMailbox
 from veltrix.ports.channel import Attempt, Mail, MailTransport, Sent
 

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from tests.conformance.adapters import Subject
+from tests.support.conformance.adapters import Subject
 from veltrix.adapters.memory import MemoryCluster, MemoryCoordinator
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.ports.coordinator import Coordinator

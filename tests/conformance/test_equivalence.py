@@ -13,10 +13,10 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from tests.conformance.adapters import LEDGERS, HandClock, WholeLedger
-from tests.conformance.batches import LOG, TERM, in_batches, rows
-from tests.domain.asking import Asker, any_intent, any_spec
-from tests.domain.partition import Partition
+from tests.support.conformance.adapters import LEDGERS, HandClock, WholeLedger
+from tests.support.conformance.batches import LOG, TERM, in_batches, rows
+from tests.support.domain.asking import Asker, any_intent, any_spec
+from tests.support.domain.partition import Partition
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, AdoptRules, CreateEvent, Envelope, OpenEvent
 from veltrix.domain.decider import NEWEST_RULES

@@ -15,11 +15,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.conformance import etcd_member
-from tests.conformance.etcd_cluster import EtcdCluster, etcd_cluster
-from tests.conformance.on_etcd import settings_in
-from tests.conformance.relay import relay
-from tests.engines import unavailable
+from tests.support.conformance import etcd_member
+from tests.support.conformance.etcd_cluster import EtcdCluster, etcd_cluster
+from tests.support.conformance.on_etcd import settings_in
+from tests.support.conformance.relay import relay
+from tests.support.engines import unavailable
 from veltrix.adapters.etcd import EtcdClient, EtcdCoordinator, EtcdSettings
 from veltrix.adapters.etcd.client import Listing
 from veltrix.adapters.etcd.inspection import owned_resources

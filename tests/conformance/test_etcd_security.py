@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.conformance.certificates import Authority
-from tests.conformance.etcd_cluster import EtcdCluster, etcd_cluster
-from tests.engines import unavailable
+from tests.support.conformance.certificates import Authority
+from tests.support.conformance.etcd_cluster import EtcdCluster, etcd_cluster
+from tests.support.engines import unavailable
 from veltrix.adapters.etcd import EtcdClient, EtcdCoordinator, EtcdSettings
 from veltrix.lab.cluster.tools import EngineMissing, Tools
 from veltrix.ports.errors import Mismatch, PortError, Unavailable

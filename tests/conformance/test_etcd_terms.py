@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from tests.conformance.etcd_cluster import etcd_cluster
-from tests.conformance.on_etcd import settings_in
+from tests.support.conformance.etcd_cluster import etcd_cluster
+from tests.support.conformance.on_etcd import settings_in
 from veltrix.adapters.etcd import (
     EtcdClient,
     EtcdCoordinator,

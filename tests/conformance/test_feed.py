@@ -4,27 +4,10 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
-from typing import Any
 
+from tests.support.conformance.feed_examples import Listener, fact, reply, take
 from veltrix.adapters.memory import MemoryFeed, MemoryReplies
-from veltrix.domain.facts import Fact, FactKind, NumberedFact
-from veltrix.domain.outcomes import Decision, Outcome
-from veltrix.ports.feed import Feed, Published, Replies, Reply
-
-
-def fact(seq: int) -> NumberedFact:
-    """A fact of a sequence number."""
-    return NumberedFact(0, seq, seq, f"cmd_{seq}", 0, "", Fact(FactKind.PERSON_ERASED, "evt", "org"))
-
-
-def reply(offset: int) -> Reply:
-    """A reply about an offset."""
-    return Reply(Decision(0, offset, Outcome.ACCEPTED, 0, 1), None)
-
-
-async def take(batches: Any, count: int) -> list[Published]:
-    """The next so many batches."""
-    return [await anext(batches) for _ in range(count)]
+from veltrix.ports.feed import Feed, Replies, Reply
 
 
 async def test_subscribers_get_what_is_published_from_now_on(feed: Feed):
@@ -99,26 +82,6 @@ async def test_a_dropped_subscriber_costs_nothing_more(feed: Feed):
     del gone
     await feed.publish(0, [fact(1)], 1)
     assert len(await take(there, 1)) == 1
-
-
-class Listener:
-    """Collects replies, and says when so many have come."""
-
-    def __init__(self) -> None:
-        self.got: list[Reply] = []
-        self._more = asyncio.Event()
-
-    def __call__(self, replies: Sequence[Reply]) -> None:
-        self.got += replies
-        self._more.set()
-
-    async def has(self, count: int) -> list[Reply]:
-        """What has come, once it is that much."""
-        async with asyncio.timeout(10):
-            while len(self.got) < count:
-                self._more.clear()
-                await self._more.wait()
-        return self.got
 
 
 async def test_replies_reach_who_listens_at_the_address(replies: Replies):

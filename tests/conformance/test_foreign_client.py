@@ -10,12 +10,12 @@ from typing import Any
 import pytest
 from confluent_kafka import Message, Producer
 
-from tests.conformance.batches import CommandGateway
-from tests.conformance.on_kafka import prepared
-from tests.conformance.on_postgres import postgres_ledger
-from tests.conformance.test_any_record import letters
-from tests.domain.partition import event_spec
-from tests.processing.replaying import Replay
+from tests.support.conformance.any_record import letters
+from tests.support.conformance.batches import CommandGateway
+from tests.support.conformance.on_kafka import prepared
+from tests.support.conformance.on_postgres import postgres_ledger
+from tests.support.domain.partition import event_spec
+from tests.support.processing.replaying import Replay
 from veltrix.adapters.kafka import KafkaFeed, KafkaLog, KafkaReplies, KafkaSettings
 from veltrix.adapters.kafka.settings import MESSAGE_MAX_BYTES
 from veltrix.adapters.memory import MemoryCoordinator, MemoryVault

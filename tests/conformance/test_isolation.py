@@ -8,30 +8,23 @@ import signal
 import sys
 import tempfile
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
 
-from tests.conformance import tasks
+from tests.support.conformance import tasks
+from tests.support.conformance.isolation_examples import LIMITS, content
+from tests.support.paths import ROOT
 from veltrix.adapters.isolation import Processes
 from veltrix.adapters.memory import MemoryIsolation
-from veltrix.ports.isolation import Limit, Limits, TaskFailed
+from veltrix.ports.isolation import Limit, TaskFailed
 
-LIMITS = Limits(memory_bytes=256 * 1024**2, file_bytes=8 * 1024**2, cpu_s=20, total_s=60)
-ROOT = Path(__file__).parents[2]
 PARENT = """
 import asyncio, sys
-from tests.conformance import tasks
-from tests.conformance.test_isolation import LIMITS, content
+from tests.support.conformance import tasks
+from tests.support.conformance.isolation_examples import LIMITS, content
 from veltrix.adapters.isolation import Processes
 asyncio.run(Processes(1).run(tasks.wait, content(sys.argv[1].encode()), LIMITS))
 """
-
-
-async def content(*chunks):
-    """Chunks as they are sent."""
-    for chunk in chunks:
-        yield chunk
 
 
 @pytest.fixture(autouse=True)

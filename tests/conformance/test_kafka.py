@@ -13,10 +13,10 @@ import pytest
 from confluent_kafka import Consumer, KafkaError, TopicPartition
 from confluent_kafka.admin import AdminClient
 
-from tests.conformance.on_kafka import kafka_replies, prepared, settings_for
-from tests.conformance.test_feed import Listener, fact, reply, take
-from tests.conformance.test_log import records, values
-from tests.kafka.mock_brokers import end_for_good
+from tests.support.conformance.feed_examples import Listener, fact, reply, take
+from tests.support.conformance.log_examples import records, values
+from tests.support.conformance.on_kafka import kafka_replies, prepared, settings_for
+from tests.support.kafka.mock_brokers import end_for_good
 from veltrix.adapters.kafka import (
     KafkaFeed,
     KafkaLog,

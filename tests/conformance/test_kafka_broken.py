@@ -27,8 +27,8 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
-from tests.conformance.on_kafka import prepared, settings_for
-from tests.engines import Running, directory_for, free_port, listens, running, unavailable
+from tests.support.conformance.on_kafka import prepared, settings_for
+from tests.support.engines import Running, directory_for, free_port, listens, running, unavailable
 from veltrix.adapters.kafka import KafkaLog, KafkaSettings, inspect_topics, prepare_topics
 from veltrix.lab.cluster import kafka
 from veltrix.lab.cluster.tools import EngineMissing, Tools

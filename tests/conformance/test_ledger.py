@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import replace
-from typing import Any
 
 import pytest
 
-from tests.conformance.adapters import HandClock, Subject, WholeLedger
-from tests.conformance.batches import LOG, TERM, CommandGateway, by_hand, gateway, rows
-from tests.domain.partition import ORGANIZER, category, event_spec, sealed, with_capacity
+from tests.support.conformance.adapters import HandClock, Subject, WholeLedger
+from tests.support.conformance.batches import LOG, TERM, CommandGateway, by_hand, gateway, rows
+from tests.support.conformance.ledger_examples import decision
+from tests.support.domain.partition import ORGANIZER, category, event_spec, sealed, with_capacity
 from veltrix.domain.commands import (
     Actor,
     AdoptRules,
@@ -35,7 +35,7 @@ from veltrix.domain.decider import REMINDING_RULES
 from veltrix.domain.event import Holds, OnlinePayment, PaymentTerms, PoolSpec, Waitlist
 from veltrix.domain.facts import FactKind
 from veltrix.domain.identifiers import first_offset, split_arrival
-from veltrix.domain.outcomes import Decision, Outcome
+from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import RegistrationStatus
 from veltrix.domain.rules.version_7 import VERSION_7
 from veltrix.domain.state import Needs, Person
@@ -45,12 +45,6 @@ from veltrix.ports.log import LogIdentity
 from veltrix.ports.queries import Filter
 
 FAR_MS = 10**15
-
-
-def decision(at: CommandGateway, ahead: int = 0, **fields: Any) -> Decision:
-    """A decision at the next offset, or one ahead of it."""
-    offset = at.state.next_offset + ahead
-    return Decision(at.partition, offset, Outcome.ACCEPTED, at.state.log_time_ms, 1, **fields)
 
 
 async def test_a_new_partition_starts_at_the_beginning(ledger: Subject[WholeLedger]):

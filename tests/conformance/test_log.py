@@ -7,21 +7,11 @@ import time
 
 import pytest
 
-from tests.conformance.adapters import HandClock, Subject
+from tests.support.conformance.adapters import HandClock, Subject
+from tests.support.conformance.log_examples import records, values
 from veltrix.domain import limits
 from veltrix.ports.errors import LogBehind, Mismatch, Rejected, Unavailable
 from veltrix.ports.log import Log, Record
-
-
-def records(count: int, start: int = 0) -> list[Record]:
-    """Records that can be told apart."""
-    return [Record(b"record %d" % number, f"trace-{number}", "me") for number in range(start, start + count)]
-
-
-async def values(log: Log, partition: int = 0, offset: int = 0) -> list[bytes]:
-    """All values from an offset on."""
-    found = await log.read(partition, offset, 10_000, 0)
-    return [record.value for record in found]
 
 
 async def test_records_come_back_as_they_were_appended(log: Subject[Log], clock: HandClock):

@@ -19,7 +19,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from tests.conformance.adapters import DELIVERIES, HandClock, WholeNotices
+from tests.support.conformance.adapters import DELIVERIES, HandClock, WholeNotices
 from veltrix.domain import targets
 from veltrix.domain.identifiers import notice_id
 from veltrix.domain.targets import Target, TargetState

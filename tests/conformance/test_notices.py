@@ -7,14 +7,12 @@ from dataclasses import replace
 
 import pytest
 
-from tests.conformance.adapters import Subject
-from veltrix.domain.identifiers import notice_id
-from veltrix.ports.channel import Sent
+from tests.support.conformance.adapters import Subject
+from tests.support.conformance.notice_examples import LEASE_MS, notice, plan, result
 from veltrix.ports.errors import Fenced, Unavailable
 from veltrix.ports.notices import (
     HELD,
     URGENT,
-    Claimed,
     FanOut,
     Notice,
     Notices,
@@ -23,43 +21,7 @@ from veltrix.ports.notices import (
     Result,
 )
 
-LEASE_MS = 60_000
 EMPTY = dict.fromkeys(NoticeStatus, 0)
-OUTCOMES = {
-    NoticeStatus.ACCEPTED: Sent.ACCEPTED,
-    NoticeStatus.PENDING: Sent.NOT_SENT,
-    NoticeStatus.UNKNOWN: Sent.UNKNOWN,
-}
-
-
-def notice(seq: int, recipient: str = "anna", created_ms: int = 100, event: str = "evt") -> Notice:
-    """The notice of a fact to somebody."""
-    return Notice(
-        notice_id(0, seq, recipient, "email"),
-        "org",
-        event,
-        0,
-        seq,
-        "registration.confirmed",
-        f"reg_{recipient}",
-        recipient,
-        "email",
-        "key",
-        created_ms,
-        "trace",
-    )
-
-
-def result(claimed: Claimed, status: NoticeStatus, next_ms: int | None = None, detail: str = "") -> Result:
-    """How an attempt ended."""
-    outcome = OUTCOMES.get(status, Sent.REFUSED)
-    return Result(claimed.notice.id, claimed.fence, status, detail, 500, next_ms, outcome)
-
-
-async def plan(store: Notices, *notices: Notice) -> None:
-    """Record these as what the next fact leads to."""
-    at = await store.position(0)
-    await store.record(0, at, at + 1, Planned(list(notices)))
 
 
 async def status_of(store: Notices, one: Notice) -> tuple[NoticeStatus, int, str]:

@@ -7,45 +7,19 @@ from dataclasses import replace
 
 import pytest
 
-from tests.conformance.adapters import Subject
+from tests.support.conformance.adapters import Subject
+from tests.support.conformance.settings_examples import ENDPOINT, secret, template
 from veltrix.domain import limits
 from veltrix.ports.admin_actions import AdminAction, AdminActionKind
 from veltrix.ports.errors import Rejected, Unavailable
 from veltrix.ports.notices import NoticeStatus, Wanted
 from veltrix.ports.notification_settings import (
     Endpoint,
-    NoticeTemplate,
     NotificationSettingsStore,
-    OnUnknown,
     Reason,
     Scheme,
-    SigningSecret,
     Suppression,
 )
-
-ENDPOINT = Endpoint(
-    "ep_1",
-    "org",
-    "https://example.org/hook",
-    frozenset({"registration.confirmed", "event.cancelled"}),
-    True,
-    OnUnknown.HOLD,
-    "the box office",
-    True,
-    100,
-    200,
-    2.5,
-)
-
-
-def secret(name: str, created_ms: int, scheme: Scheme = Scheme.V1, endpoint: str = "ep_1") -> SigningSecret:
-    """A sealed secret."""
-    return SigningSecret(name, endpoint, scheme, b"\x01" + name.encode(), created_ms)
-
-
-def template(version: int, locale: str = "en", kind: str = "confirmed") -> NoticeTemplate:
-    """A text."""
-    return NoticeTemplate("org", kind, locale, version, f"subject {version}", "text", "<p>", 100)
 
 
 async def test_endpoints_come_back_as_they_were_put(

@@ -6,9 +6,9 @@ from dataclasses import replace
 
 import pytest
 
-from tests.conformance.at_providers import AtDouble
-from tests.conformance.test_payment_provider import ORDER, paid
 from tests.payment_doubles import mollie, stripe
+from tests.support.conformance.at_providers import AtDouble
+from tests.support.conformance.payment_examples import ORDER, paid
 from veltrix.ports.errors import Rejected
 from veltrix.ports.payment_books import MovementKind, PayoutState
 from veltrix.ports.payment_provider import ProviderAccount

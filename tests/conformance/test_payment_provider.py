@@ -2,50 +2,23 @@
 
 from __future__ import annotations
 
-import time
 from dataclasses import replace
 
 import pytest
 
-from tests.conformance.adapters import Subject
-from tests.conformance.at_providers import AtProvider
 from tests.payment_doubles.double import Fault
+from tests.support.conformance.adapters import Subject
+from tests.support.conformance.at_providers import AtProvider
+from tests.support.conformance.payment_examples import OPENING, ORDER, opening, paid
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
 from veltrix.ports.payment_provider import (
-    Opening,
     ProviderAccount,
     ProviderPaymentState,
     RefundOrder,
     RefundState,
 )
 
-OPENING = Opening(
-    id="pay_" + "1" * 32,
-    attempt=1,
-    amount_minor=30_000,
-    currency="EUR",
-    title="Autumn evening",
-    email="ada@example.org",
-    language="de",
-    success_url="http://house.example/r/link/paid",
-    cancel_url="http://house.example/r/link/paid",
-    notice_url="http://house.example/payment-notices/some/acme",
-    closes_ms=0,
-)
-ORDER = RefundOrder(OPENING.id + "-1", 1, OPENING.id, "", 10_000, "EUR")
 GOES_BACK = (RefundState.ON_ITS_WAY, RefundState.DONE)
-
-
-def opening(**changes):
-    """A payment to open, that lasts an hour."""
-    return replace(OPENING, closes_ms=round(time.time() * 1000) + 3_600_000, **changes)
-
-
-async def paid(at: AtProvider, **changes):
-    """A payment that was made."""
-    found = await at.it.open(at.account, opening(**changes))
-    await at.pay(found.id)
-    return await at.it.look(at.account, found.id)
 
 
 @pytest.fixture

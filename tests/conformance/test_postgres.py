@@ -13,9 +13,9 @@ from typing import Any
 import asyncpg
 import pytest
 
-from tests.conformance.batches import LOG, TERM, CommandGateway, gateway, rows
-from tests.conformance.on_postgres import OwnLedger, opened_server, settings_of
-from tests.conformance.postgres_faults import (
+from tests.support.conformance.batches import LOG, TERM, CommandGateway, gateway, rows
+from tests.support.conformance.on_postgres import OwnLedger, opened_server, settings_of
+from tests.support.conformance.postgres_faults import (
     Proxy,
     closed_port,
     hung_host,
@@ -25,7 +25,7 @@ from tests.conformance.postgres_faults import (
     with_standby,
     without_standby,
 )
-from tests.engines import PostgresServer, directory_for, free_port, running
+from tests.support.engines import PostgresServer, directory_for, free_port, running
 from veltrix.adapters.postgres import Postgres, PostgresLedger, PostgresSettings
 from veltrix.adapters.postgres.connections import ANY_AGE, connect, find_primary
 from veltrix.adapters.postgres.errors import is_lost, port_error

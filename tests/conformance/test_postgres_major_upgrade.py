@@ -8,8 +8,8 @@ from pathlib import Path
 
 import asyncpg
 
-from tests.conformance.postgres_faults import until
-from tests.engines import directory_for, free_port, running
+from tests.support.conformance.postgres_faults import until
+from tests.support.engines import directory_for, free_port, running
 from veltrix.adapters.postgres import Postgres, PostgresSettings
 from veltrix.lab.cluster.postgres import SUPERUSER, PostgresNode, init_command, start_command
 from veltrix.lab.cluster.tools import Account, Tools, unprivileged

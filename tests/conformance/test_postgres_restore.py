@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.conformance.batches import LOG, TERM
-from tests.conformance.on_postgres import execute
-from tests.conformance.postgres_catalogue import catalogue
-from tests.engines import PostgresServer, directory_for, free_port, listens, running
+from tests.support.conformance.batches import LOG, TERM
+from tests.support.conformance.on_postgres import execute
+from tests.support.conformance.postgres_catalogue import catalogue
+from tests.support.engines import PostgresServer, directory_for, free_port, listens, running
 from veltrix.adapters.postgres import Postgres, PostgresLedger, PostgresSettings, create_roles, migrate
 from veltrix.adapters.postgres.roles import OWNER, PROCESSING, ROLES
 from veltrix.adapters.postgres.schema import examine_schema

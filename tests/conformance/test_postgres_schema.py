@@ -14,8 +14,9 @@ from pathlib import Path
 import asyncpg
 import pytest
 
-from tests.conformance.batches import gateway, rows
-from tests.conformance.on_postgres import (
+from tests.support.conformance.batches import gateway, rows
+from tests.support.conformance.notice_examples import LEASE_MS, notice, result
+from tests.support.conformance.on_postgres import (
     PLATFORM,
     VAULT,
     OwnLedger,
@@ -25,9 +26,8 @@ from tests.conformance.on_postgres import (
     prepare,
     settings_of,
 )
-from tests.conformance.postgres_faults import superuser
-from tests.conformance.test_notices import LEASE_MS, notice, result
-from tests.engines import PostgresServer
+from tests.support.conformance.postgres_faults import superuser
+from tests.support.engines import PostgresServer
 from veltrix.adapters.postgres import (
     Postgres,
     PostgresLedger,

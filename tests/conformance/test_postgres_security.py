@@ -16,9 +16,9 @@ from typing import Any
 
 import pytest
 
-from tests.conformance.batches import LOG
-from tests.conformance.certificates import Authority
-from tests.engines import directory_for, free_port, listens, running, unavailable
+from tests.support.conformance.batches import LOG
+from tests.support.conformance.certificates import Authority
+from tests.support.engines import directory_for, free_port, listens, running, unavailable
 from veltrix.adapters.postgres import (
     Postgres,
     PostgresLedger,

@@ -8,15 +8,15 @@ from __future__ import annotations
 import lzma
 from collections.abc import AsyncIterator
 from dataclasses import replace
-from pathlib import Path
 
 import asyncpg
 import pytest
 
-from tests.conformance.on_postgres import execute, prepare, settings_of
-from tests.conformance.postgres_catalogue import catalogue
-from tests.conformance.postgres_faults import superuser
-from tests.engines import PostgresServer
+from tests.support import paths
+from tests.support.conformance.on_postgres import execute, prepare, settings_of
+from tests.support.conformance.postgres_catalogue import catalogue
+from tests.support.conformance.postgres_faults import superuser
+from tests.support.engines import PostgresServer
 from veltrix.adapters.postgres import Postgres, PostgresLedger, PostgresSettings, migrate, migrator
 from veltrix.adapters.postgres.roles import AUDIT, OWNER, REGISTRATION
 from veltrix.adapters.postgres.schema import examine_schema
@@ -25,7 +25,7 @@ from veltrix.domain.registration import RegistrationStatus
 from veltrix.ports.errors import Mismatch, Unavailable
 from veltrix.ports.queries import Filter
 
-RELEASED = Path(__file__).parent.parent / "released" / "0.1.0"
+RELEASED = paths.RELEASED / "0.1.0"
 EVENT = "evt_01a292e2bbc000034b4c8b79e86ba7e7"
 
 # What processes of version 0.1.0 call, with the number of parameters. They keep running while the database is

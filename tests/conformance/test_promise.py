@@ -14,8 +14,8 @@ from typing import Any
 
 import pytest
 
-from tests.conformance.adapters import Subject, WholeNotices
-from tests.notification.stage import Parts, Stage
+from tests.support.conformance.adapters import Subject, WholeNotices
+from tests.support.notification.stage import Parts, Stage
 from veltrix.adapters.memory import MemoryNotificationSettings
 from veltrix.domain import limits
 from veltrix.domain.facts import FactKind

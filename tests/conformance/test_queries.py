@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from tests.conformance.adapters import Subject, WholeLedger
-from tests.conformance.batches import gateway, rows
-from tests.domain.partition import category, event_spec, sealed, with_capacity
+from tests.support.conformance.adapters import Subject, WholeLedger
+from tests.support.conformance.batches import gateway, rows
+from tests.support.domain.partition import category, event_spec, sealed, with_capacity
 from veltrix.domain.commands import Cancel, ChangeEvent, CreateEvent, ErasePerson, OpenEvent, Transfer
 from veltrix.domain.event import AccessCode, EventStatus, PoolSpec, Waitlist
 from veltrix.domain.facts import FactKind

@@ -12,13 +12,13 @@ from typing import Any
 
 import pytest
 
-from tests.conformance.adapters import HandClock
-from tests.conformance.batches import CommandGateway, gateway
-from tests.conformance.on_postgres import opened_server, settings_of
-from tests.conformance.postgres_faults import superuser
-from tests.conformance.test_ticketing import conference, registered, ticketing
-from tests.domain.partition import event_spec
-from tests.engines import PostgresServer
+from tests.support.conformance.adapters import HandClock
+from tests.support.conformance.batches import CommandGateway, gateway
+from tests.support.conformance.on_postgres import opened_server, settings_of
+from tests.support.conformance.postgres_faults import superuser
+from tests.support.conformance.ticketing_examples import conference, registered, ticketing
+from tests.support.domain.partition import event_spec
+from tests.support.engines import PostgresServer
 from veltrix.adapters.memory import MemoryCoordinator, MemoryNotices
 from veltrix.adapters.memory.coordinator import MemoryCluster
 from veltrix.adapters.postgres import Postgres, PostgresLedger

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.conformance.adapters import Subject
+from tests.support.conformance.adapters import Subject
 from veltrix.domain import limits
 from veltrix.ports.errors import Rejected
 from veltrix.ports.settings import ClusterSettings, SettingsDocument

@@ -18,10 +18,11 @@ from typing import Any
 
 import pytest
 
-from tests.conformance.adapters import Closable
-from tests.conformance.batches import gateway, rows
-from tests.conformance.test_notices import notice
-from tests.domain.partition import event_spec
+from tests.support import paths
+from tests.support.conformance.adapters import Closable
+from tests.support.conformance.batches import gateway, rows
+from tests.support.conformance.notice_examples import notice
+from tests.support.domain.partition import event_spec
 from veltrix.adapters.sqlite import (
     AccessFile,
     DataDirectoryLock,
@@ -465,7 +466,7 @@ async def test_another_process_may_read_along(tmp_path: Path, log: SqliteLog, le
         await copy.close()
 
 
-RELEASED = Path(__file__).parent.parent / "released" / "0.1.0" / "embedded.tar.xz"
+RELEASED = paths.RELEASED / "0.1.0" / "embedded.tar.xz"
 FILES: dict[str, Any] = {
     "access": AccessFile,
     "coordinator": SqliteCoordinator,

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from tests.conformance.adapters import HandClock
-from tests.conformance.batches import gateway
-from tests.domain.partition import event_spec
+from tests.support.conformance.adapters import HandClock
+from tests.support.conformance.batches import gateway
+from tests.support.domain.partition import event_spec
 from veltrix.adapters.sqlite import SqliteLedger
 from veltrix.domain.event import Holds
 

@@ -12,9 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.conformance.batches import LOG, CommandGateway, by_hand, gateway
-from tests.conformance.test_ledger import decision
-from tests.domain.partition import event_spec
+from tests.support.conformance.batches import LOG, CommandGateway, by_hand, gateway
+from tests.support.conformance.ledger_examples import decision
+from tests.support.domain.partition import event_spec
 from veltrix.adapters.sqlite import SqliteLedger, finding, known
 from veltrix.adapters.sqlite.compression import unpacked
 from veltrix.adapters.sqlite.known import KeyFilter

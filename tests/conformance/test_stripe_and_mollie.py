@@ -4,10 +4,10 @@ from dataclasses import replace
 
 import pytest
 
-from tests.conformance.at_providers import AtDouble
-from tests.conformance.test_payment_provider import ORDER, opening, paid
 from tests.payment_doubles import mollie, stripe
 from tests.payment_doubles.double import Fault
+from tests.support.conformance.at_providers import AtDouble
+from tests.support.conformance.payment_examples import ORDER, opening, paid
 from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
 from veltrix.ports.payment_provider import ProviderAccount, ProviderPaymentState

@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from tests.conformance.test_payment_provider import ORDER, opening
-from tests.engines import free_port, running, unavailable
+from tests.support.conformance.payment_examples import ORDER, opening
+from tests.support.engines import free_port, running, unavailable
 from veltrix.adapters.payment_providers.stripe import VERSION, Stripe
 from veltrix.ports.errors import OutcomeUnknown
 from veltrix.ports.payment_provider import ProviderAccount

@@ -3,71 +3,29 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
 from typing import Any
 
-from tests.conformance.adapters import HandClock, Subject, WholeLedger
-from tests.conformance.batches import CommandGateway, gateway, rows
-from tests.domain.partition import category, event_spec, sealed
+from tests.support.conformance.adapters import HandClock, Subject, WholeLedger
+from tests.support.conformance.batches import rows
+from tests.support.conformance.ticketing_examples import asking, conference, registered, ticketing, with_guest
+from tests.support.domain.partition import sealed
 from veltrix.domain.commands import (
-    AdoptRules,
     Cancel,
     ChangeAnswers,
     ChangeEvent,
     ChooseAddOn,
-    ChosenAddOn,
-    Envelope,
     ExpireHold,
-    Guest,
     RecordPayment,
     Transfer,
 )
-from veltrix.domain.event import BankTransfer, EventSpec, PaymentTerms, PoolSpec, Waitlist
+from veltrix.domain.event import BankTransfer, PaymentTerms, PoolSpec, Waitlist
 from veltrix.domain.facts import FactKind
-from veltrix.domain.registration import PaymentState, Registration, RegistrationStatus
-from veltrix.domain.seating import TICKETING
+from veltrix.domain.registration import PaymentState, RegistrationStatus
 from veltrix.domain.state import EventState, Needs, Person
 from veltrix.ports.ledger import Due
 from veltrix.ports.queries import Filter
 
 DAY_MS = 24 * 3_600_000
-
-
-def conference(**changes: Any) -> EventSpec:
-    """Three seats, a workshop for one, a dinner for two, and a waitlist."""
-    addons = {"addon_to": (), "price_minor": 500}
-    settings: dict[str, Any] = {
-        "pools": (PoolSpec("main", 3), PoolSpec("workshop", 1), PoolSpec("dinner", 2)),
-        "categories": (
-            category("std"),
-            category("workshop", "workshop", **addons),
-            category("dinner", "dinner", **addons),
-        ),
-        "waitlist": Waitlist(10),
-    }
-    return event_spec(**settings | changes)
-
-
-async def ticketing(ledger: WholeLedger) -> CommandGateway:
-    """The owner of a partition that has adopted version 4."""
-    at = await gateway(ledger)
-    await at.decide(at.ask(AdoptRules(TICKETING)))
-    return at
-
-
-def asking(at: CommandGateway, event: str, person: str | None, *addons: str, tickets: int = 1) -> Envelope:
-    """Somebody asks for tickets, and for add-ons to the first one."""
-    envelope = at.register(event, person, *["std"] * tickets)
-    chosen = tuple(ChosenAddOn(0, key) for key in addons)
-    envelope.body = replace(envelope.body, addons=chosen)  # type: ignore[arg-type]  # a Register
-    return envelope
-
-
-async def registered(at: CommandGateway, event: str, *addons: str, **rest: Any) -> Registration:
-    """A new registration as decided."""
-    changes = await at.decide(asking(at, event, rest.pop("person", None), *addons, **rest))
-    (registration,) = changes.registrations
-    return registration
 
 
 async def loaded(ledger: WholeLedger, event: str) -> EventState:
@@ -282,14 +240,6 @@ async def test_registrations_are_found_by_what_they_chose_and_owe(ledger: Subjec
     assert await found(waiting_addons=True, after="waits") == []
     assert await found(category="dinner", person="paid") == ["paid"]
     assert await found(category="workshop", person="paid") == []
-
-
-def with_guest(at: CommandGateway, event: str, contact: str, guest: str, tickets: int = 2) -> Envelope:
-    """Somebody asks for tickets; the last one is for a guest with an own address."""
-    envelope = asking(at, event, contact, tickets=tickets)
-    guests = (*[None] * (tickets - 1), Guest(guest, sealed(f"{envelope.id}_{guest}")))
-    envelope.body = replace(envelope.body, guests=guests)  # type: ignore[arg-type]  # a Register
-    return envelope
 
 
 async def test_guests_are_found_by_their_own_address(ledger: Subject[WholeLedger]):

@@ -7,7 +7,7 @@ import random
 
 import pytest
 
-from tests.conformance.adapters import Subject
+from tests.support.conformance.adapters import Subject
 from veltrix.domain.identifiers import KEY, is_id
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.vault import Vault

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.registration.browser import browser
+from tests.support.browser import browser
 
 
 @pytest.fixture(scope="module")

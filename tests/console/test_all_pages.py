@@ -16,11 +16,11 @@ from pathlib import Path
 import httpx
 import pytest
 
-from tests.filling.conference import CONFERENCE
-from tests.filling.crawl import Crawler, Page, Seen, nonsense
-from tests.filling.fill import fill
-from tests.filling.platform import Platform
-from tests.filling.served import URL, to_fill
+from tests.support.filling.conference import CONFERENCE
+from tests.support.filling.crawl import Crawler, Page, Seen, nonsense
+from tests.support.filling.fill import fill
+from tests.support.filling.platform import Platform
+from tests.support.filling.served import URL, to_fill
 from veltrix.texts import DEFAULT, LANGUAGES, texts
 
 pytestmark = pytest.mark.timeout(300)  # so that this long file begins early
@@ -137,7 +137,7 @@ def _mailed(platform: Platform) -> Iterator[str]:
 
 
 def test_every_page_has_data(seen):
-    """If this fails for a new page, use its feature in tests/filling, and link it from another page."""
+    """If this fails for a new page, use its feature in tests/support/filling, and link to the page."""
     pages, routes = seen
     reached = {route for each in pages.values() for route in each.routes}
     assert sorted(routes - reached - NOT_LINKED.keys()) == []

@@ -1,8 +1,8 @@
 """A bank's file whose columns nobody can recognize, from the upload to the record of its payments."""
 
-from tests.console.browsing import a_console
-from tests.registration.house import person
-from tests.registration.test_payments import TERMS
+from tests.support.console.browsing import a_console
+from tests.support.house import person
+from tests.support.payments.transfers import TERMS
 
 UNKNOWN = "A1,B1,C1,D1\n2026-05-04,{},25.00,99.00\n"
 

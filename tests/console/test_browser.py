@@ -3,16 +3,12 @@
 from __future__ import annotations
 
 import json
-from contextlib import asynccontextmanager
 
 import pytest
 
-from tests.console.browsing import a_console
-from tests.registration.browser import needs_browser
-from tests.registration.house import person
-from tests.registration.test_browser import served
-from veltrix.console.common.sign_in import Profile
-from veltrix.ports.members import Role
+from tests.support.browser import needs_browser
+from tests.support.console.in_browser import a_site, look
+from tests.support.house import person
 from veltrix.texts import texts
 
 LONG = "Donaudampfschifffahrtsgesellschaftskapitänsmützenabzeichenfest"
@@ -22,10 +18,6 @@ CHOOSE = """{
   chosen.items.add(new File([CONTENT], "people.csv"));
   input.files = chosen.files;
 }"""
-WIDER = """[...document.querySelectorAll("*")].filter((each) => each.scrollWidth > each.clientWidth
-  && (each === document.documentElement || getComputedStyle(each).overflowX === "auto")
-  && !each.matches("textarea")).map((each) => each.outerHTML.slice(0, 200))"""
-"""What scrolls sideways: the page, or a part of it."""
 FOCUSED = """{
   const at = document.activeElement, seen = getComputedStyle(at).outlineStyle !== "none";
   const name = at.ariaLabel ?? at.labels?.[0]?.textContent ?? at.textContent;
@@ -34,24 +26,6 @@ FOCUSED = """{
 WAIT = "new Promise((go) => { const look = () => (DONE ? go(1) : setTimeout(look, 50)); look(); })"
 """Resolves when the page, which renews itself, shows something."""
 TABS_MAX = 60
-
-
-@asynccontextmanager
-async def a_site():
-    """A house, its address, and the address of a new owner's sign-in link."""
-    async with a_console() as (house, sign_ins, _), served(house) as url:
-        member = sign_ins.new_member("acme", Role.OWNER, Profile("Ada Lovelace", "ada@example.org"))
-        await sign_ins.members.save(member)
-        yield house, url, f"{url}/console/sign-in/{await sign_ins.link(member.id)}"
-
-
-async def look(tab):
-    """Check the open page: axe finds nothing, no errors in the console, and it does not scroll sideways."""
-    where = await tab.run("location.pathname + ' ' + document.title")
-    assert await tab.violations() == [], where
-    assert await tab.run(WIDER) == [], where
-    assert await tab.off_screen() == [], where
-    assert tab.errors == [], where
 
 
 @needs_browser

@@ -1,6 +1,6 @@
 """Copies of events."""
 
-from tests.console.browsing import a_console
+from tests.support.console.browsing import a_console
 from veltrix.console.setup.copies import next_times
 
 PLANNED = ({"when": "before_start", "hours": 24}, {"when": "at", "time": "2031-03-01T08:00:00Z"})

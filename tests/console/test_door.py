@@ -1,13 +1,10 @@
 """Checking people in on the door's page."""
 
-import json
-import re
-from html import unescape
-
 import pytest
 
-from tests.console.browsing import Browser, a_console
-from tests.registration.house import person
+from tests.support.console.browsing import Browser, a_console
+from tests.support.console.door import a_phone
+from tests.support.house import person
 from veltrix.domain.credentials import ticket_url
 from veltrix.ports.members import Role
 from veltrix.registration.organizer.door_access import DoorAccess
@@ -57,17 +54,6 @@ async def test_door_staff_see_no_list_of_people():
         await helper.open(f"/console/events/{event}/people")
         assert helper.page.status_code == 403
         assert "No events yet" not in await helper.open("/console")
-
-
-async def a_phone(house, browser, event, name="Tom", **link):
-    """A helper's phone: its client, and the token that its requests carry."""
-    made = (await house.organizer.post(f"/v1/events/{event}/doors", json=link)).json()
-    phone = Browser(house.client())
-    await phone.open(made["url"][made["url"].index("/door/") :])
-    text = await phone.send({"name": name})
-    door = json.loads(unescape(re.search(r'data-door="([^"]*)"', text).group(1)))
-    phone.client.headers["x-door"] = door["csrf"]
-    return phone.client, made
 
 
 async def test_changes_at_the_door_have_a_name():

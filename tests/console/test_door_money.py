@@ -8,16 +8,16 @@ import pytest
 import zxingcpp
 from PIL import Image
 
-from tests.console.browsing import a_console
-from tests.console.test_browser import look
-from tests.console.test_door import a_phone
-from tests.console.test_door_page import registered, result_of, scan, seen
-from tests.registration.browser import browser, needs_browser
-from tests.registration.house import EVENT, person, strong_key
-from tests.registration.test_bookings import book, booking, open_dates
-from tests.registration.test_browser import served
-from tests.registration.test_series_dates import registration
-from tests.registration.test_ticket_pages import ACCOUNT
+from tests.support.browser import browser, needs_browser
+from tests.support.console.browsing import a_console
+from tests.support.console.door import a_phone
+from tests.support.console.door_page import registered, result_of, scan, seen
+from tests.support.console.in_browser import look
+from tests.support.house import EVENT, person, strong_key
+from tests.support.series.bookings import book, booking, open_dates
+from tests.support.series.date_changes import registration
+from tests.support.serving import served
+from tests.support.site.conference import ACCOUNT
 from veltrix.domain import limits
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 

@@ -9,29 +9,19 @@ from datetime import UTC, datetime
 import pytest
 import segno
 
-from tests.console.browsing import a_console
-from tests.console.photos import drawn
-from tests.console.test_browser import look
-from tests.console.test_door import a_phone
-from tests.console.test_scanner import film
-from tests.registration.browser import browser, needs_browser
-from tests.registration.house import person
-from tests.registration.test_browser import served
-from tests.test_names import EXAMPLES
+from tests.support.browser import browser, needs_browser
+from tests.support.console.browsing import a_console
+from tests.support.console.camera import film
+from tests.support.console.door import a_phone
+from tests.support.console.door_page import registered, result_of, scan, seen
+from tests.support.console.in_browser import look
+from tests.support.console.photos import drawn
+from tests.support.house import person
+from tests.support.names import EXAMPLES
+from tests.support.serving import served
 from veltrix.domain.credentials import ticket_url
 from veltrix.formats import amount
 from veltrix.texts import texts
-
-SEEN = """new Promise((resolve, reject) => {
-  setTimeout(() => reject(new Error(document.body.innerText)), 30_000);
-  const look = () => (CONDITION ? resolve(true) : requestAnimationFrame(look));
-  look();
-})"""
-RESULT = """(() => {
-  const result = document.querySelector('[data-part="result"]');
-  return result.hidden ? null : [result.className, result.innerText];
-})()"""
-
 
 KEPT = """new Promise((resolve) => {
   indexedDB.open("door-EVENT").onsuccess = ({ target: { result } }) => {
@@ -47,38 +37,6 @@ def tab(tmp_path_factory):
     """A helper's phone."""
     with browser(tmp_path_factory.mktemp("phone")) as started:
         yield started
-
-
-async def seen(tab, condition):
-    """Wait until this is true on the page."""
-    assert await tab.run(SEEN.replace("CONDITION", condition))
-
-
-async def result_of(tab, before=""):
-    """The colour and the text of the result that the page shows, once it is another than before."""
-    text = 'document.querySelector("[data-part=result]").innerText'
-    await seen(
-        tab, f"!document.querySelector('[data-part=result]').hidden && {text} !== {json.dumps(before)}"
-    )
-    kind, said = await tab.run(RESULT)
-    return kind.split()[-1], said
-
-
-async def scan(tab, text, before=""):
-    """Scan as a scanner does: type, and press Enter."""
-    await tab.run('document.querySelector("[data-part=input]").focus()')
-    await tab.type(text)
-    await tab.press("Enter")
-    return await result_of(tab, before)
-
-
-async def registered(house, event, *people, **more):
-    """The ticket codes of new registrations."""
-    codes = []
-    for name in people:
-        made = (await house.register(event, person(name, **more))).json()["registration"]
-        codes += [seat["ticket"] for seat in made["seats"]]
-    return codes
 
 
 DECIDES = """(async () => {

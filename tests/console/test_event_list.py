@@ -2,8 +2,8 @@
 
 from datetime import UTC, datetime, timedelta
 
-from tests.console.browsing import a_console
-from tests.registration.house import person
+from tests.support.console.browsing import a_console
+from tests.support.house import person
 from veltrix.console.common.sale import room_of, sale_of
 from veltrix.domain import limits
 

@@ -6,9 +6,9 @@ import asyncio
 import re
 from datetime import UTC, datetime
 
-from tests.console.browsing import a_console
-from tests.registration.house import EVENT, person, strong_key
-from tests.registration.test_invoices import BANK, SELLER, TAXED, books, paid
+from tests.support.console.browsing import a_console
+from tests.support.house import EVENT, person, strong_key
+from tests.support.invoices.business import BANK, SELLER, TAXED, books, paid
 from veltrix.ports.members import Role
 
 

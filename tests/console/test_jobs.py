@@ -1,26 +1,16 @@
 """Work on many people in the console: lists, bulk actions and downloads."""
 
-import asyncio
 import io
 import re
 
 from python_calamine import CalamineWorkbook
 
-from tests.console.browsing import a_console
-from tests.registration.house import POLL_S, person
+from tests.support.console.browsing import a_console
+from tests.support.console.jobs import finished
+from tests.support.house import person
 from veltrix.ports.members import Role
 
 LIST = "Wer,Kontakt,Karte\nŁukasz Żółć,lukasz@example.org,std\nNo Mail,nothing,std\n".encode()
-
-
-async def finished(browser):
-    """The text of the open page of a job, once its work has ended."""
-    async with asyncio.timeout(30):
-        text = await browser.open(browser.page.url.path)
-        while "data-refresh" in text:
-            await asyncio.sleep(POLL_S)
-            text = await browser.open(browser.page.url.path)
-    return text
 
 
 async def test_a_list_is_uploaded_and_its_columns_are_chosen():

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import re
 
-from tests.console.browsing import a_console
-from tests.console.test_browser import a_site, look
-from tests.registration.browser import needs_browser
-from tests.registration.house import person
+from tests.support.browser import needs_browser
+from tests.support.console.browsing import a_console
+from tests.support.console.in_browser import a_site, look
+from tests.support.house import person
 from veltrix.ports.members import Role
 from veltrix.texts import texts
 

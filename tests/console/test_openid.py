@@ -6,9 +6,9 @@ import time
 import httpx
 import pytest
 
-from tests.conformance.certificates import Authority
-from tests.console.browsing import Browser, a_console, link_in, mails
-from tests.console.identity_provider import CLIENT, SECRET, a_provider
+from tests.support.conformance.certificates import Authority
+from tests.support.console.browsing import Browser, a_console, link_in, mails
+from tests.support.console.identity_provider import CLIENT, SECRET, a_provider
 from veltrix.adapters.openid import OpenIdProvider
 from veltrix.adapters.system import SystemClock
 from veltrix.console.common.sign_in import Profile

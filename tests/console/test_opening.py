@@ -5,22 +5,10 @@ from dataclasses import replace
 
 import pytest
 
-from tests.console.browsing import a_console
-from tests.registration.house import EVENT
+from tests.support.console.browsing import a_console
+from tests.support.console.opening import PAID, SELLER
+from tests.support.house import EVENT
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
-
-PAID = EVENT | {
-    "slug": "gala",
-    "categories": [{"key": "std", "title": "Regular", "price": {"amount_minor": 5000}}, {"key": "free"}],
-    "payment": {"at_door": True},
-}
-SELLER = {
-    "name": "Acme e.V.",
-    "address": "Quay Street 12, 20457 Hamburg",
-    "imprint": "https://www.example.org/imprint",
-    "privacy": "https://www.example.org/privacy",
-    "terms": "https://www.example.org/terms",
-}
 
 
 async def test_a_paid_event_asks_what_buyers_must_know_before_it_opens():

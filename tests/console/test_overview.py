@@ -3,8 +3,8 @@
 import asyncio
 import re
 
-from tests.console.browsing import a_console
-from tests.registration.house import EVENT, person
+from tests.support.console.browsing import a_console
+from tests.support.house import EVENT, person
 from veltrix.console.common.api import MemberApi
 from veltrix.console.event import overview
 from veltrix.console.event.chart import HOUR_MS, Curve, chart_of

@@ -6,10 +6,10 @@ import json
 
 import pytest
 
-from tests.console.browsing import Browser, a_console
-from tests.registration.browser import browser, needs_browser
-from tests.registration.house import quick
-from tests.registration.test_browser import served
+from tests.support.browser import browser, needs_browser
+from tests.support.console.browsing import Browser, a_console
+from tests.support.house import quick
+from tests.support.serving import served
 from veltrix.console.common.sign_in import Profile
 from veltrix.domain import limits
 from veltrix.ports.members import Role

@@ -11,20 +11,18 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from python_calamine import CalamineWorkbook
 
-from tests.console.browsing import a_console
-from tests.registration import test_refunds
-from tests.registration.house import POLL_S, person, strong_key
-from tests.registration.test_bookings import book, booking
-from tests.registration.test_invoices import BANK, books
-from tests.registration.test_online_payment import begun, bought, eventually, noticed
-from tests.registration.test_payer import BO
-from tests.registration.test_payment_questions import Desk
-from tests.registration.test_payments import TERMS, paid_by_transfer
-from tests.registration.test_refund_files import IBAN, Office
-from tests.registration.test_refunds import failed, gone_back
-from tests.registration.test_series import a_series
-from tests.registration.test_series_changes import letters
-from tests.registration.test_series_dates import registration as registration_of
+from tests.support.console.browsing import a_console
+from tests.support.house import POLL_S, person, strong_key
+from tests.support.invoices.business import BANK, books
+from tests.support.payments.questions import Desk
+from tests.support.payments.refund_files import IBAN, Office
+from tests.support.payments.refunds import BO, STEPS, failed, give_back, gone_back, paid
+from tests.support.payments.shop import begun, bought, eventually, noticed
+from tests.support.payments.transfers import TERMS, paid_by_transfer
+from tests.support.series.bookings import book, booking
+from tests.support.series.changes import letters
+from tests.support.series.date_changes import registration as registration_of
+from tests.support.series.series import a_series
 from veltrix.console.common.failed_refunds import why_failed
 from veltrix.domain.identifiers import received_id
 from veltrix.formats import calendar_day
@@ -256,8 +254,8 @@ async def test_what_a_bank_took_back_does_not_go_back_again(monkeypatch):
     async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
         await house.adopted()
         await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
-        event = await house.open_event(payment={"online": {}}, **test_refunds.STEPS)
-        registration, link, payment = await test_refunds.paid(house, provider, event)
+        event = await house.open_event(payment={"online": {}}, **STEPS)
+        registration, link, payment = await paid(house, provider, event)
         page, path = provider.page_of(payment), f"/v1/registrations/{registration}"
 
         async def bank_has(minor):
@@ -279,7 +277,7 @@ async def test_what_a_bank_took_back_does_not_go_back_again(monkeypatch):
         assert "does not go back a second time" in text and "comes back by itself" not in text
         body = {"payment": payment, "amount_minor": 1250}
         assert (await house.organizer.post(f"{path}/refunds", json=body)).is_client_error
-        await test_refunds.give_back(house, link)
+        await give_back(house, link)
         assert [each["state"] for each in await eventually(refunds)] == ["failed"]
         assert page.refunded_minor == 0
         assert "does not go back a second time" in (await house.public.get(f"/r/{link}")).text
@@ -300,7 +298,7 @@ async def test_the_question_names_the_sum_that_goes_back(monkeypatch):
         event = await house.open_event(payment={"online": {}}, pools=[{"key": "main", "capacity": 9}])
         path, owner = f"/v1/events/{event}", await browser()
         (_, _, good), (_, _, disputed), (cy, _, closed) = [
-            await test_refunds.paid(house, provider, event, name) for name in ("Ada", "Bo", "Cy")
+            await paid(house, provider, event, name) for name in ("Ada", "Bo", "Cy")
         ]
         body = {"payment": closed, "amount_minor": 500, "accept_less": True}
         refunded = await house.organizer.post(f"/v1/registrations/{cy}/refunds", json=body)
@@ -376,7 +374,7 @@ async def test_a_failed_refund_is_owed_to_who_paid(action):
         await house.adopted()
         await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
         event = await house.open_event(payment={"online": {}})
-        registration, _, payment = await test_refunds.paid(house, provider, event)
+        registration, _, payment = await paid(house, provider, event)
         path = f"/v1/registrations/{registration}"
         await house.organizer.post(f"{path}/transfer", json=BO)
         await house.organizer.post(f"{path}/cancel")

@@ -5,11 +5,11 @@ from datetime import UTC, datetime
 
 import pytest
 
-from tests.console.browsing import a_console
-from tests.console.test_jobs import finished
-from tests.registration.house import person
-from tests.registration.test_history import mail
-from tests.registration.test_invoices import SELLER, TAXED, paid
+from tests.support.console.browsing import a_console
+from tests.support.console.jobs import finished
+from tests.support.house import person
+from tests.support.invoices.business import SELLER, TAXED, paid
+from tests.support.registrations.history import mail
 from veltrix.adapters.system import SystemClock
 from veltrix.console.common.sign_in import Profile, SignIns
 from veltrix.domain.facts import FactKind

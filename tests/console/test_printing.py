@@ -5,9 +5,9 @@ from html import unescape
 
 from pypdfium2 import PdfDocument
 
-from tests.console.browsing import a_console
-from tests.registration.house import person
-from tests.registration.test_printing import text_of
+from tests.support.console.browsing import a_console
+from tests.support.house import person
+from tests.support.printing import text_of
 from veltrix.ports.members import Role
 
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 
-from tests.console.browsing import a_console
-from tests.registration.house import a_house
+from tests.support.console.browsing import a_console
+from tests.support.house import a_house
 
 TALK = {
     "time": "09:30",

@@ -2,8 +2,8 @@
 
 import re
 
-from tests.console.browsing import a_console
-from tests.registration.test_reports import EVENT, eater
+from tests.support.console.browsing import a_console
+from tests.support.registrations.reports import EVENT, eater
 
 
 async def test_answers_and_sales_are_on_one_page():

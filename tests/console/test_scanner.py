@@ -12,10 +12,11 @@ import segno
 import zxingcpp
 from PIL import Image
 
-from tests.console.browsing import a_console
-from tests.console.photos import SIZE, drawn, photo
-from tests.registration.browser import browser, needs_browser
-from tests.registration.test_browser import served
+from tests.support.browser import browser, needs_browser
+from tests.support.console.browsing import a_console
+from tests.support.console.camera import film
+from tests.support.console.photos import SIZE, drawn, photo
+from tests.support.serving import served
 from veltrix.texts import texts
 
 PHOTOS = 60
@@ -81,17 +82,6 @@ def png(picture):
     made = io.BytesIO()
     picture.save(made, "PNG")
     return made.getvalue()
-
-
-def film(path, pictures, frames):
-    """A video (YUV4MPEG2) that shows each picture for some frames."""
-    width, height = SIZE
-    with path.open("wb") as file:
-        file.write(f"YUV4MPEG2 W{width} H{height} F10:1 Ip A1:1 C420jpeg\n".encode())
-        for picture in pictures:
-            shown = Image.new("L", SIZE, 90)
-            shown.paste(picture.resize((300, 300)), (170, 90))
-            file.write((b"FRAME\n" + shown.tobytes() + bytes([128]) * (width * height // 2)) * frames)
 
 
 @needs_browser

@@ -4,16 +4,16 @@ import re
 from datetime import UTC, datetime, timedelta
 from html import unescape
 
-from tests.console.browsing import a_console, mails
-from tests.console.test_opening import PAID, SELLER
-from tests.registration.house import person
-from tests.registration.test_all_dates import PRICED
-from tests.registration.test_bookings import book, booking
-from tests.registration.test_invoices import COMPANY
-from tests.registration.test_invoices import SELLER as INVOICE_DETAILS
-from tests.registration.test_online_payment import eventually
-from tests.registration.test_series import a_series, dates, settled
-from tests.registration.test_series_changes import moved_later
+from tests.support.console.browsing import a_console, mails
+from tests.support.console.opening import PAID, SELLER
+from tests.support.house import person
+from tests.support.invoices.business import COMPANY
+from tests.support.invoices.business import SELLER as INVOICE_DETAILS
+from tests.support.payments.shop import eventually
+from tests.support.series.bookings import book, booking
+from tests.support.series.changes import moved_later
+from tests.support.series.priced_dates import PRICED
+from tests.support.series.series import a_series, dates, settled
 from veltrix.domain import limits
 from veltrix.ports.members import Role
 

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from tests.console.test_browser import a_site, look
-from tests.registration.browser import needs_browser
-from tests.registration.house import EVENT, strong_key
-from tests.registration.test_cards import a_card
-from tests.registration.test_payments import TERMS
-from tests.registration.test_series import a_series, dates
-from tests.registration.test_series_dates import registration
+from tests.support.browser import needs_browser
+from tests.support.console.in_browser import a_site, look
+from tests.support.house import EVENT, strong_key
+from tests.support.payments.transfers import TERMS
+from tests.support.series.date_changes import registration
+from tests.support.series.passes import a_card
+from tests.support.series.series import a_series, dates
 from veltrix.texts import texts
 
 TIMES = {"starts_at": "2031-03-18T19:00", "ends_at": "2031-03-18T21:00", "returning": True}

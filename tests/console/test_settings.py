@@ -3,8 +3,8 @@
 import re
 from datetime import UTC, datetime, timedelta
 
-from tests.console.browsing import a_console
-from tests.registration.house import person
+from tests.support.console.browsing import a_console
+from tests.support.house import person
 from veltrix.console.setup.event_patches import fields_of
 
 FULL = {

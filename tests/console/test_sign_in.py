@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from tests.console.browsing import Browser, a_console
+from tests.support.console.browsing import Browser, a_console
 from veltrix.console.common.sign_in import Profile
 from veltrix.ports.members import Role
 

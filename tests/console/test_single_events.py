@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import json
 
-from tests.console.browsing import a_console
-from tests.registration.house import person
+from tests.support.console.browsing import a_console
+from tests.support.house import person
 from veltrix.console.common.api import MemberApi
 from veltrix.console.common.sign_in import Profile
 from veltrix.ports.access import Scope

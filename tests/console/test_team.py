@@ -5,8 +5,8 @@ from dataclasses import replace
 
 import pytest
 
-from tests.console.browsing import Browser, a_console, link_in, mails
-from tests.registration.house import until
+from tests.support.console.browsing import Browser, a_console, link_in, mails
+from tests.support.house import until
 from veltrix.console.common.sign_in import Profile
 from veltrix.domain import limits
 from veltrix.ports.members import Role

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from tests.console.browsing import a_console
-from tests.registration.house import EVENT, person
+from tests.support.console.browsing import a_console
+from tests.support.house import EVENT, person
 from veltrix.console.tickets.fields import fields_of
 from veltrix.ports.members import Role
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 import json
 import re
 
-from tests.console.browsing import a_console
-from tests.console.test_browser import a_site, look
-from tests.registration.browser import browser, needs_browser
-from tests.registration.test_branding import image
+from tests.support.browser import browser, needs_browser
+from tests.support.console.browsing import a_console
+from tests.support.console.in_browser import a_site, look
+from tests.support.organizers.images import image
 from veltrix.texts import texts
 
 

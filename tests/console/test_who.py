@@ -16,8 +16,8 @@ from urllib.parse import urlencode
 import httpx
 import pytest
 
-from tests.console.browsing import Browser, a_console
-from tests.registration.house import House, person, strong_key
+from tests.support.console.browsing import Browser, a_console
+from tests.support.house import House, person, strong_key
 from veltrix.adapters.memory import MemoryIsolation
 from veltrix.console.common.api import SCOPES
 from veltrix.domain.credentials import short_event

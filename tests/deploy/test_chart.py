@@ -8,7 +8,8 @@ import sys
 import pytest
 import yaml
 
-from tests.deploy.tools import DEPLOY, tools
+from tests.support.deploy.tools import DEPLOY, tools
+from tests.support.paths import SUPPORT
 
 pytestmark = pytest.mark.slow
 
@@ -35,7 +36,7 @@ def render(values):
     """What scripts/release-tools.sh's Helm makes of the chart."""
     command = [
         str(tools() / "bin" / "python"),
-        str(DEPLOY.parent / "tests" / "deploy" / "render_chart.py"),
+        str(SUPPORT / "deploy" / "render_chart.py"),
         str(CHART),
     ]
     return subprocess.run([*command, json.dumps(values)], capture_output=True, text=True, check=False)

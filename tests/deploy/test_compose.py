@@ -8,8 +8,8 @@ import sys
 import pytest
 import yaml
 
-from tests.deploy.tools import DEPLOY, tools
-from tests.engines import unavailable
+from tests.support.deploy.tools import DEPLOY, tools
+from tests.support.engines import unavailable
 from veltrix.lab.cluster.tools import EngineMissing, Tools
 
 FOLDER = DEPLOY / "compose"

@@ -10,9 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.deploy import podman
-from tests.deploy.tools import ROOT, tools
-from tests.engines import unavailable
+from tests.support.deploy import podman
+from tests.support.deploy.tools import tools
+from tests.support.engines import unavailable
+from tests.support.paths import ROOT
 
 BASE_PACKAGES = "ca-certificates,python3,python3-venv,python3-aiosmtpd"
 PASSED_ON = ("/etc/ssl/certs", "/etc/pip.conf")  # where packages come from is up to the machine

@@ -9,10 +9,10 @@ from email.policy import default
 import httpx
 import pytest
 
-from tests.conformance.certificates import Authority
-from tests.deploy.tools import DEPLOY, tools
-from tests.e2e.running import Platform, key_of, person, until
-from tests.engines import free_port, running
+from tests.support.conformance.certificates import Authority
+from tests.support.deploy.tools import DEPLOY, tools
+from tests.support.e2e.running import Platform, key_of, person, until
+from tests.support.engines import free_port, running
 
 PATH = "/tickets"
 

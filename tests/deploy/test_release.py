@@ -13,8 +13,9 @@ import pytest
 import yaml
 from packaging.requirements import Requirement
 
-from tests.deploy.tools import DEPLOY, ROOT, tools
-from tests.docs.server.machine import build_wheel
+from tests.support.deploy.tools import DEPLOY, tools
+from tests.support.docs.server.machine import build_wheel
+from tests.support.paths import ROOT
 
 VERSION = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]["version"]
 

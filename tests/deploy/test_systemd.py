@@ -9,8 +9,8 @@ import sys
 
 import pytest
 
-from tests.deploy.tools import DEPLOY
-from tests.engines import unavailable
+from tests.support.deploy.tools import DEPLOY
+from tests.support.engines import unavailable
 
 UNITS = sorted(path for path in (DEPLOY / "systemd").iterdir() if path.suffix != ".toml")
 EXPOSURE_MAX = 2.0  # of 10, as systemd counts

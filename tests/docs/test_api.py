@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 
-from tests.console.browsing import a_console
-from tests.docs import pages
+from tests.support.console.browsing import a_console
+from tests.support.docs import pages
 from veltrix.registration.http.operations import Operation
 from veltrix.registration.http.who import Who
 

@@ -9,9 +9,9 @@ import jsonschema_rs
 import pytest
 import yaml
 
-from tests.docs import pages
-from tests.docs.asyncapi import document, types
-from tests.wire.examples import FACTS
+from tests.support.docs import pages
+from tests.support.docs.asyncapi import document, types
+from tests.support.wire.examples import FACTS
 from veltrix.public import PING, PUBLIC_KINDS, encode_ping, encode_public_fact
 
 FILE = pages.DOCS / "asyncapi.yaml"

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.docs import pages
+from tests.support.docs import pages
 from veltrix.lab.cluster import etcd, kafka, postgres
 from veltrix.lab.cluster.tools import Tools
 

@@ -5,16 +5,15 @@ from __future__ import annotations
 import re
 
 import pytest
-from typer.main import get_command
 
-from tests.docs import pages
-from veltrix.cli.app import app
+from tests.support.docs import pages
+from tests.support.docs.commands import unknown
+from tests.support.paths import ROOT
 from veltrix.config.model import SECTIONS, SETTINGS
 
 _COMMAND = re.compile(r"(?<![\w./-])(?:\.venv/bin/)?veltrix ((?:[a-z][a-z-]*)(?: [^`#\n|;&)]*)?)")
-ROOT_COMMAND = get_command(app)
 _SETTING = re.compile(rf"`((?:{'|'.join(SECTIONS)})\.[a-z_]+)`")
-NAMES = [page.relative_to(pages.ROOT).as_posix() for page in pages.pages()]
+NAMES = [page.relative_to(ROOT).as_posix() for page in pages.pages()]
 
 
 def written(text: str) -> list[str]:
@@ -30,32 +29,17 @@ def written(text: str) -> list[str]:
     return [match for line in [*spans, *lines] for match in _COMMAND.findall(line)]
 
 
-def unknown(command: str) -> str:
-    """The first word of a command line that the command does not know, or nothing."""
-    known = ROOT_COMMAND
-    for word in command.split():
-        if word.startswith("--"):
-            options = {name for option in known.params for name in option.opts + option.secondary_opts}
-            if word.partition("=")[0].rstrip(",") not in options | {"--help"}:
-                return word
-        elif commands := getattr(known, "commands", None):
-            if word not in commands:
-                return word
-            known = commands[word]
-    return ""
-
-
 @pytest.mark.parametrize("name", NAMES)
 def test_commands_exist(name):
     """Each `veltrix` command of a page exists, with its options."""
-    found = written(pages.read(pages.ROOT / name))
+    found = written(pages.read(ROOT / name))
     assert [(command, word) for command in found if (word := unknown(command))] == []
 
 
 @pytest.mark.parametrize("name", NAMES)
 def test_settings_exist(name):
     """Each setting that a page names in backticks exists."""
-    named = set(_SETTING.findall(pages.read(pages.ROOT / name)))
+    named = set(_SETTING.findall(pages.read(ROOT / name)))
     assert {
         setting for setting in named if setting not in SETTINGS and not setting.endswith((".py", ".db"))
     } == set()

@@ -8,8 +8,9 @@ from urllib.parse import unquote
 
 import pytest
 
-from tests.docs import pages
-from tests.project import rules
+from tests.support.docs import pages
+from tests.support.paths import ROOT
+from tests.support.project import rules
 from veltrix import __version__
 
 _LINK = re.compile(r"(?<!!)\[(?:[^\]\[]|\[[^\]]*\])*\]\(([^)\s]+)\)")
@@ -24,7 +25,7 @@ _MODULE = re.compile(
 
 def ids(paths: list[Path]) -> list[str]:
     """Readable names for the parameters."""
-    return [path.relative_to(pages.ROOT).as_posix() for path in paths]
+    return [path.relative_to(ROOT).as_posix() for path in paths]
 
 
 @pytest.mark.parametrize("page", pages.pages(), ids=ids(pages.pages()))
@@ -36,7 +37,7 @@ def test_relative_links_resolve(page):
             continue
         name, _, anchor = unquote(target).partition("#")
         there = (page.parent / name).resolve() if name else page
-        if not there.exists() or not there.is_relative_to(pages.ROOT):
+        if not there.exists() or not there.is_relative_to(ROOT):
             broken.append(f"{target}: no such file")
         elif anchor and (there.suffix != ".md" or anchor not in pages.headings(pages.read(there))):
             broken.append(f"{target}: no such heading")
@@ -47,8 +48,8 @@ def test_relative_links_resolve(page):
 def test_named_files_exist(page):
     """Every path of ours that a document names in backticks is there."""
     text = pages.prose(pages.read(page))
-    missing = [name for name in _PATH.findall(text) if not (pages.ROOT / name).exists()]
-    source = pages.ROOT / "src" / "veltrix"
+    missing = [name for name in _PATH.findall(text) if not (ROOT / name).exists()]
+    source = ROOT / "src" / "veltrix"
     missing += [name for name in _MODULE.findall(text) if not (source / name).exists()]
     assert not missing, "\n".join(missing)
 
@@ -61,7 +62,7 @@ def test_no_package_registry_is_named(page):
 
 def test_updating_has_a_section_for_every_earlier_release():
     """The release notes are emptied after a release, so its steps need a lasting place that they link to."""
-    releases = {folder.name for folder in (pages.ROOT / "tests" / "released").glob("*.*.*/")}
+    releases = {folder.name for folder in (ROOT / "tests" / "released").glob("*.*.*/")}
     sections = set(re.findall(r"^## From (\S+)$", pages.read(pages.DOCS / "updating.md"), re.MULTILINE))
     assert "0.3.0" in releases
     assert releases - sections <= {__version__}
@@ -71,7 +72,7 @@ def test_updating_has_a_section_for_every_earlier_release():
 def test_every_page_is_reachable_from_the_readme():
     """A reader who follows links from the README comes past every page."""
     seen: set[Path] = set()
-    waiting = [pages.ROOT / "README.md"]
+    waiting = [ROOT / "README.md"]
     while waiting:
         page = waiting.pop()
         if page in seen or page.suffix != ".md" or not page.exists():
@@ -82,5 +83,5 @@ def test_every_page_is_reachable_from_the_readme():
             for target in _LINK.findall(pages.prose(pages.read(page)))
             if not re.match(r"[a-z][a-z+.-]*:|#", target)
         ]
-    missed = [page.relative_to(pages.ROOT).as_posix() for page in pages.pages() if page not in seen]
+    missed = [page.relative_to(ROOT).as_posix() for page in pages.pages() if page not in seen]
     assert missed == []

@@ -2,35 +2,14 @@
 
 from __future__ import annotations
 
-import ast
 import re
 
-from tests.docs import pages
+from tests.support.docs import pages
+from tests.support.docs.log_messages import logged
 from veltrix.cli.exit_codes import MEANINGS
 from veltrix.observability.catalogue import CATALOGUE
 
 OPERATIONS = pages.DOCS / "operations.md"
-LEVELS = {
-    "info": "info",
-    "warning": "warning",
-    "trouble": "warning",
-    "error": "error",
-    "exception": "error",
-}
-
-
-def logged() -> dict[str, str]:
-    """Every message that a logger of ours is given as a literal, with its level."""
-    found: dict[str, str] = {}
-    for path in sorted((pages.ROOT / "src" / "veltrix").rglob("*.py")):
-        for node in ast.walk(ast.parse(pages.read(path))):
-            if not (isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute) and node.args):
-                continue
-            logger, message = node.func.value, node.args[0]
-            named = ast.unparse(logger) in ("_log", "self._log")
-            if named and node.func.attr in LEVELS and isinstance(message, ast.Constant):
-                found[str(message.value)] = LEVELS[node.func.attr]
-    return {message: level for message, level in found.items() if re.fullmatch(r"[a-z_]+", message)}
 
 
 def test_every_warning_and_error_is_explained():

@@ -8,7 +8,8 @@ from functools import cache
 
 import pytest
 
-from tests.docs import pages
+from tests.support.docs import pages
+from tests.support.paths import ROOT
 
 _PROOF = re.compile(r"`(tests/[\w./-]+\.py)::([\w:]+)`")
 PROMISES = [
@@ -26,7 +27,7 @@ _ENGINES = re.compile(
 def claims_of(file: str) -> frozenset[str]:
     """The tests of a file, as `test_name` or `Class::test_name`."""
     found: set[str] = set()
-    for node in ast.parse(pages.read(pages.ROOT / file)).body:
+    for node in ast.parse(pages.read(ROOT / file)).body:
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
             found.add(node.name)
         elif isinstance(node, ast.ClassDef):
@@ -43,15 +44,15 @@ def test_every_test_that_a_document_names_exists():
     missing = []
     for page in pages.pages():
         for file, name in _PROOF.findall(pages.read(page)):
-            if not (pages.ROOT / file).exists() or name not in claims_of(file):
-                missing.append(f"{page.relative_to(pages.ROOT)}: {file}::{name}")
+            if not (ROOT / file).exists() or name not in claims_of(file):
+                missing.append(f"{page.relative_to(ROOT)}: {file}::{name}")
     assert not missing, "\n".join(missing)
 
 
 @pytest.mark.parametrize(("page", "heading"), PROMISES)
 def test_every_promise_names_its_proof(page, heading):
     """Each row of a table of promises names a test, or says in words that there is none yet."""
-    rows = list(pages.rows(pages.section(pages.read(pages.ROOT / page), heading)))
+    rows = list(pages.rows(pages.section(pages.read(ROOT / page), heading)))
     assert rows
     bare = [row[0] for row in rows if not _PROOF.search(row[-1]) and "no test yet" not in row[-1]]
     assert not bare
@@ -59,7 +60,7 @@ def test_every_promise_names_its_proof(page, heading):
 
 def test_promises_of_the_cluster_are_proved_on_real_engines():
     """Each row of the cluster's table names a test of a suite that runs on a real engine."""
-    rows = pages.rows(pages.section(pages.read(pages.ROOT / "docs/simulation.md"), "In a cluster"))
+    rows = pages.rows(pages.section(pages.read(ROOT / "docs/simulation.md"), "In a cluster"))
     suites = {row[0]: {file for file, _ in _PROOF.findall(row[-1])} for row in rows}
     assert len(suites) > 15
     without = [what for what, files in suites.items() if not any(reaches_engines(file) for file in files)]
@@ -68,7 +69,7 @@ def test_promises_of_the_cluster_are_proved_on_real_engines():
 
 def reaches_engines(file: str) -> bool:
     """Whether a file of tests, or what stands beside it for all of them, asks for engines."""
-    folder = (pages.ROOT / file).parent
+    folder = (ROOT / file).parent
     beside = (folder / name for name in ("conftest.py", "adapters.py"))
-    asking = (pages.ROOT / file, *(path for path in beside if path.exists()))
+    asking = (ROOT / file, *(path for path in beside if path.exists()))
     return any(_ENGINES.search(pages.read(path)) for path in asking)

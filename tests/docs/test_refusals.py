@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from tests.docs import pages
+from tests.support.docs import pages
 from veltrix.domain.outcomes import Refusal
 from veltrix.registration.http.problem_codes import REFUSALS, REJECTIONS
 

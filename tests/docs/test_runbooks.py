@@ -6,8 +6,8 @@ import re
 
 import pytest
 
-from tests.docs import pages
-from tests.observability import promql
+from tests.support.docs import pages
+from tests.support.observability import promql
 from veltrix.observability.rules.alerts import alerts
 
 RUNBOOKS = pages.DOCS / "runbooks.md"

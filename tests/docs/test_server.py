@@ -6,12 +6,12 @@ import shutil
 
 import pytest
 
-from tests.conformance.certificates import Authority
-from tests.deploy.tools import ROOT
-from tests.docs import pages
-from tests.docs.server.debian import HERE, debian, install, start
-from tests.docs.server.machine import build_wheel
-from tests.engines import unavailable
+from tests.support.conformance.certificates import Authority
+from tests.support.docs.server.commands import commands
+from tests.support.docs.server.debian import HERE, debian, install, start
+from tests.support.docs.server.machine import build_wheel
+from tests.support.engines import unavailable
+from tests.support.paths import ROOT
 
 BEFORE = """
 PEBBLE_VA_NOSLEEP=1 authority/pebble -config authority/pebble.json &
@@ -24,17 +24,6 @@ curl --silent --insecure --output /dev/null --write-out 'metrics %{http_code}\\n
 openssl s_client -connect tickets.example.org:443 < /dev/null 2> /dev/null | grep issuer
 find /var/lib/veltrix ! -user veltrix | sed 's/^/not of the service: /'
 """
-
-
-def commands(name, new, chapter=""):
-    """The blocks of commands in a chapter of a page, or in all of it, for the package `new`."""
-    text = pages.read(pages.DOCS / name)
-    text = text[text.index(f"\n## {chapter}") :] if chapter else text
-    return [
-        re.sub(r"^NEW=.*$", f"NEW={new}", each.text, flags=re.MULTILINE)
-        for each in pages.blocks(text)
-        if each.info == ("sh", "server")
-    ]
 
 
 def authority(system, engine_tools):

@@ -6,9 +6,9 @@ import json
 import re
 import shutil
 
-from tests.docs import pages
-from tests.docs.test_examples import compare, run, unexpected, with_stand_in
-from tests.e2e.running import Platform, until
+from tests.support.docs import pages
+from tests.support.docs.examples import compare, run, unexpected, with_stand_in
+from tests.support.e2e.running import Platform, until
 from veltrix.domain.notices import TEMPLATED
 from veltrix.notification.mail.custom_text_language import FILTERS
 from veltrix.notification.mail.custom_texts import VARIABLES

@@ -7,11 +7,11 @@ import zipfile
 
 import pytest
 
-from tests.deploy.tools import ROOT
-from tests.docs import pages
-from tests.docs.server.machine import build_wheel, needs_root, run_as_root
-from tests.docs.test_server import commands
-from tests.released.stored import RELEASES, Asked, unexplained
+from tests.support.docs import pages
+from tests.support.docs.server.commands import commands
+from tests.support.docs.server.machine import build_wheel, needs_root, run_as_root
+from tests.support.paths import ROOT
+from tests.support.released.stored import RELEASES, Asked, unexplained
 
 RELEASE = "4818f6e2"  # 0.6.0
 SETTINGS = """
@@ -42,7 +42,7 @@ def install(manual):
 
 
 def answers(file):
-    """What tests/docs/server/ask.py has written."""
+    """What tests/support/docs/server/ask.py has written."""
     return {Asked(who, path): answer for who, path, answer in json.loads(file.read_text(encoding="utf-8"))}
 
 
@@ -59,7 +59,7 @@ def test_the_last_release_is_updated_and_put_back(tmp_path):
     data.mkdir(parents=True)
     RELEASES[-1].unpack_embedded(data)
     update, back = commands("updating.md", new.name, "Update one machine")
-    ask = "/opt/veltrix/bin/veltrix --version; $TOOLS/python-with-tests -m tests.docs.server.ask"
+    ask = "/opt/veltrix/bin/veltrix --version; $TOOLS/python-with-tests -m tests.support.docs.server.ask"
     steps = [
         install(tmp_path / "old" / "docs" / "server.md"),
         f"{ask} before.json",

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 import pytest
 
-from tests.docs import pages
+from tests.support.docs import pages
 from veltrix.domain.commands import KINDS
 from veltrix.domain.event import EventStatus
 from veltrix.domain.facts import FactKind

@@ -13,11 +13,11 @@ import time
 import pytest
 from cryptography.exceptions import InvalidSignature
 
-from tests.docs import pages
-from tests.docs.test_examples import compare, run, unexpected, with_stand_in
-from tests.e2e.running import Platform
-from tests.notification.stage import Dice
-from tests.webhook.receiver import SECRET
+from tests.support.docs import pages
+from tests.support.docs.examples import compare, run, unexpected, with_stand_in
+from tests.support.e2e.running import Platform
+from tests.support.notification.stage import Dice
+from tests.support.webhook.receiver import SECRET
 from veltrix.adapters.webhook.signing import signatures
 from veltrix.ports.notification_settings import Scheme
 from veltrix.registration.organizer.webhook_endpoints import for_receiver, new_secret

@@ -5,8 +5,8 @@ from datetime import UTC, datetime
 
 import pytest
 
-from tests.domain.partition import Partition, category, event_spec, under_rules
-from tests.domain.test_ticketing import by_contact, of_decision
+from tests.support.domain.conference import by_contact, of_decision
+from tests.support.domain.partition import Partition, category, event_spec, under_rules
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
 from veltrix.domain.cards import has_visit, valid_until_ms, visits_left, withdrawal_ends_ms

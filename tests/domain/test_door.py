@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 from msgspec import UNSET
 
-from tests.domain.partition import NOW_MS, Partition, category, event_spec, kinds, text, under_rules
+from tests.support.domain.partition import NOW_MS, Partition, category, event_spec, kinds, text, under_rules
 from veltrix.domain import commands as ask
 from veltrix.domain.event import CheckInList, PoolSpec, Window
 from veltrix.domain.facts import FactKind

@@ -12,8 +12,8 @@ from typing import Any
 
 import pytest
 
-from tests.domain.partition import category, event_spec, text
-from tests.wire.examples import SPEC
+from tests.support.domain.partition import category, event_spec, text
+from tests.support.wire.examples import SPEC
 from veltrix.domain import event_validation, limits
 from veltrix.domain.event import (
     AccessCode,

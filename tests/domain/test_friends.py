@@ -6,8 +6,8 @@ from __future__ import annotations
 import pytest
 from msgspec import UNSET
 
-from tests.domain.partition import sealed, under_rules
-from tests.domain.test_ticketing import by_contact, by_ticket, conference, of_decision
+from tests.support.domain.conference import by_contact, by_ticket, conference, of_decision
+from tests.support.domain.partition import sealed, under_rules
 from veltrix.domain import commands as ask
 from veltrix.domain.notices import NoticeKind, addressees
 from veltrix.domain.rules.version_7 import VERSION_7

@@ -5,10 +5,10 @@ from dataclasses import replace
 import pytest
 from msgspec import UNSET
 
-from tests.domain.partition import under_rules
-from tests.domain.test_refunds import DAY_S, LATER, PAY, bought, days_before, paid_conference, recorded
-from tests.domain.test_ticketing import by_contact, of_decision
-from tests.wire.examples import BOX
+from tests.support.domain.conference import by_contact, of_decision
+from tests.support.domain.partition import under_rules
+from tests.support.domain.refunds import DAY_S, LATER, PAY, bought, days_before, paid_conference, recorded
+from tests.support.wire.examples import BOX
 from veltrix.domain import commands as ask
 from veltrix.domain.commands import Actor
 from veltrix.domain.event import FullRefund

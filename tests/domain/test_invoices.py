@@ -13,9 +13,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import UNSET
 
-from tests.domain.asking import Asker, any_intent, any_spec
-from tests.domain.partition import Partition, category, event_spec, sealed, text, under_rules
-from tests.domain.test_ticketing import TRANSFER, by_contact
+from tests.support.domain.asking import Asker, any_intent, any_spec
+from tests.support.domain.conference import TRANSFER, by_contact
+from tests.support.domain.partition import Partition, category, event_spec, sealed, text, under_rules
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.domain.partition import NOW_MS, Partition, event_spec
+from tests.support.domain.partition import NOW_MS, Partition, event_spec
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
 from veltrix.domain.decider import log_time, refuse_record

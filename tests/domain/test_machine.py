@@ -12,10 +12,10 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 from msgspec import UNSET
 
-from tests.domain.asking import CODE_NAMES, CODES, Asker, Intent, any_intent, any_spec, of_kind
-from tests.domain.naive import Claim, Happening, Naive
-from tests.domain.naive_ticketing import NaiveTicketing, used, waiters
-from tests.domain.partition import under_rules
+from tests.support.domain.asking import CODE_NAMES, CODES, Asker, Intent, any_intent, any_spec, of_kind
+from tests.support.domain.naive import Claim, Happening, Naive
+from tests.support.domain.naive_ticketing import NaiveTicketing, used, waiters
+from tests.support.domain.partition import under_rules
 from veltrix.domain import limits
 from veltrix.domain.codes import times_used
 from veltrix.domain.commands import CreateEvent, Envelope, OpenEvent

@@ -10,9 +10,8 @@ from typing import Any
 import pytest
 from msgspec import UNSET
 
-from tests.domain.asking import Asker, any_intent, any_spec
-from tests.domain.partition import Partition, kinds, sealed, under_rules
-from tests.domain.test_ticketing import (
+from tests.support.domain.asking import Asker, any_intent, any_spec
+from tests.support.domain.conference import (
     DAY_S,
     TRANSFER,
     addons,
@@ -21,6 +20,7 @@ from tests.domain.test_ticketing import (
     of_decision,
     with_workshop,
 )
+from tests.support.domain.partition import Partition, kinds, sealed, under_rules
 from veltrix.domain import commands as ask
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import NEWEST_RULES, Judgement

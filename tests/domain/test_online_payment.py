@@ -5,8 +5,9 @@ from dataclasses import replace
 import pytest
 from msgspec import UNSET
 
-from tests.domain.partition import Partition, kinds, under_rules
-from tests.domain.test_ticketing import addons, by_contact, conference, of_decision
+from tests.support.domain.conference import addons, by_contact, conference, of_decision
+from tests.support.domain.online_payments import NEXT_TRY, TRY, opened, paid
+from tests.support.domain.partition import Partition, kinds, under_rules
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor
@@ -17,7 +18,6 @@ from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import AddOnStatus, Money, MoneySource, PaymentMethod, RegistrationStatus
 from veltrix.domain.rules.version_7 import VERSION_7
 
-TRY, NEXT_TRY = "pay_" + "1" * 32, "pay_" + "2" * 32
 MINUTE_S = 60
 
 
@@ -33,22 +33,9 @@ def event(partition):
     return partition.create(conference(payment=PaymentTerms(online=OnlinePayment())))
 
 
-def opened(partition, found, payment=TRY):
-    """The contact presses the button that pays."""
-    return by_contact(partition, found, ask.OpenPayment(found.id, payment))
-
-
 def closed(partition, found, payment=TRY):
     """The provider says that this payment cannot be made any more."""
     return partition.ask(ask.ClosePayment(found.id, payment), found.event, actor=Actor.SYSTEM)
-
-
-def paid(partition, found, amount_minor, payment=TRY):
-    """The provider says that somebody paid."""
-    body = ask.RecordPayment(
-        found.id, found.person, amount_minor, f"ref {payment}", MoneySource.PROVIDER, question=payment
-    )
-    return partition.ask(body, found.event, actor=Actor.SYSTEM)
 
 
 def ticked(partition, found):

@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.domain.partition import Partition, kinds, under_rules
-from tests.domain.test_online_payment import TRY, opened, paid
-from tests.domain.test_ticketing import by_contact, conference, of_decision
+from tests.support.domain.conference import by_contact, conference, of_decision
+from tests.support.domain.online_payments import TRY, opened, paid
+from tests.support.domain.partition import Partition, kinds, under_rules
 from veltrix.domain import commands as ask
 from veltrix.domain.commands import Actor
 from veltrix.domain.event import OnlinePayment, PaymentTerms

@@ -10,8 +10,16 @@ from typing import Any
 import pytest
 from msgspec import UNSET
 
-from tests.domain.asking import ENDS_S
-from tests.domain.partition import Partition, category, event_spec, sealed, text, under_rules, with_capacity
+from tests.support.domain.asking import ENDS_S
+from tests.support.domain.partition import (
+    Partition,
+    category,
+    event_spec,
+    sealed,
+    text,
+    under_rules,
+    with_capacity,
+)
 from veltrix.domain import commands as ask
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import Judgement

@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from tests.domain.partition import Partition, category, event_spec, under_rules
-from tests.domain.test_ticketing import of_decision
+from tests.support.domain.conference import of_decision
+from tests.support.domain.partition import Partition, category, event_spec, under_rules
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor

@@ -5,11 +5,12 @@ from dataclasses import replace
 import pytest
 from msgspec import UNSET
 
-from tests.domain.partition import Partition, under_rules
-from tests.domain.test_ticketing import TRANSFER, by_contact, conference, of_decision
+from tests.support.domain.conference import TRANSFER, by_contact, conference, of_decision
+from tests.support.domain.partition import Partition, under_rules
+from tests.support.domain.refunds import DAY_S, LATER, PAY, bought, days_before, paid_conference, recorded
 from veltrix.domain import commands as ask
 from veltrix.domain.commands import Actor
-from veltrix.domain.event import FullRefund, OnlinePayment, PaymentTerms, RefundStep
+from veltrix.domain.event import FullRefund, PaymentTerms, RefundStep
 from veltrix.domain.event_validation import check_spec
 from veltrix.domain.facts import REFUND, REFUND_FAILED
 from veltrix.domain.notices import NoticeKind, addressees
@@ -23,38 +24,11 @@ from veltrix.registration.online_payment.records import PaymentRecord
 from veltrix.registration.online_payment.refunds import surplus_of
 from veltrix.registration.online_payment.unsent import Unsent
 
-STEPS = (RefundStep(30 * 24, 100), RefundStep(7 * 24, 50))
-DAY_S = 86_400
-PAY, LATER = "pay_" + "1" * 32, "pay_" + "2" * 32
-
 
 @pytest.fixture
 def partition():
     """An empty partition under the rules of version 7."""
     return under_rules(VERSION_7)
-
-
-def paid_conference(partition, **changes):
-    """A conference for 300 euros, with everything back until 30 days before, and half until 7 days."""
-    terms = PaymentTerms(online=OnlinePayment())
-    return partition.create(conference(**{"payment": terms, "refund_steps": STEPS} | changes))
-
-
-def bought(partition, event, *categories, **rest):
-    """Somebody's tickets, paid online."""
-    held = of_decision(partition.register(event, *(categories or ("std",)), **rest))
-    return recorded(partition, held, held.total_minor())
-
-
-def recorded(partition, found, amount_minor, payment=PAY, **rest):
-    """The registration after the provider took or returned this amount."""
-    body = ask.RecordPayment(found.id, found.person, amount_minor, payment, MoneySource.PROVIDER, **rest)
-    return of_decision(partition.ask(body, found.event, actor=Actor.SYSTEM))
-
-
-def days_before(partition, event, days):
-    """Let the clock say that the event is in so many days."""
-    partition.now_ms = partition.event(event).spec.starts_ms() - days * DAY_S * 1000
 
 
 @pytest.mark.parametrize(("days", "back_minor"), [(31, 30_000), (30, 15_000), (8, 15_000), (7, 0)])

@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from tests.domain.asking import ENDS_S
-from tests.domain.partition import Partition, category, event_spec, kinds, sealed, with_capacity
+from tests.support.domain.asking import ENDS_S
+from tests.support.domain.partition import Partition, category, event_spec, kinds, sealed, with_capacity
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Envelope

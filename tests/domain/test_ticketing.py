@@ -6,9 +6,18 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from msgspec import UNSET
 
-from tests.domain.partition import (
+from tests.support.domain.conference import (
+    DAY_S,
+    TRANSFER,
+    addons,
+    by_contact,
+    by_ticket,
+    conference,
+    of_decision,
+    with_workshop,
+)
+from tests.support.domain.partition import (
     Partition,
     category,
     event_spec,
@@ -22,14 +31,12 @@ from veltrix.domain.commands import Actor
 from veltrix.domain.decider import Judgement
 from veltrix.domain.event import (
     AccessCode,
-    BankTransfer,
     CodeBatch,
     Discount,
     DiscountKind,
     EventSpec,
     Holds,
     PaymentTerms,
-    PoolSpec,
     Waitlist,
     WaitlistMode,
     Window,
@@ -47,9 +54,6 @@ from veltrix.domain.registration import (
 from veltrix.domain.rules.version_7 import VERSION_7
 from veltrix.domain.seating import TICKETING
 
-DAY_S = 24 * 3600
-TRANSFER = BankTransfer("Conference Ltd", "DE02120300000000202051", days=14)
-
 
 @pytest.fixture
 def partition() -> Partition:
@@ -57,65 +61,15 @@ def partition() -> Partition:
     return under_rules(TICKETING)
 
 
-def conference(seats: int = 10, places: int = 1, **changes: Any) -> EventSpec:
-    """A conference with two workshops at the same time and a dinner, and a waitlist."""
-    settings: dict[str, Any] = {
-        "pools": tuple(
-            PoolSpec(key, size)
-            for key, size in {"main": seats, "rust": places, "cook": places, "dinner": places}.items()
-        ),
-        "categories": (
-            category("std", price_minor=30_000),
-            category("student", price_minor=10_000),
-            category("rust", "rust", price_minor=5_000, addon_to=(), group="morning"),
-            category("cook", "cook", price_minor=5_000, addon_to=(), group="morning"),
-            category("dinner", "dinner", price_minor=4_000, addon_to=("std",)),
-        ),
-        "waitlist": Waitlist(50),
-    }
-    return event_spec(**settings | changes)
-
-
-def of_decision(judgement: Judgement) -> Registration:
-    """The registration that the command was about, as it is after it."""
-    registration = judgement.facts[-1].registration
-    assert registration is not None, judgement.decision.detail
-    return registration
-
-
-def addons(registration: Registration) -> dict[str, AddOnStatus]:
-    """What became of each add-on."""
-    return {seat.category: seat.addon.status for seat in registration.seats if seat.addon is not UNSET}
-
-
 def seat_of(registration: Registration, key: str) -> Seat:
     """The seat of a category."""
     return next(seat for seat in registration.seats if seat.category == key)
-
-
-def with_workshop(partition: Partition, event: str, *keys: str, **rest: Any) -> Registration:
-    """Somebody registers for the conference, with add-ons."""
-    chosen = tuple((0, key) for key in keys or ("rust",))
-    return of_decision(partition.register(event, "std", addons=chosen, **rest))
 
 
 def paid(partition: Partition, registration: Registration, amount_minor: int) -> Judgement:
     """Money arrives."""
     body = ask.RecordPayment(registration.id, registration.person, amount_minor)
     return partition.ask(body, registration.event)
-
-
-def by_contact(partition: Partition, registration: Registration, body: ask.Command) -> Judgement:
-    """The contact asks with the link of the registration."""
-    holder = partition.registration(registration.id).holder
-    return partition.ask(body, registration.event, actor=Actor.REGISTRANT, holder=holder)
-
-
-def by_ticket(partition: Partition, registration: Registration, seat: Seat, body: ask.Command) -> Judgement:
-    """An attendee asks with the link of their ticket."""
-    return partition.ask(
-        body, registration.event, actor=Actor.REGISTRANT, holder=seat.holder, seat=seat.number
-    )
 
 
 # -- the waitlist --------------------------------------------------------------------------------

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.domain.partition import event_spec, kinds, under_rules
+from tests.support.domain.partition import event_spec, kinds, under_rules
 from veltrix.domain import commands as ask
 from veltrix.domain.event import EventStatus
 from veltrix.domain.facts import FactKind

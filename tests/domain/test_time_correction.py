@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.domain.partition import NOW_MS, Partition, event_spec, kinds
+from tests.support.domain.partition import NOW_MS, Partition, event_spec, kinds
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor

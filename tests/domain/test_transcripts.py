@@ -6,8 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.domain.transcripts import played
-from tests.goldens import GOLDEN, Goldens
+from tests.support.domain.transcripts import played
+from tests.support.goldens import Goldens
+from tests.support.paths import GOLDEN
 
 TRANSCRIPTS = sorted((GOLDEN / "transcripts").glob("*.txt"))
 

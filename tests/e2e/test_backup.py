@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.courses import a_course, goes_on
-from tests.e2e.running import Platform, key_of, person, small_disk, until
+from tests.support.e2e.courses import a_course, goes_on
+from tests.support.e2e.running import Platform, key_of, person, small_disk, until
 from veltrix.ops.backup import LATEST
 
 

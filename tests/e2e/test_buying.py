@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.e2e.running import Platform
-from tests.registration.browser import browser, needs_browser
+from tests.support.browser import browser, needs_browser
+from tests.support.e2e.running import Platform
 from veltrix.formats import LANGUAGES, amount
 from veltrix.texts import texts
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.running import Platform, key_of, person, until, wrong_clock
+from tests.support.e2e.running import Platform, key_of, person, until, wrong_clock
 
 DAY_S = 24 * 3600
 

@@ -11,7 +11,7 @@ from typing import Any
 import httpx
 import pytest
 
-from tests.e2e.running import START_TIMEOUT_S, Platform, small_disk, until
+from tests.support.e2e.running import START_TIMEOUT_S, Platform, small_disk, until
 
 MIB = 24
 

@@ -6,7 +6,7 @@ import json
 import sqlite3
 from typing import Any
 
-from tests.e2e.running import Platform
+from tests.support.e2e.running import Platform
 
 
 async def looked(platform: Platform, *arguments: str) -> tuple[int, dict[str, dict[str, Any]]]:

@@ -11,7 +11,7 @@ from pathlib import Path
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-from tests.e2e.running import Platform, key_of, person, until
+from tests.support.e2e.running import Platform, key_of, person, until
 from veltrix.domain.commands import Envelope
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.registration import EncryptedPayload

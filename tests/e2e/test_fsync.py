@@ -9,8 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.running import Platform, key_of, person
-from tests.e2e.syscalls import STRACE, unsynced_acknowledgements
+from tests.support.e2e.running import Platform, key_of, person
+from tests.support.e2e.syscalls import STRACE, unsynced_acknowledgements
+from tests.support.paths import SUPPORT
 
 pytestmark = pytest.mark.skipif(
     shutil.which("strace") is None,
@@ -20,7 +21,7 @@ pytestmark = pytest.mark.skipif(
 
 async def _appends(directory: Path, synchronous: str) -> tuple[int, int]:
     trace, file = directory / "trace", directory / "log.db"
-    script = Path(__file__).with_name("append_and_say.py")
+    script = SUPPORT / "e2e" / "append_and_say.py"
     process = await asyncio.create_subprocess_exec(
         *STRACE, "-o", str(trace), sys.executable, "-P", str(script), str(file), synchronous,
         stdout=asyncio.subprocess.DEVNULL,

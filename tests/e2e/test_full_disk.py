@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.running import Platform
+from tests.support.e2e.running import Platform
 
 SIZE_MIB = 24
 

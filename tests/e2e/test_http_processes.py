@@ -9,7 +9,7 @@ from contextlib import AsyncExitStack
 import psutil
 import pytest
 
-from tests.e2e.running import Platform, key_of, person, until
+from tests.support.e2e.running import Platform, key_of, person, until
 
 PEOPLE = 40
 STREAMS = 12

@@ -12,7 +12,7 @@ from typing import Any
 import httpx
 import pytest
 
-from tests.e2e.running import Platform, key_of, person, until
+from tests.support.e2e.running import Platform, key_of, person, until
 
 HTTP = "VELTRIX_HTTP_PROCESSES"
 ROUNDS = int(os.environ.get("VELTRIX_TEST_KILLS", "6"))

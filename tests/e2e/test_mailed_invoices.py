@@ -3,8 +3,8 @@
 import email
 import email.policy
 
-from tests.e2e.running import Platform, key_of, person, until
-from tests.registration.test_invoices import BANK, SELLER, TAXED, paid, words
+from tests.support.e2e.running import Platform, key_of, person, until
+from tests.support.invoices.business import BANK, SELLER, TAXED, paid, words
 from veltrix.texts import texts
 
 OWN_TEXT = {"subject": "Your place", "text": "Hello {{ name }}, your place: {{ link }}"}

@@ -10,9 +10,9 @@ from collections import Counter
 from email import message_from_bytes
 from pathlib import Path
 
-from tests.e2e.running import START_TIMEOUT_S, Platform, key_of, person, told
-from tests.notification.mail_server import MailServer, certificate, serving
-from tests.webhook.receiver import a_receiver, accept, hang
+from tests.support.e2e.running import START_TIMEOUT_S, Platform, key_of, person, told
+from tests.support.notification.mail_server import MailServer, certificate, serving
+from tests.support.webhook.receiver import a_receiver, accept, hang
 
 PEOPLE = 6
 

@@ -11,8 +11,8 @@ from contextlib import asynccontextmanager
 import psutil
 import pytest
 
-from tests.e2e.running import Platform, key_of, person
 from tests.payment_doubles import stripe
+from tests.support.e2e.running import Platform, key_of, person
 from veltrix.lab.load.client import HttpClient, Target
 
 PEOPLE = int(os.environ.get("TESTS_BUYERS", "2000"))

@@ -7,7 +7,7 @@ import json
 from itertools import pairwise
 from typing import Any
 
-from tests.e2e.running import Platform, key_of, person, until
+from tests.support.e2e.running import Platform, key_of, person, until
 
 
 async def path(platform: Platform, text: str) -> dict[str, Any]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from datetime import UTC, datetime, timedelta
 
-from tests.e2e.running import Platform, key_of, person, until
+from tests.support.e2e.running import Platform, key_of, person, until
 
 AHEAD_S = 6
 

@@ -9,7 +9,7 @@ import sqlite3
 from pathlib import Path
 from typing import Any
 
-from tests.e2e.running import Platform, key_of, person, until
+from tests.support.e2e.running import Platform, key_of, person, until
 
 EMAIL = "person1@example.org"
 

@@ -13,8 +13,8 @@ from typing import Any
 import httpx
 import pytest
 
-from tests.e2e.running import Platform
-from tests.platforms import SharedPlatform
+from tests.support.e2e.running import Platform
+from tests.support.platforms import SharedPlatform
 from veltrix.domain import limits
 
 PEOPLE = 80

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import httpx
 
-from tests.e2e.running import START_TIMEOUT_S, Platform, key_of, person
+from tests.support.e2e.running import START_TIMEOUT_S, Platform, key_of, person
 
 FILES = 300
 CLIENTS = 400

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.running import Platform, key_of, person
-from tests.observability.collector import Collector, Received, collecting
+from tests.support.e2e.running import Platform, key_of, person
+from tests.support.observability.collector import Collector, Received, collecting
 
 CALLER = "0af7651916cd43dd8448eb211c80319c"
 SPAN = "b7ad6b7169203331"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.etcd.generated import PROTO, SOURCE, generated
+from tests.support.etcd.generated import PROTO, SOURCE, generated
 
 
 def test_what_is_committed_is_what_is_generated():
@@ -12,4 +12,6 @@ def test_what_is_committed_is_what_is_generated():
     pytest.importorskip("grpc_tools")
     folder = (SOURCE / PROTO).parent
     for name, text in generated().items():
-        assert (folder / name).read_text(encoding="utf-8") == text, f"run tests/etcd/generated.py: {name}"
+        assert (folder / name).read_text(encoding="utf-8") == text, (
+            f"run python -m tests.support.etcd.generated: {name}"
+        )

@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from tests.domain.partition import event_spec, under_rules
+from tests.support.domain.partition import event_spec, under_rules
 from veltrix.domain import commands as ask
 from veltrix.domain.commands import Actor
 from veltrix.domain.facts import NumberedFact

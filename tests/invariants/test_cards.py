@@ -2,8 +2,8 @@
 
 from dataclasses import replace
 
-from tests.domain.partition import category, event_spec, under_rules
-from tests.domain.test_ticketing import of_decision
+from tests.support.domain.conference import of_decision
+from tests.support.domain.partition import category, event_spec, under_rules
 from veltrix.domain import commands as ask
 from veltrix.domain.commands import Actor
 from veltrix.domain.event import CardTerms

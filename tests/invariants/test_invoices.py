@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from tests.domain.partition import sealed
-from tests.invariants.test_money import Books
+from tests.support.domain.partition import sealed
+from tests.support.invariants.books import Books
 from veltrix.domain import commands as ask
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.registration import OTHER_DATES, Invoice, Registration

@@ -5,9 +5,9 @@ from dataclasses import replace
 import pytest
 from msgspec import UNSET
 
-from tests.domain.partition import under_rules
-from tests.domain.test_online_payment import TRY, opened, paid
-from tests.domain.test_ticketing import by_contact, conference, of_decision
+from tests.support.domain.conference import by_contact, conference, of_decision
+from tests.support.domain.online_payments import TRY, opened, paid
+from tests.support.domain.partition import under_rules
 from veltrix.domain import commands as ask
 from veltrix.domain.event import OnlinePayment, PaymentTerms
 from veltrix.domain.facts import NumberedFact

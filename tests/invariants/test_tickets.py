@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from msgspec import UNSET
 
-from tests.domain.partition import Partition, category, event_spec, sealed, under_rules
+from tests.support.domain.partition import Partition, category, event_spec, sealed, under_rules
 from veltrix.domain import commands as ask
 from veltrix.domain.decider import Judgement
 from veltrix.domain.event import AccessCode, BankTransfer, EventSpec, PaymentTerms, PoolSpec, Waitlist

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.kafka.mock_brokers import DUPLICATE_SEQUENCE_NUMBER, MockBrokers
+from tests.support.kafka.mock_brokers import DUPLICATE_SEQUENCE_NUMBER, MockBrokers
 from veltrix.adapters.kafka import KafkaSettings
 from veltrix.adapters.kafka.appender import Appender
 from veltrix.ports.errors import OutcomeUnknown

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from tests.engines import free_port
+from tests.support.engines import free_port
 from veltrix.adapters.kafka import KafkaSettings
 from veltrix.adapters.kafka.topics import Admin
 from veltrix.ports.errors import Unavailable

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from tests.conformance.test_feed import fact
-from tests.kafka.mock_brokers import OUT_OF_ORDER_SEQUENCE_NUMBER, MockBrokers
+from tests.support.conformance.feed_examples import fact
+from tests.support.kafka.mock_brokers import OUT_OF_ORDER_SEQUENCE_NUMBER, MockBrokers
 from veltrix.adapters.kafka import KafkaFeed, KafkaSettings
 from veltrix.adapters.kafka.appender import Appender
 from veltrix.ports.errors import OutcomeUnknown, Unavailable

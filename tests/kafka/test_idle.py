@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from tests.engines import free_port
+from tests.support.engines import free_port
 from veltrix.adapters.kafka import KafkaSettings, threads
 from veltrix.adapters.kafka.settings import consumer
 from veltrix.adapters.kafka.threads import PolledConsumer

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 
-from tests.engines import free_port
+from tests.support.engines import free_port
 from veltrix.adapters.kafka import KafkaSettings
 from veltrix.adapters.kafka.appender import Appender
 from veltrix.ports.errors import OutcomeUnknown, Unavailable

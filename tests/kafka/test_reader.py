@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from confluent_kafka import Consumer
 
-from tests.kafka.mock_brokers import MockBrokers
+from tests.support.kafka.mock_brokers import MockBrokers
 from veltrix.adapters.kafka import KafkaSettings
 from veltrix.adapters.kafka.reader import Reader
 

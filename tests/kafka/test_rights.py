@@ -16,8 +16,8 @@ from confluent_kafka.admin import (
     ResourceType,
 )
 
-from tests.conformance.on_kafka import prepared
-from tests.wire.examples import FACTS
+from tests.support.conformance.on_kafka import prepared
+from tests.support.wire.examples import FACTS
 from veltrix.adapters.kafka import KafkaFeed
 from veltrix.adapters.kafka.settings import client, consumer
 from veltrix.domain.facts import FactKind

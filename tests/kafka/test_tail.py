@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from tests.wire.examples import FACTS
+from tests.support.wire.examples import FACTS
 from veltrix.adapters.kafka import KafkaSettings, published_facts
 from veltrix.adapters.kafka.published_facts import Tail
 from veltrix.domain.facts import FactKind

@@ -14,7 +14,7 @@ import psutil
 import pytest
 from rich.console import Console
 
-from tests.load.fake_server import KEY, Faults, serving
+from tests.support.load.fake_server import KEY, Faults, serving
 from veltrix.config import load
 from veltrix.lab import demo
 from veltrix.lab.load import platform

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.load.fake_server import KEY, Faults, serving
+from tests.support.load.fake_server import KEY, Faults, serving
 from veltrix.lab.invariants.history import Kind, Outcome
 from veltrix.lab.load.command import execute
 from veltrix.lab.load.options import LoadOptions, Mix

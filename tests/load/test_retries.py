@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from tests.load.fake_server import KEY, Faults, Speaker, serving
+from tests.support.load.fake_server import KEY, Faults, Speaker, serving
 from veltrix.lab.invariants import answers
 from veltrix.lab.invariants.history import ANSWERED, Outcome
 from veltrix.lab.load import command

@@ -11,7 +11,7 @@ from dataclasses import replace
 import pytest
 from rich.console import Console
 
-from tests.load.fake_server import KEY, Faults, serving
+from tests.support.load.fake_server import KEY, Faults, serving
 from veltrix.app.process import raise_file_limit
 from veltrix.lab.invariants.history import EventRules, Kind
 from veltrix.lab.load import client, command

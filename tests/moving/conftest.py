@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.engines import PostgresServer
-from tests.moving.prepared import Cluster, clusters
+from tests.support.engines import PostgresServer
+from tests.support.moving.prepared import Cluster, clusters
 
 
 @pytest.fixture

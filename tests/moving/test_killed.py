@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.moving.killed import KILLED, Ended, veltrix
-from tests.released.stored import RELEASES, Release
+from tests.support.moving.killed import KILLED, Ended, veltrix
+from tests.support.released.stored import RELEASES, Release
 
 SAMPLES = 4
 STARTS = 2  # each takes a second

@@ -6,9 +6,9 @@ import asyncio
 import random
 from pathlib import Path
 
-from tests.moving.killed import KILLED, Ended, veltrix
-from tests.moving.prepared import Cluster
-from tests.released.stored import RELEASES
+from tests.support.moving.killed import KILLED, Ended, veltrix
+from tests.support.moving.prepared import Cluster
+from tests.support.released.stored import RELEASES
 from veltrix.app.data_directory import DataDirectory
 
 

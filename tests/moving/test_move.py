@@ -10,9 +10,9 @@ from typing import Any
 
 import httpx
 
-from tests.e2e.courses import a_course, goes_on
-from tests.e2e.running import Platform, key_of, person, until
-from tests.moving.prepared import Cluster
+from tests.support.e2e.courses import a_course, goes_on
+from tests.support.e2e.running import Platform, key_of, person, until
+from tests.support.moving.prepared import Cluster
 
 
 async def _lived(platform: Platform) -> tuple[str, str, dict[int, dict[str, Any]], str]:

@@ -13,9 +13,9 @@ import asyncpg
 import pytest
 from confluent_kafka.admin import AdminClient
 
-from tests.domain.partition import ORGANIZER, event_spec
-from tests.engines import answers_http, directory_for, free_port, running
-from tests.moving.prepared import WAIT_S, Cluster
+from tests.support.domain.partition import ORGANIZER, event_spec
+from tests.support.engines import answers_http, directory_for, free_port, running
+from tests.support.moving.prepared import WAIT_S, Cluster
 from veltrix.adapters.etcd import EtcdClient, EtcdCoordinator
 from veltrix.adapters.etcd.client import put
 from veltrix.adapters.etcd.epoch import raise_epoch

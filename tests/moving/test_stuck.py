@@ -7,7 +7,7 @@ import json
 
 from confluent_kafka import Producer
 
-from tests.moving.prepared import WAIT_S, Cluster
+from tests.support.moving.prepared import WAIT_S, Cluster
 
 CRASH = """
 CREATE FUNCTION crash() RETURNS trigger LANGUAGE plpgsql AS $$

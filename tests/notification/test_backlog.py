@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 import pytest
 
-from tests.notification.stage import NOW_MS, StillClock
+from tests.support.notification.stage import NOW_MS, StillClock
 from veltrix.adapters.memory import MemoryNotices
 from veltrix.notification.metrics import BacklogGauges, NoMetrics
 from veltrix.ports.notices import Notice, Planned

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from tests.notification.stage import StillClock
-from tests.notification.test_targets import DOWN, OK, WebhookStage, endpoint
+from tests.support.notification.stage import StillClock
+from tests.support.notification.webhooks import DOWN, OK, WebhookStage, endpoint
 from veltrix.adapters.memory import MemoryNotices
 from veltrix.domain import limits
 from veltrix.domain.targets import Target, TargetState

@@ -6,8 +6,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
-from tests.notification.stage import Stage
-from tests.notification.test_targets import Poster
+from tests.support.notification.stage import Stage
+from tests.support.notification.webhooks import Poster
 from veltrix.adapters.memory import MemoryNotices, MemoryNotificationSettings
 from veltrix.domain import limits
 from veltrix.domain.targets import TargetState

@@ -13,8 +13,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from tests.notification.mails import notice_data, rendered
-from tests.notification.stage import ORGANIZER, SENDER, SIGNER, TEXTS
+from tests.support.notification.mails import notice_data, rendered
+from tests.support.notification.stage import ORGANIZER, SENDER, SIGNER, TEXTS
 from veltrix.adapters.memory import MemoryNotificationSettings
 from veltrix.domain import limits
 from veltrix.domain.notices import TEMPLATED, NoticeKind

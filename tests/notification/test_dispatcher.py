@@ -10,8 +10,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.notification.mails import opened
-from tests.notification.stage import Dice, Stage, StillClock, event_spec
+from tests.support.notification.mails import opened
+from tests.support.notification.stage import Dice, Stage, StillClock, event_spec
 from veltrix.adapters.memory import MemoryMailbox, MemoryNotices
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Cancel, CancelEvent, ChangeEvent, ExpireHold, Move

@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
-from tests.notification.mail_server import MailServer, serving
-from tests.notification.stage import SIGNER, Parts, Stage, address_of, event_spec
+from tests.support.notification.mail_server import MailServer, serving
+from tests.support.notification.stage import SIGNER, Parts, Stage, address_of, event_spec
 from veltrix.adapters.memory import MemoryNotices, MemoryNotificationSettings
 from veltrix.adapters.smtp import Security, SmtpChannel
 from veltrix.domain.commands import Cancel, Move

@@ -12,7 +12,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.notification.mails import (
+from tests.support.notification.mails import (
     CONFIRMED,
     EVENT,
     GUEST_SEAT,
@@ -26,7 +26,7 @@ from tests.notification.mails import (
     registration,
     rendered,
 )
-from tests.notification.stage import HOLDS, NOW_MS, SENDER, SIGNER, TEXTS, attendees, text
+from tests.support.notification.stage import HOLDS, NOW_MS, SENDER, SIGNER, TEXTS, attendees, text
 from veltrix.domain.colours import shades_of
 from veltrix.domain.event import BankTransfer, CardTerms, Category, Holds, OfSeries, PaymentTerms
 from veltrix.domain.facts import FactKind

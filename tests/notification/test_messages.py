@@ -8,9 +8,9 @@ from typing import Any
 import msgspec
 import pytest
 
-from tests.notification.mails import notice_data, opened, rendered
-from tests.notification.stage import ORGANIZER, SENDER, SIGNER, TEXTS, Stage, address_of, person_of
-from tests.webhook.delivering import KEY
+from tests.support.notification.mails import notice_data, opened, rendered
+from tests.support.notification.stage import ORGANIZER, SENDER, SIGNER, TEXTS, Stage, address_of, person_of
+from tests.support.webhook.delivering import KEY
 from veltrix.adapters.memory import MemoryNotificationSettings
 from veltrix.domain.notices import NoticeKind
 from veltrix.notification.admin_actions import AdminActionRunner

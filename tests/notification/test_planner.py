@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.notification.stage import HOLDS, TERM, Stage, address_of, attendees, event_spec, person_of
+from tests.support.notification.stage import HOLDS, TERM, Stage, address_of, attendees, event_spec, person_of
 from veltrix.adapters.memory import MemoryLedger, MemoryNotices
 from veltrix.adapters.sqlite import SqliteNotices
 from veltrix.domain.commands import (

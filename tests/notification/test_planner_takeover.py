@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.notification.stage import Stage
+from tests.support.notification.stage import Stage
 from veltrix.adapters.memory import MemoryNotices
 
 

@@ -19,7 +19,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from PIL import Image
 
-from tests.registration.house import a_house, person, quick
+from tests.support.house import a_house, person, quick
 from veltrix.domain.credentials import Signer, ticket_url
 from veltrix.domain.event import BankTransfer
 from veltrix.domain.payment_reference import transfer_code

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.notification.stage import event_spec
+from tests.support.notification.stage import event_spec
 from veltrix.domain.event import Event, EventStatus, OfSeries, Told
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.notices import NoticeKind, addressees, erased, everyone, fan_out

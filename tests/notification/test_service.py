@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from tests.notification.stage import Dice, Stage, event_spec, settings
+from tests.support.notification.stage import Dice, Stage, event_spec, settings
 from veltrix.adapters.memory import MemoryMailbox
 from veltrix.adapters.sqlite import SqliteNotices
 from veltrix.domain import limits

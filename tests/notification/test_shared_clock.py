@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.notification.stage import NOW_MS, StillClock
+from tests.support.notification.stage import NOW_MS, StillClock
 from veltrix.domain import limits
 from veltrix.notification.shared_clock import SharedClock
 from veltrix.ports.errors import Unavailable

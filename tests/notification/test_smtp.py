@@ -9,27 +9,20 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from tests.conformance.certificates import Authority
-from tests.notification.mail_server import MailServer, certificate, serving
-from tests.notification.mails import notice_data, opened
-from tests.notification.stage import SENDER, SIGNER, TEXTS
+from tests.support.conformance.certificates import Authority
+from tests.support.notification.mail_server import MailServer, certificate, serving
+from tests.support.notification.mails import notice_data, opened
+from tests.support.notification.smtp import ACCEPTED, plain
+from tests.support.notification.stage import SENDER, SIGNER, TEXTS
 from veltrix.adapters.smtp import Security, SmtpChannel
 from veltrix.adapters.smtp.conversation import Conversation
 from veltrix.adapters.smtp.hello import address_literal
 from veltrix.domain.notices import NoticeKind
 from veltrix.notification.mail.renderer import Renderer
-from veltrix.ports.channel import Attempt, Mail, Sent
+from veltrix.ports.channel import Attempt, Sent
 from veltrix.sealing import Person
 
 MAIL = Renderer(SENDER, SIGNER, TEXTS).mail(notice_data(NoticeKind.CONFIRMED))
-
-
-ACCEPTED = Attempt(Sent.ACCEPTED, code=250)
-
-
-def plain(content: bytes = b"Subject: x\r\n\r\nbody\r\n", recipient: str = "ada@example.org") -> Mail:
-    """A small mail."""
-    return Mail("ntc_" + "a" * 32, "no-reply@tickets.example", recipient, content)
 
 
 @asynccontextmanager

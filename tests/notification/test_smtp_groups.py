@@ -9,7 +9,7 @@ from contextlib import asynccontextmanager
 import pytest
 import uvloop
 
-from tests.notification.test_smtp import ACCEPTED, plain
+from tests.support.notification.smtp import ACCEPTED, plain
 from veltrix.adapters.smtp import Security, SmtpChannel
 from veltrix.ports.channel import Sent
 

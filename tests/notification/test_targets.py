@@ -3,107 +3,23 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
-from dataclasses import dataclass, field, replace
-from typing import Any
+from dataclasses import replace
 
 import msgspec
 import pytest
 
-from tests.notification.stage import SIGNER, Parts, Stage, StillClock, event_spec
+from tests.support.notification.stage import SIGNER, StillClock
+from tests.support.notification.webhooks import DOWN, OK, WebhookStage, endpoint
 from veltrix.adapters.memory import MemoryMailbox, MemoryNotices, MemoryNotificationSettings
 from veltrix.domain import limits
-from veltrix.domain.event import PoolSpec
-from veltrix.domain.facts import FactKind
 from veltrix.domain.targets import TargetState
 from veltrix.notification.admin_actions import AdminActionRunner
 from veltrix.notification.circuit_breaker import CircuitBreakers
-from veltrix.notification.config import OptionalStores
 from veltrix.ports.admin_actions import AdminAction, AdminActionKind
 from veltrix.ports.channel import Attempt, Mail, Post, Sent
-from veltrix.ports.notices import Delivery, NoticeStatus, Wanted
-from veltrix.ports.notification_settings import Endpoint, Reason, Scheme, SigningSecret, Suppression
-from veltrix.sealing import AddressHashes, seal_secret
-
-KEY = b"s" * 32
-DOWN = Attempt(Sent.NOT_SENT, "connection refused")
-OK = Attempt(Sent.ACCEPTED, code=200)
-
-
-@dataclass
-class Poster:
-    """Answers as it is told, by endpoint."""
-
-    answer: Callable[[Post], Any]
-    posts: list[Post] = field(default_factory=list)
-
-    async def post(self, post: Post) -> Attempt:
-        """Keep it and answer."""
-        self.posts.append(post)
-        answer = self.answer(post)
-        return answer if isinstance(answer, Attempt) else await answer
-
-    async def close(self) -> None:
-        """Nothing is kept."""
-
-
-@dataclass
-class WebhookStage:
-    """A stage, endpoints, and a dispatcher that posts."""
-
-    stage: Stage
-    store: MemoryNotices
-    notification_settings: MemoryNotificationSettings
-    poster: Poster
-    parts: Parts
-    event: str
-    organizer: str
-
-    @classmethod
-    async def build(cls, answer: Callable[[Post], Any], *endpoints: Endpoint, **changes: Any) -> WebhookStage:
-        """With an event, and endpoints that get registrations from now on."""
-        store, notification_settings = MemoryNotices(), MemoryNotificationSettings()
-        stage = await Stage(notices=store).begin()
-        event = await stage.event(event_spec(pools=(PoolSpec("main", 1_000),)))
-        organizer = stage.facts[0].fact.organizer
-        for endpoint in endpoints:
-            await notification_settings.put_endpoint(replace(endpoint, organizer=organizer))
-            sealed = seal_secret(b"whsec_c2VjcmV0", KEY, b"n" * 12, endpoint.id, f"sec_{endpoint.id}")
-            await notification_settings.add_secret(
-                SigningSecret(f"sec_{endpoint.id}", endpoint.id, Scheme.V1, sealed, 1)
-            )
-        poster = Poster(answer)
-        parts = stage.parts(
-            stores=OptionalStores(notification_settings, store, store, poster, KEY), **changes
-        )
-        return cls(stage, store, notification_settings, poster, parts, event, organizer)
-
-    async def register(self, count: int) -> None:
-        """So many people register, and that is planned."""
-        for number in range(count):
-            await self.stage.register(self.event, f"P{number}-{self.stage.state.next_seq}")
-        await self.stage.publish()
-        await self.parts.plan()
-
-    async def dispatch(self, later_s: float = 0.0) -> None:
-        """Send what is due then."""
-        self.stage.clock.ms += round(later_s * 1000)
-        await self.parts.dispatch()
-
-    async def hooks(self, **wanted: Any) -> list[Delivery]:
-        """The webhooks, oldest first."""
-        return (await self.store.search(Wanted(channel="webhook", **wanted), None, 1_000))[::-1]
-
-    async def state(self, endpoint: str = "ep_1") -> TargetState:
-        """How an endpoint stands."""
-        found = await self.store.targets([endpoint])
-        return found[0].state if found else TargetState.CLOSED
-
-
-def endpoint(name: str = "ep_1", *kinds: str, ordered: bool = False) -> Endpoint:
-    """An endpoint for registrations."""
-    wanted = frozenset(kinds or (FactKind.REGISTRATION_CONFIRMED.value,))
-    return Endpoint(name, "", f"https://example.org/{name}", wanted, ordered)
+from veltrix.ports.notices import NoticeStatus, Wanted
+from veltrix.ports.notification_settings import Reason, Suppression
+from veltrix.sealing import AddressHashes
 
 
 async def test_a_fact_is_posted_without_personal_data():

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from tests.notification.mails import ParsedMail, opened
-from tests.notification.stage import ORGANIZER, SIGNER, Stage, address_of, event_spec, person_of, text
+from tests.support.notification.mails import ParsedMail, opened
+from tests.support.notification.stage import ORGANIZER, SIGNER, Stage, address_of, event_spec, person_of, text
 from veltrix.adapters.memory import MemoryNotificationSettings
 from veltrix.domain.codes import find_code
 from veltrix.domain.commands import (

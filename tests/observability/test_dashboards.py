@@ -13,14 +13,14 @@ from grafana_foundation_sdk.cog.plugins import register_default_plugins
 from grafana_foundation_sdk.models.dashboard import Dashboard, Panel, RowPanel
 from grafana_foundation_sdk.models.prometheus import Dataquery
 
-from tests.observability import promql
+from tests.support.observability import promql
+from tests.support.paths import ROOT
 from veltrix.observability.dashboards import BOARDS
 from veltrix.observability.dashboards.model import COLUMNS, Grid
 from veltrix.observability.prometheus import INHIBITIONS
 from veltrix.observability.provisioning import DASHBOARDS, files
 from veltrix.observability.rules.alerts import alerts, recordings
 
-ROOT = Path(__file__).parents[2]
 DEPLOY = ROOT / "deploy"
 SHIPPED = sorted((DEPLOY / DASHBOARDS).glob("*.json"))
 # What Grafana itself puts in.

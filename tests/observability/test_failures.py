@@ -20,15 +20,15 @@ from typing import Any
 
 import pytest
 
-from tests.docs import pages
-from tests.docs.test_operations import logged
-from tests.preflight.fitting import configured
-from tests.preflight.test_kafka import cluster_of
-from tests.preflight.test_kafka import judged as kafka_judged
-from tests.preflight.test_postgres import FLAWLESS, STANDBY
-from tests.preflight.test_postgres import judged as postgres_judged
-from tests.processing.bench import Bench, HandClock
-from tests.registration.house import a_house, quick
+from tests.support.docs import pages
+from tests.support.docs.log_messages import logged
+from tests.support.house import a_house, quick
+from tests.support.preflight.fitting import configured
+from tests.support.preflight.kafka import cluster_of
+from tests.support.preflight.kafka import judged as kafka_judged
+from tests.support.preflight.postgres import FLAWLESS, STANDBY
+from tests.support.preflight.postgres import judged as postgres_judged
+from tests.support.processing.bench import Bench, HandClock
 from veltrix.adapters.etcd.inspection import Inspection, Server
 from veltrix.adapters.kafka import KafkaLog, KafkaSettings
 from veltrix.adapters.kafka.inspection import Cluster

@@ -3,15 +3,14 @@
 import ast
 import re
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 
+from tests.support.paths import SOURCE
 from veltrix.observability.fields import ALWAYS, FIELDS
 from veltrix.observability.masking import is_masked_key
 from veltrix.observability.pipeline import FIRST_KEYS
 
-SOURCE = Path(__file__).parents[2] / "src" / "veltrix"
 CALLS = {"debug", "info", "warning", "error", "exception", "bind", "write"}
 # `_log` of these is the standard library's: exc_info is no field there.
 NO_FIELDS = {"exc_info"}

@@ -6,7 +6,6 @@ import inspect
 import sys
 from bisect import bisect_left
 from itertools import pairwise
-from pathlib import Path
 
 import pytest
 from hypothesis import given
@@ -17,6 +16,7 @@ from prometheus_client.openmetrics.exposition import generate_latest as generate
 from prometheus_client.openmetrics.parser import text_string_to_metric_families as parse_openmetrics
 from prometheus_client.parser import text_string_to_metric_families as parse_text
 
+from tests.support.paths import ROOT
 from veltrix import __version__
 from veltrix.app.process import watch_event_loop
 from veltrix.observability import catalogue, instruments
@@ -30,7 +30,6 @@ from veltrix.ports.client_statistics import BrokerFigures, ClientFigures, PoolFi
 
 BROKER = BrokerFigures(True, 0.002, 0.01, 1, 2, 3)
 CLIENT = ClientFigures(7, 700, 10, 1000, 20, 2000, {"1": BROKER})
-ROOT = Path(__file__).parents[2]
 
 
 def samples(metrics):

@@ -16,8 +16,8 @@ import httpx
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from tests.e2e.running import Platform, key_of, person
-from tests.observability.asking import Prometheus, prometheus, until
+from tests.support.e2e.running import Platform, key_of, person
+from tests.support.observability.asking import Prometheus, prometheus, until
 from veltrix.lab.cluster.tools import Tools
 from veltrix.observability import catalogue
 from veltrix.observability.metrics import Metrics

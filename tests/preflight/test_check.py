@@ -7,10 +7,10 @@ import shutil
 import socket
 import time
 
-from tests.e2e.running import Platform
-from tests.engines import free_port
-from tests.notification.mail_server import MailServer, serving
-from tests.preflight.fitting import codes, configured
+from tests.support.e2e.running import Platform
+from tests.support.engines import free_port
+from tests.support.notification.mail_server import MailServer, serving
+from tests.support.preflight.fitting import codes, configured
 from veltrix.ops.backup import LATEST, back_up
 from veltrix.ops.preflight import Level, examine
 

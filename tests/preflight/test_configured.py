@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.preflight.fitting import about, codes, configured
+from tests.support.preflight.fitting import about, codes, configured
 from veltrix.adapters.kafka.settings import KafkaSettings, durable_producer
 from veltrix.config import load
 from veltrix.ops.preflight.configuration import judge_configuration, judge_open_files

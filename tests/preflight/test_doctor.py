@@ -12,7 +12,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from tests.preflight.fitting import configured
+from tests.support.preflight.fitting import configured
 from veltrix.app.telemetry import certificate_files, not_after_s
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.ops import canary

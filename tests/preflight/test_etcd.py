@@ -8,10 +8,10 @@ from dataclasses import replace
 
 import pytest
 
-from tests.conformance.certificates import Authority
-from tests.conformance.etcd_cluster import etcd_cluster
-from tests.engines import answers_http, directory_for, free_port, listens, running, unavailable
-from tests.preflight.fitting import about, codes, configured
+from tests.support.conformance.certificates import Authority
+from tests.support.conformance.etcd_cluster import etcd_cluster
+from tests.support.engines import answers_http, directory_for, free_port, listens, running, unavailable
+from tests.support.preflight.fitting import about, codes, configured
 from veltrix.adapters.etcd import EtcdClient
 from veltrix.adapters.etcd.client import put
 from veltrix.adapters.etcd.inspection import Inspection, Member, Server, inspect_etcd

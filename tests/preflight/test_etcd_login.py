@@ -8,7 +8,7 @@ from contextlib import contextmanager
 
 import grpc
 
-from tests.preflight.fitting import codes, configured
+from tests.support.preflight.fitting import codes, configured
 from veltrix.adapters.etcd import EtcdSettings, rpc_pb2
 from veltrix.adapters.etcd.inspection import inspect_etcd
 from veltrix.ops.preflight.etcd import judge_etcd

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.preflight.fitting import FLAWLESS, about, configured
+from tests.support.preflight.fitting import FLAWLESS, about, configured
 from veltrix.config import load
 from veltrix.ops.preflight.configuration import judge_files
 

@@ -10,11 +10,12 @@ import pytest
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient
 
-from tests.engines import directory_for, free_port, listens, running, unavailable
-from tests.preflight.fitting import about, codes, configured
+from tests.support.engines import directory_for, free_port, listens, running, unavailable
+from tests.support.preflight.fitting import about, codes, configured
+from tests.support.preflight.kafka import cluster_of, judged
 from veltrix.adapters.kafka import prepare_topics
-from veltrix.adapters.kafka.inspection import Cluster, Node, inspect_kafka
-from veltrix.adapters.kafka.topics import Admin, Broker, Inspection, Topic, wanted_settings
+from veltrix.adapters.kafka.inspection import Node, inspect_kafka
+from veltrix.adapters.kafka.topics import Admin, wanted_settings
 from veltrix.app.engines import kafka_settings
 from veltrix.lab.cluster import kafka
 from veltrix.lab.cluster.tools import EngineMissing
@@ -163,34 +164,6 @@ async def test_a_careless_broker_is_found_out(careless_broker):
     assert "CONTROLLER" not in about(found, "kafka_listener")[0]
     late = near(careless_broker, kafka_delivery_timeout="8 s")
     assert "9000 ms against 8 s" in about(await found_at(late), "delivery_timeout")[0]
-
-
-def cluster_of(config, **node):
-    """Three flawless brokers far away, with prepared topics; `node` changes the first one's settings."""
-    settings = kafka_settings(config, "veltrix-test")
-    wanted = wanted_settings(settings, 2)
-    names = (settings.commands, settings.facts, settings.replies)
-    counts = (config.log.partitions, config.log.partitions, config.kafka.reply_partitions)
-    topics = [
-        Topic(name, True, "id", count, 3, 3, wanted[name]) for name, count in zip(names, counts, strict=True)
-    ]
-    told = {
-        "listeners": "TLS://:9092,CONTROLLER://10.0.0.1:9093",
-        "listener.security.protocol.map": "TLS:SASL_SSL,CONTROLLER:SSL",
-        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-        "broker.session.timeout.ms": "2000",
-        "min.insync.replicas": "2",
-    }
-    nodes = [Node(at, f"kafka-{at}:9092", "", told) for at in (1, 2, 3)]
-    nodes[0] = replace(nodes[0], settings=told | node)
-    brokers = tuple(Broker(at, f"kafka-{at}", 9092) for at in (1, 2, 3))
-    return Cluster("", Inspection("id", brokers, *topics), tuple(nodes))
-
-
-def judged(cluster):
-    """What is found of a cluster that is as told."""
-    config = configured().config
-    return list(judge_kafka(config, kafka_settings(config, "veltrix-test"), cluster))
 
 
 @pytest.mark.parametrize(

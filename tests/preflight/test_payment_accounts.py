@@ -8,8 +8,8 @@ from types import SimpleNamespace
 import pytest
 
 from tests.payment_doubles import stripe
-from tests.registration.house import a_house
-from tests.registration.test_browser import served_app
+from tests.support.house import a_house
+from tests.support.serving import served_app
 from veltrix.adapters.payment_providers.stripe import Stripe
 from veltrix.ops import payment_accounts
 from veltrix.ops.findings import State

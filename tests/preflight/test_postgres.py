@@ -9,9 +9,10 @@ from dataclasses import replace
 import asyncpg
 import pytest
 
-from tests.preflight.fitting import about, codes, configured
+from tests.support.preflight.fitting import about, codes, configured
+from tests.support.preflight.postgres import FLAWLESS, STANDBY, judged
 from veltrix.adapters.postgres import Postgres, PostgresSettings, create_roles, migrate
-from veltrix.adapters.postgres.inspection import Role, Server, inspect_servers
+from veltrix.adapters.postgres.inspection import inspect_servers
 from veltrix.ops.preflight.postgres import judge_pools, judge_postgres, processes_seen
 
 LOOK_S = 10.0
@@ -175,36 +176,6 @@ async def test_processes_are_counted_by_their_sessions(settings):
     assert processes_seen(ledger) == processes_seen(vault) == 2
     config = configured(postgres_pool_max="100").config
     assert "400 (2 processes × 2 databases" in about(judge_pools(config, ledger, vault, None), "pools")[0]
-
-
-FLAWLESS = Server(
-    "pg-1:5432",
-    version=15,
-    primary=True,
-    encrypted=True,
-    settings={
-        "fsync": "on",
-        "full_page_writes": "on",
-        "max_connections": "200",
-        "password_encryption": "scram-sha-256",
-        "ssl": "on",
-        "statement_timeout": "60000",
-        "superuser_reserved_connections": "3",
-        "synchronous_commit": "on",
-        "synchronous_standby_names": 'ANY 1 ("pg-2","pg-3")',
-        "tcp_keepalives_idle": "3",
-        "wal_sender_timeout": "5000",
-    },
-    role=Role("veltrix_audit", False, (), False),
-    standbys=("pg-2", "pg-3"),
-)
-STANDBY = replace(FLAWLESS, address="pg-2:5432", primary=False, standbys=())
-
-
-def judged(primary=FLAWLESS, **settings):
-    """What is found of a primary with two hosts, of which settings are changed."""
-    changed = replace(primary, settings=primary.settings | settings)
-    return list(judge_postgres([changed, STANDBY], "ledger"))
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from tests.processing.bench import Bench
+from tests.support.processing.bench import Bench
 from veltrix.ops.findings import State
 from veltrix.ops.progress import LOOKS, Standing, judge_progress, standing
 from veltrix.ops.records import skip_record

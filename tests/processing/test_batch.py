@@ -10,8 +10,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.domain.partition import NOW_MS, Partition, event_spec, with_capacity
-from tests.processing.replaying import LOG, TERM, Replay, any_log, record, records_of, replayed
+from tests.support.domain.partition import NOW_MS, Partition, event_spec, with_capacity
+from tests.support.processing.replaying import LOG, TERM, Replay, any_log, record, records_of, replayed
 from veltrix.domain import commands as ask
 from veltrix.domain import decider, limits
 from veltrix.domain.commands import Actor, Envelope

@@ -11,9 +11,9 @@ from zoneinfo import ZoneInfoNotFoundError
 
 import pytest
 
-from tests.domain.partition import event_spec, with_capacity
-from tests.processing.bench import Bench
-from tests.processing.replaying import Replay, records_of
+from tests.support.domain.partition import event_spec, with_capacity
+from tests.support.processing.bench import Bench
+from tests.support.processing.replaying import Replay, records_of
 from veltrix.domain import commands as ask
 from veltrix.domain import decider, limits
 from veltrix.domain.commands import Actor

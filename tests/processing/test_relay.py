@@ -11,8 +11,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.domain.partition import event_spec
-from tests.processing.bench import Bench
+from tests.support.domain.partition import event_spec
+from tests.support.processing.bench import Bench
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor

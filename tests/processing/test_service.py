@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from tests.domain.partition import event_spec
-from tests.processing.bench import Bench, ShakyLedger
+from tests.support.domain.partition import event_spec
+from tests.support.processing.bench import Bench, ShakyLedger
 from veltrix.adapters.memory import MemoryCoordinator, MemoryLog
 from veltrix.domain import limits
 from veltrix.domain.facts import NumberedFact

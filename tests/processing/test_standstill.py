@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections import Counter
 
-from tests.domain.partition import event_spec
-from tests.processing.bench import Bench
+from tests.support.domain.partition import event_spec
+from tests.support.processing.bench import Bench
 from veltrix.domain import limits
 from veltrix.observability.logging import captured
 from veltrix.ports.errors import Rejected, Unavailable

@@ -7,9 +7,10 @@ from dataclasses import replace
 
 import pytest
 
-from tests.domain.asking import ENDS_S
-from tests.domain.partition import Partition, category, event_spec
-from tests.processing.bench import Bench
+from tests.support.domain.asking import ENDS_S
+from tests.support.domain.partition import Partition, category, event_spec
+from tests.support.processing.bench import Bench
+from tests.support.processing.ticker import decide, status
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
 from veltrix.domain.decider import NEWEST_RULES
@@ -26,19 +27,6 @@ async def held(bench: Bench, people: int = 2) -> tuple[str, list[str]]:
     registrations = [bench.partition.registered(event) for _ in range(people)]
     await decide(bench, await bench.append_asked())
     return event, registrations
-
-
-async def decide(bench: Bench, upto: int) -> None:
-    """Decide the log up to an offset."""
-    processor = await bench.processor(f"partition/{upto}")
-    await bench.run_until_decided(processor, upto)
-
-
-async def status(bench: Bench, registration: str) -> RegistrationStatus:
-    """How a registration stands in the ledger."""
-    found = await bench.ledger.registration(registration)
-    assert found is not None
-    return found.status
 
 
 async def status_of_event(bench: Bench, event: str) -> EventStatus:

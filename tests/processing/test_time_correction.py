@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from tests.domain.partition import NOW_MS, event_spec
-from tests.processing.bench import Bench, HandClock
-from tests.processing.test_ticker import decide, status
+from tests.support.domain.partition import NOW_MS, event_spec
+from tests.support.processing.bench import Bench, HandClock
+from tests.support.processing.ticker import decide, status
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor

@@ -8,8 +8,7 @@ import zipfile
 from pathlib import Path
 
 import veltrix
-
-ROOT = Path(__file__).parents[2]
+from tests.support.paths import ROOT
 
 
 def test_version_is_that_of_the_project_file():

@@ -4,7 +4,7 @@ from pathlib import PurePosixPath
 
 import pytest
 
-from tests.project import rules
+from tests.support.project import rules
 
 
 def at(path: str) -> PurePosixPath:

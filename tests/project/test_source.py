@@ -9,10 +9,10 @@ from pathlib import Path, PurePosixPath
 
 import pytest
 
-from tests.project import rules
+from tests.support.paths import ROOT
+from tests.support.project import rules
 from veltrix.registration.http.public_path import URL_ATTRIBUTES
 
-ROOT = Path(__file__).parents[2]
 SRC = ROOT / "src"
 FILE_MAX_BYTES = 500_000
 
@@ -122,6 +122,18 @@ def test_functions_are_short(found):
     findings = [f"{finding} lines" for key, finding in long.items() if not LONG_FUNCTIONS.get(key)]
     findings += [f"{key}: its exemption is needless" for key in LONG_FUNCTIONS if key not in long]
     report(findings)
+
+
+def test_shared_code_is_in_support():
+    """Tests import only from tests/support and tests/payment_doubles, so that any test file can be moved."""
+    foreign = re.compile(r"^\s*(?:from|import) (tests\.(?!support\b|payment_doubles\b)[\w.]+)", re.MULTILINE)
+    report(
+        [
+            f"{below_root(path)}: imports {module}"
+            for path in python_files("tests")
+            for module in foreign.findall(path.read_text(encoding="utf-8"))
+        ]
+    )
 
 
 def test_every_test_states_its_claim(found):

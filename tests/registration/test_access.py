@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.registration.house import EVENT, a_house, person, quick
+from tests.support.house import EVENT, a_house, person, quick
 from veltrix.adapters.memory import MemoryAccess
 from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.domain import limits

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from tests.registration.house import House, a_house, lines, person
-from tests.registration.test_import_repeats import column, send
+from tests.support.house import House, a_house, lines, person
+from tests.support.imports.files import send
+from tests.support.imports.sheets import column
 
 WORKSHOP = {"key": "workshop", "title": "Workshop", "pools": ["workshop"], "addon_to": []}
 

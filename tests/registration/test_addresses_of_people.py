@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import re
-from email.message import EmailMessage
 
 import pytest
 
-from tests.console.browsing import mails
-from tests.registration.house import House, a_house, person, quick, strong_key
+from tests.support.console.browsing import mails
+from tests.support.house import House, a_house, person, quick, strong_key
+from tests.support.site.links import link_in
 from veltrix.domain import limits
 from veltrix.domain.notices import addressees
 from veltrix.notification.mail.one_off_mails import notice_for_test_mail
@@ -39,11 +39,6 @@ from veltrix.registration.organizer.suppressions import hashes_of
 def test_a_typing_error_in_a_well_known_domain_is_found(typed, better):
     """What may well exist is left alone."""
     assert meant(typed) == better
-
-
-def link_in(mail: EmailMessage) -> str:
-    """The path of the link that confirms an address."""
-    return str(re.findall(r"/a/[\w-]+", mail.get_body(("plain",)).get_content())[0])
 
 
 async def registered(house: House, event: str, email: str, name: str = "Ada") -> str:

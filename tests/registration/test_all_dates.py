@@ -2,31 +2,13 @@
 
 import re
 
-from tests.console.browsing import a_console, mails
-from tests.registration.house import EVENT, a_house, person, strong_key
-from tests.registration.test_bookings import book, booking, open_dates
-from tests.registration.test_payments import TERMS
-from tests.registration.test_series import a_series
-from tests.registration.test_series import dates as dates_of
-from tests.registration.test_series_dates import registration, take
-
-TIMES = {"starts_at": "2031-03-18T19:00", "ends_at": "2031-03-18T21:00"}
-PRICED = TERMS | {"categories": EVENT["categories"]}
-
-
-async def a_course(house, name="Ada", number=3):
-    """A course that is paid at the door: the answer to the booking, and the ids of its registrations."""
-    events = await open_dates(house, [3] * number, slug=f"course-{name.lower()}", **PRICED)
-    made = (await book(house, booking(events, name, payment="at_door"))).json()
-    assert made["state"] == "confirmed"
-    dates = (await house.public.get(f"/v1/registrations/{made['dates'][0]['link']}/dates")).json()["dates"]
-    return made, [each["registration"] for each in dates]
-
-
-async def balances(house, ids):
-    """What was paid for each registration."""
-    found = [(await house.organizer.get(f"/v1/registrations/{each}")).json() for each in ids]
-    return [each["registration"]["payment"]["paid_minor"] for each in found]
+from tests.support.console.browsing import a_console, mails
+from tests.support.house import a_house, person, strong_key
+from tests.support.series.bookings import book, booking
+from tests.support.series.date_changes import registration, take
+from tests.support.series.priced_dates import PRICED, TIMES, a_course, balances
+from tests.support.series.series import a_series
+from tests.support.series.series import dates as dates_of
 
 
 async def test_one_payment_is_for_all_dates():

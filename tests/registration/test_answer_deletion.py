@@ -3,8 +3,8 @@
 import asyncio
 from datetime import timedelta
 
-from tests.registration.house import POLL_S, a_house, person
-from tests.registration.test_attendees import erase, readable
+from tests.support.house import POLL_S, a_house, person
+from tests.support.registrations.erasure import erase, readable
 
 FORM = {
     "questions": [

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.processing.bench import HandClock
-from tests.registration.house import a_house, quick
+from tests.support.house import a_house, quick
+from tests.support.processing.bench import HandClock
 from veltrix.domain.limits import APPENDS_FAIL_S, APPENDS_RETRY_S
 from veltrix.observability.logging import captured
 from veltrix.ports.errors import Unavailable

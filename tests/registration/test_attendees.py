@@ -12,12 +12,11 @@ from typing import Any
 
 import pytest
 
-from tests.registration.house import House, a_house, person, strong_key
+from tests.support.house import House, a_house, person, strong_key
+from tests.support.registrations.erasure import erase, readable
 from veltrix.domain.decider import ATTENDEES_RULES
 from veltrix.domain.seating import TICKETING
 from veltrix.ops.audit import audit
-from veltrix.registration.bodies.personal_data import decrypt_payloads
-from veltrix.wire import decode_command
 
 GINA = {"name": "Gina Guest", "email": "gina@example.org"}
 HUGO = {"name": "Hugo Guest", "email": "hugo@example.org"}
@@ -49,36 +48,6 @@ async def an_event(house: House) -> str:
     """An event with room, that asks everybody what they eat."""
     diet = {"key": "diet", "label": "Diet", "kind": "text", "scope": "seat"}
     return await house.open_event(pools=[{"key": "main", "capacity": 100}], form={"questions": [diet]})
-
-
-async def readable(house: House, event: str) -> str:
-    """All personal data in the log that any key still opens, as text."""
-    commands = [decode_command(record.value) for record in await house.log.read(0, 0, 10_000, 0)]
-    boxes = [each.box for each in commands]
-    for each in commands:
-        boxes += [guest.box for guest in getattr(each.body, "guests", None) or () if guest is not None]
-    return "\n".join(
-        str(each) for each in await decrypt_payloads(house.vault, event, boxes) if each is not None
-    )
-
-
-async def erase(house: House, event: str, email: str) -> None:
-    """Have somebody erased, and wait until the keys are destroyed."""
-    answer = await house.organizer.post(f"/v1/events/{event}/erasures", json={"email": email})
-    assert answer.status_code == 200, answer.text
-    offset = answer.json()["decision"]["offset"]
-    head = None
-    async with asyncio.timeout(5):
-        while head is None or not await relayed(house, offset):
-            head = await house.ledger.head(0)
-            await asyncio.sleep(0)
-
-
-async def relayed(house: House, offset: int) -> bool:
-    """Whether the keys that an erasure asks for are gone."""
-    for erased, event, who in await house.ledger.erasures(0, offset - 1, 1):
-        return not await house.vault.keys(await house.ledger.keys_of(event, who, erased))
-    return False
 
 
 async def found(house: House, event: str, email: str) -> list[dict[str, Any]]:

@@ -2,8 +2,8 @@
 
 from contextlib import suppress
 
-from tests.console.browsing import a_console
-from tests.registration.house import a_house, person
+from tests.support.console.browsing import a_console
+from tests.support.house import a_house, person
 from veltrix.domain import limits
 from veltrix.ports.documents import Selection
 from veltrix.ports.errors import Unavailable

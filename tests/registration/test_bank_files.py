@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
-from tests.registration.sheets import xlsx
+from tests.support.imports.sheets import xlsx
 from veltrix.domain.payment_reference import payment_reference
 from veltrix.registration.spreadsheets.bank_reader import (
     BankFile,

@@ -4,13 +4,14 @@ from dataclasses import replace
 
 import pytest
 
-from tests.registration.house import a_house, strong_key
-from tests.registration.test_all_dates import PRICED, TIMES
-from tests.registration.test_bookings import book, booking, open_dates, paid_dates
-from tests.registration.test_invoices import COMPANY, SELLER, sheets_of_month
-from tests.registration.test_online_payment import a_shop, begun, eventually, noticed
-from tests.registration.test_series import a_series
-from tests.registration.test_series import dates as dates_of
+from tests.support.house import a_house, strong_key
+from tests.support.invoices.bookings import a_course, at_the_door, invoices
+from tests.support.invoices.business import COMPANY, SELLER, sheets_of_month
+from tests.support.payments.shop import a_shop, begun, eventually, noticed
+from tests.support.series.bookings import book, booking, open_dates
+from tests.support.series.priced_dates import PRICED, TIMES
+from tests.support.series.series import a_series
+from tests.support.series.series import dates as dates_of
 from veltrix.domain import limits
 from veltrix.domain.identifiers import received_id
 from veltrix.registration.invoices.sheet import sheet_of
@@ -23,33 +24,10 @@ def _corrected_at_once(monkeypatch):
     monkeypatch.setattr(limits, "INVOICE_QUIET_S", 0.0)
 
 
-async def invoices(house, ref):
-    """The invoices of a registration, as whoever has this link or id sees them."""
-    client = house.organizer if ref.startswith("reg_") else house.public
-    answer = await client.get(f"/v1/registrations/{ref}/invoices")
-    assert answer.status_code == 200, answer.text
-    return [(each["cancels"], each["total_minor"]) for each in answer.json()["items"]]
-
-
 async def differences(house):
     """By what the documents of this month and its money differ, for whatever reason."""
     sums = (await sheets_of_month(house))[2]
     return [row[-1] for row in sums[4:]]
-
-
-async def a_course(house, provider, **more):
-    """Three dates that were booked and paid together."""
-    made = (await book(house, booking(await paid_dates(house, [3, 3, 3]), **more))).json()
-    payment = await begun(house, made["dates"][0]["link"])
-    assert provider.pay(payment["id"])
-    await noticed(house, payment["id"])
-
-    async def confirmed():
-        found = [await house.public.get(f"/v1/registrations/{each['link']}") for each in made["dates"]]
-        return all(each.json()["registration"]["status"] == "confirmed" for each in found)
-
-    await eventually(confirmed)
-    return [each["link"] for each in made["dates"]]
 
 
 async def test_one_invoice_has_all_dates():
@@ -203,17 +181,6 @@ async def test_an_invoice_that_asks_for_money_is_paid_once_that_came_for_all_dat
         paid = await house.organizer.post(together, json={"amount_minor": 2 * CARD})
         assert paid.status_code == 200, paid.text
         assert await settled() == [True]
-
-
-async def at_the_door(house):
-    """Three dates with an invoice that asks for their price: the ids of events and registrations."""
-    await house.organizer.put("/v1/invoice-details", json=SELLER)
-    events = await open_dates(house, [3, 3, 3], **PRICED)
-    made = (await book(house, booking(events, payment="at_door", invoice=COMPANY))).json()
-    found = [await house.public.get(f"/v1/registrations/{each['link']}") for each in made["dates"]]
-    ids = [each.json()["registration"]["id"] for each in found]
-    await eventually(lambda: invoices(house, ids[0]))
-    return events, ids
 
 
 async def last_xml(house, registration):

@@ -5,40 +5,13 @@ import re
 
 import pytest
 
-from tests.console.browsing import mails
-from tests.registration.house import EVENT, a_house, strong_key
-from tests.registration.test_online_payment import TERMS, a_shop, begun, eventually, noticed
-from tests.registration.test_payments import TERMS as BY_TRANSFER
-from tests.registration.test_series import a_series
-from tests.registration.test_series import dates as dates_of
-
-FREE = {"categories": [{"key": "std", "title": "Course", "price": {"amount_minor": 0, "currency": "EUR"}}]}
-
-
-async def open_dates(house, capacities, slug="date", **changes):
-    """Open an event for each capacity."""
-    return [
-        await house.open_event(
-            slug=f"{slug}-{number}", pools=[{"key": "main", "capacity": capacity}], **(FREE | changes)
-        )
-        for number, capacity in enumerate(capacities)
-    ]
-
-
-def booking(events, name="Ada", **more):
-    """The body of a booking."""
-    contact = {"name": name, "email": f"{name.lower()}@example.org"}
-    return {
-        "contact": contact,
-        "dates": [{"event": event, "seats": [{"category": "std"}]} for event in events],
-        **more,
-    }
-
-
-async def book(house, body, key=""):
-    """The answer to a booking."""
-    headers = {"idempotency-key": key or strong_key()}
-    return await house.public.post("/v1/bookings", json=body, headers=headers)
+from tests.support.console.browsing import mails
+from tests.support.house import EVENT, a_house, strong_key
+from tests.support.payments.shop import a_shop, begun, eventually, noticed
+from tests.support.payments.transfers import TERMS as BY_TRANSFER
+from tests.support.series.bookings import FREE, book, booking, open_dates, paid_dates
+from tests.support.series.series import a_series
+from tests.support.series.series import dates as dates_of
 
 
 async def free_seats(house, event):
@@ -128,11 +101,6 @@ async def test_wrong_bookings_are_refused():
         twice = await book(house, booking([event, event]))
         assert (twice.status_code, twice.json()["errors"][0]["field"]) == (422, "/dates/1/event")
         assert (await book(house, booking([event, "evt_" + "0" * 32]))).status_code == 404
-
-
-async def paid_dates(house, capacities):
-    """Open an event that is paid online for each capacity."""
-    return await open_dates(house, capacities, **(TERMS | {"categories": EVENT["categories"]}))
 
 
 async def states(house, made):

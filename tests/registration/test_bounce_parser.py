@@ -6,78 +6,20 @@ import base64
 import email.message
 import email.policy
 import time
-from email.mime.base import MIMEBase
 from email.mime.message import MIMEMessage
 from email.mime.multipart import MIMEMultipart
-from email.mime.nonmultipart import MIMENonMultipart
-from email.mime.text import MIMEText
-from typing import Any
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from tests.support.messaging.bounces import NOTICE, arf, dsn, failed
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.registration.organizer.bounce_parser import Fault, Report, Said, Unusable, read_report
 
-NOTICE = "ntc_" + "cd" * 16
 SIGNER = Signer(b"s" * 32)
 TOKEN = SIGNER.bounce(NOTICE)
-
-
-def status_part(*groups: dict[str, str]) -> email.message.Message:
-    """What machines read of a delivery status: groups of fields."""
-    text = "\n".join("".join(f"{k}: {v}\n" for k, v in group.items()) for group in groups)
-    return email.message_from_string(f"Content-Type: message/delivery-status\n\n{text}")
-
-
-def failed(status: str = "5.1.1", action: str = "failed", diagnostic: str = "") -> dict[str, str]:
-    """The group of one recipient."""
-    group = {"Final-Recipient": "rfc822; ada@example.org", "Action": action, "Status": status}
-    return group | ({"Diagnostic-Code": diagnostic} if diagnostic else {})
-
-
-def returned(message_id: str = f"<{NOTICE}@tickets.example>", *, whole: bool = True) -> MIMEBase:
-    """The mail that came back, or its headers."""
-    mail = MIMEText("Hello", "plain")
-    mail["From"], mail["To"] = "no-reply@tickets.example", "ada@example.org"
-    mail["Message-ID"] = message_id
-    if whole:
-        return MIMEMessage(mail)
-    headers = MIMENonMultipart("text", "rfc822-headers")
-    headers.set_payload("".join(f"{k}: {v}\n" for k, v in mail.items()) + "\n")
-    return headers
-
-
-def multipart(kind: str) -> MIMEMultipart:
-    """An empty report of a kind."""
-    report = MIMEMultipart("report")
-    report.set_param("report-type", kind)
-    return report
-
-
-def dsn(*groups: dict[str, str], to: str = "no-reply@tickets.example", **more: Any) -> bytes:
-    """A report as a mail server writes it, by the standard library."""
-    report = multipart("delivery-status")
-    report["From"], report["To"] = "MAILER-DAEMON@mx.example", to
-    report["Subject"] = "Undelivered Mail Returned to Sender"
-    report.attach(MIMEText("I am sorry to have to inform you …", "plain", "utf-8"))
-    report.attach(status_part({"Reporting-MTA": "dns; mx.example"}, *groups))
-    if more.get("back", True):
-        report.attach(returned(whole=more.get("whole", True)))
-    return report.as_bytes(policy=more.get("policy", email.policy.SMTP))
-
-
-def arf(kind: str = "abuse") -> bytes:
-    """A complaint as a mailbox provider sends it."""
-    report = multipart("feedback-report")
-    report["To"] = "abuse@tickets.example"
-    report.attach(MIMEText("This is an email abuse report", "plain"))
-    fields = f"Feedback-Type: {kind}\nUser-Agent: Some/1\nVersion: 1\nOriginal-Mail-From: <x@y>\n"
-    report.attach(email.message_from_string(f"Content-Type: message/feedback-report\n\n{fields}"))
-    report.attach(returned())
-    return report.as_bytes()
 
 
 @pytest.mark.parametrize(

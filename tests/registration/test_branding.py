@@ -8,9 +8,10 @@ import zlib
 from io import BytesIO
 
 import pytest
-from PIL import Image, PngImagePlugin
+from PIL import Image
 
-from tests.registration.house import a_house, person
+from tests.support.house import a_house, person
+from tests.support.organizers.images import image
 from veltrix.adapters.isolation import Processes
 from veltrix.domain import limits
 from veltrix.domain.colours import contrast, shades_of
@@ -22,20 +23,6 @@ BRANDING = {
     "imprint": "https://www.example.org/imprint?a=1&b=2",
     "privacy": "https://www.example.org/privacy",
 }
-
-
-def image(form: str, size=(1200, 300), mode="RGB", **options) -> bytes:
-    """An image file with a name of its author in it."""
-    written = BytesIO()
-    if form == "PNG":
-        options["pnginfo"] = PngImagePlugin.PngInfo()
-        options["pnginfo"].add_text("Author", "Ada Lovelace")
-    else:
-        options["exif"] = Image.Exif()
-        options["exif"][0x013B] = "Ada Lovelace"
-    Image.new(mode, size, "teal").save(written, form, **options)
-    assert b"Ada Lovelace" in written.getvalue()
-    return written.getvalue()
 
 
 def bomb(side: int) -> bytes:

@@ -2,22 +2,17 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
 import re
-import socket
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
 from typing import Any
 from urllib.parse import parse_qsl
 
-import uvicorn
-
-from tests.registration.browser import Browser, browser, needs_browser
-from tests.registration.house import House, a_house, person
-from tests.registration.test_invoices import TAXED, a_business
-from tests.registration.test_ticket_form import CONFERENCE, KINDS
-from tests.registration.test_ticket_pages import ACCOUNT, BOB, conference
+from tests.support.browser import Browser, browser, needs_browser
+from tests.support.house import House, a_house, person
+from tests.support.invoices.business import TAXED, a_business
+from tests.support.serving import served
+from tests.support.site.conference import ACCOUNT, BOB, conference
+from tests.support.site.ticket_form import CONFERENCE, KINDS
 from veltrix.domain import limits
 
 CHOICE = {"a": "A", "b": "B"}
@@ -61,36 +56,6 @@ SENT = """JSON.stringify({
   sent: new URLSearchParams(new FormData(document.getElementById("form"))).toString(),
   total: document.getElementById("total").textContent,
 })"""
-
-
-@asynccontextmanager
-async def served(house: House) -> AsyncIterator[str]:
-    """The house's address for a browser."""
-    async with served_app(house.service.app) as url:
-        yield url
-
-
-@asynccontextmanager
-async def served_app(app: Any, **tls: str) -> AsyncIterator[str]:
-    """The address of an ASGI application. `tls` are Uvicorn's options for a certificate."""
-    listener = socket.create_server(("127.0.0.1", 0))  # takes connections before the server runs
-    config = uvicorn.Config(
-        app,
-        log_config=None,
-        access_log=False,
-        lifespan="off",
-        timeout_graceful_shutdown=1,
-        ws="none",
-        **tls,
-    )
-    server = uvicorn.Server(config)
-    serving = asyncio.create_task(server.serve([listener]))
-    try:
-        yield f"{'https' if tls else 'http'}://127.0.0.1:{listener.getsockname()[1]}"
-    finally:
-        server.should_exit = True
-        with suppress(asyncio.CancelledError):
-            await serving
 
 
 async def pages_of(house: House) -> list[str]:

@@ -2,19 +2,13 @@
 
 from __future__ import annotations
 
-import asyncio
 import io
 
 from python_calamine import CalamineWorkbook
 
-from tests.registration.house import POLL_S, a_house, person
+from tests.support.house import a_house, person
+from tests.support.organizers.bulk_actions import PAID, carried_out, registered
 from veltrix.domain import limits
-
-PAID = {
-    "pools": [{"key": "main", "capacity": 200}],
-    "categories": [{"key": "std", "pools": ["main"], "price": {"amount_minor": 1000, "currency": "EUR"}}],
-    "payment": {"at_door": True},
-}
 
 
 async def previewed(house, event, action, **people):
@@ -24,24 +18,6 @@ async def previewed(house, event, action, **people):
     assert answer.status_code == 201, answer.text
     assert answer.json()["status"] == "preview"
     return answer.json()
-
-
-async def carried_out(house, job):
-    """The job after its end, and its report."""
-    path = f"/v1/jobs/{job['id']}"
-    await house.organizer.post(f"{path}/begin")
-    async with asyncio.timeout(30):
-        found = (await house.organizer.get(path)).json()
-        while found["ended_at"] is None:
-            await asyncio.sleep(POLL_S)
-            found = (await house.organizer.get(path)).json()
-    return found, (await house.organizer.get(f"{path}/report")).json()["items"]
-
-
-async def registered(house, event, *names):
-    """New registrations by name."""
-    made = [(await house.register(event, person(name))).json() for name in names]
-    return {name: each["registration"]["id"] for name, each in zip(names, made, strict=True)}
 
 
 async def test_exactly_the_people_of_the_preview_are_changed():

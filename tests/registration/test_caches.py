@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from dataclasses import replace
 
-from tests.registration.house import a_house, person, until
+from tests.support.house import a_house, person, until
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.identifiers import EVENT, REGISTRATION, entity_id
 from veltrix.domain.registration import (

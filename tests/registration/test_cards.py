@@ -7,59 +7,22 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from tests.console.browsing import mails
-from tests.registration.house import EVENT, a_house, notices_of, person, strong_key
-from tests.registration.test_invoices import SELLER, invoiced, words
-from tests.registration.test_online_payment import begun, eventually
-from tests.registration.test_payments import TERMS
-from tests.registration.test_series import a_series, settled
-from tests.registration.test_series import dates as dates_of
+from tests.support.console.browsing import mails
+from tests.support.house import EVENT, a_house, notices_of, person, strong_key
+from tests.support.invoices.business import SELLER, invoiced, words
+from tests.support.payments.shop import begun, eventually
+from tests.support.payments.transfers import TERMS
+from tests.support.series.passes import AT_DOOR, OFFER, a_card, a_sale, act, book
+from tests.support.series.series import a_series, settled
+from tests.support.series.series import dates as dates_of
 from veltrix.domain import limits
 from veltrix.domain.event import instant_ms
 from veltrix.domain.notices import NoticeKind
-
-AT_DOOR = {"payment": {"at_door": True}, "pools": [{"key": "main", "capacity": 1}], "waitlist": None}
-OFFER = {"visits": 3, "months": 60, "price": {"amount_minor": 3000, "currency": "EUR"}}
-
-
-async def a_sale(house, **changes):
-    """A series of six dates with one place each, and the event that sells cards for it."""
-    event = await house.open_event(
-        slug="pottery", starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00", **(AT_DOOR | changes)
-    )
-    series = await a_series(house, event=event)
-    made = await house.organizer.post(f"/v1/series/{series}/cards", json=OFFER)
-    assert made.status_code == 201, made.text
-    return series, made.json()["event"]
-
-
-async def a_card(house, sale, name="Ada", **answers):
-    """Somebody buys a card and pays it; their link."""
-    (offer,) = (await house.organizer.get(f"/v1/events/{sale}")).json()["categories"]
-    body = person(name, category=offer["key"], answers=answers)
-    made = (await house.register(sale, body)).json()
-    found = made["registration"]
-    paid = {"amount_minor": 3000, "source": "by_hand"}
-    answer = await house.organizer.post(f"/v1/registrations/{found['id']}/payments", json=paid)
-    assert answer.status_code == 200, answer.text
-    return made["link"]
-
-
-async def book(house, link, event, key=""):
-    """Use a visit for a date."""
-    headers = {"idempotency-key": key or strong_key()}
-    return await house.public.post(f"/v1/registrations/{link}/visits", json={"event": event}, headers=headers)
 
 
 async def left(house, link):
     """How many visits a card has left."""
     return (await house.public.get(f"/v1/registrations/{link}/visits")).json()["left"]
-
-
-async def act(house, link, name, **body):
-    """Do something with a registration."""
-    headers = {"idempotency-key": strong_key()}
-    return await house.public.post(f"/v1/registrations/{link}/{name}", json=body, headers=headers)
 
 
 async def test_a_card_pays_for_dates():

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.registration.house import EVENT, a_house, person
-from tests.registration.test_ticket_form import registrations, shown, submitted
+from tests.support.house import EVENT, a_house, person
+from tests.support.site.ticket_form import registrations, shown, submitted
 
 CHOSEN = {"key": "conf", "title": "Evening", "price": {"amount_minor": 2500}, "minimum_minor": 1000}
 FIXED = {"key": "fix", "title": "Gala", "price": {"amount_minor": 9000}}

@@ -5,17 +5,17 @@ from dataclasses import replace
 
 import pytest
 
-from tests.console.browsing import mails
-from tests.registration.house import a_house, person, strong_key
-from tests.registration.test_addresses_of_people import link_in
-from tests.registration.test_all_dates import PRICED, a_course
-from tests.registration.test_booking_invoices import invoices
-from tests.registration.test_bookings import book, booking, open_dates
-from tests.registration.test_cards import a_card, a_sale
-from tests.registration.test_cards import book as visit
-from tests.registration.test_invoices import COMPANY, SELLER
-from tests.registration.test_online_payment import eventually
-from tests.registration.test_series import dates as dates_of
+from tests.support.console.browsing import mails
+from tests.support.house import a_house, person, strong_key
+from tests.support.invoices.bookings import invoices
+from tests.support.invoices.business import COMPANY, SELLER
+from tests.support.payments.shop import eventually
+from tests.support.series.bookings import book, booking, open_dates
+from tests.support.series.passes import a_card, a_sale
+from tests.support.series.passes import book as visit
+from tests.support.series.priced_dates import PRICED, a_course
+from tests.support.series.series import dates as dates_of
+from tests.support.site.links import link_in
 from veltrix.ports.access import Scope
 from veltrix.registration.http.authentication import new_api_key
 from veltrix.registration.organizer.jobs import Jobs

@@ -5,19 +5,21 @@ from datetime import date
 
 import pytest
 
-from tests.console.browsing import a_console, mails
-from tests.registration.house import strong_key
-from tests.registration.test_all_dates import PRICED
-from tests.registration.test_booking_invoices import a_course, invoices
-from tests.registration.test_course_transfers import a_school, booked, reference_on
-from tests.registration.test_courses import nothing_is_cached, sums  # noqa: F401 - it is used by itself
-from tests.registration.test_invoices import SELLER, sheets_of_month
-from tests.registration.test_online_payment import a_shop, eventually
-from tests.registration.test_replaced_dates import jump
+from tests.support.console.browsing import a_console, mails
+from tests.support.house import strong_key
+from tests.support.invoices.bookings import a_course, invoices
+from tests.support.invoices.business import SELLER, sheets_of_month
+from tests.support.payments.shop import a_shop, eventually
+from tests.support.series.course_transfers import a_school, booked, reference_on
+from tests.support.series.courses import sums
+from tests.support.series.priced_dates import PRICED
+from tests.support.series.series import jump
 from veltrix.domain import limits
 from veltrix.domain.event import instant_ms
 from veltrix.formats import calendar_day
 from veltrix.ports.members import Role
+
+pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
 HALF = {"returning": True, "refund_steps": [{"hours": 0, "percent": 50}]}
 ACCOUNT = {"account_holder": "Ada Lovelace", "iban": "DE02120300000000202051"}

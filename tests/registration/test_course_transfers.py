@@ -1,51 +1,21 @@
 """A course that is paid by one bank transfer."""
 
 import re
-from contextlib import asynccontextmanager
 
 import pytest
 
-from tests.console.browsing import a_console, mails
-from tests.registration.house import a_house, strong_key
-from tests.registration.test_all_dates import PRICED, TIMES, balances
-from tests.registration.test_bookings import book, booking, open_dates
-from tests.registration.test_courses import a_course, nothing_is_cached, sums  # noqa: F401 - it is used by itself
-from tests.registration.test_invoices import SELLER, sheets_of_month, words
-from tests.registration.test_online_payment import eventually
-from tests.registration.test_payment_questions import Desk
+from tests.support.console.browsing import a_console, mails
+from tests.support.house import a_house, strong_key
+from tests.support.invoices.business import sheets_of_month, words
+from tests.support.payments.shop import eventually
+from tests.support.series.bookings import book, booking, open_dates
+from tests.support.series.course_transfers import ACCOUNT, a_school, booked, reference_on
+from tests.support.series.courses import a_course, sums
+from tests.support.series.priced_dates import PRICED, TIMES, balances
 from veltrix.domain import limits
 from veltrix.domain.event import instant_ms
 
-ACCOUNT = PRICED["payment"]["transfer"]
-
-
-async def booked(house, rules=None, **more):
-    """Somebody books a course of six dates on its page, which has no other way to pay: the page that they
-    see then, the ids of their dates, and the desk of the first one."""
-    series, events = await a_course(house, payment={"transfer": ACCOUNT}, **(rules or {}))
-    form = {"ticket": "std"} | {f"d.{each}": "1" for each in events}
-    page = f"/e/acme/{series}/dates"
-    assert "Your place is yours at once" in (await house.public.get(page, params=form)).text
-    form |= {"key": strong_key(), "name": "Ada Lovelace", "email": "ada@example.org", **more}
-    own = (await house.public.post(page, data=form)).headers["location"]
-    link = own.split("/r/")[1].partition("?")[0]
-    dates = (await house.public.get(f"/v1/registrations/{link}/dates")).json()["dates"]
-    assert {each["status"] for each in dates} == {"confirmed"}
-    return own, [each["registration"] for each in dates], Desk(house, events[0])
-
-
-@asynccontextmanager
-async def a_school():
-    """A house whose organizer writes invoices."""
-    async with a_house(partitions=3) as house:
-        await house.organizer.put("/v1/invoice-details", json=SELLER)
-        yield house
-
-
-def reference_on(page):
-    """The only payment reference of a page."""
-    (found,) = set(re.findall(r"Payment reference</dt><dd><span>([^<]+)", page))
-    return found
+pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
 
 async def test_page_mail_and_invoice_ask_for_the_same_transfer():

@@ -1,44 +1,22 @@
 """Courses and several dates as people read them: what they cost, and which dates they are."""
 
 import re
-from html import unescape
 from unittest.mock import AsyncMock
 
 import pytest
 
-from tests.console.browsing import mails
-from tests.registration.house import EVENT, a_house, notices_of, strong_key
-from tests.registration.test_all_dates import PRICED, TIMES
-from tests.registration.test_bookings import book, booking
-from tests.registration.test_online_payment import a_shop, begun, eventually, noticed
-from tests.registration.test_series import a_series, settled
-from tests.registration.test_series import dates as dates_of
-from tests.registration.test_series_dates import registration, take
-from veltrix.domain import limits
+from tests.support.console.browsing import mails
+from tests.support.house import EVENT, a_house, notices_of, strong_key
+from tests.support.payments.shop import a_shop, begun, eventually, noticed
+from tests.support.series.bookings import book, booking
+from tests.support.series.courses import ADA, a_course, hidden, sums
+from tests.support.series.date_changes import registration, take
+from tests.support.series.priced_dates import PRICED, TIMES
+from tests.support.series.series import a_series, settled
+from tests.support.series.series import dates as dates_of
 from veltrix.domain.event import instant_ms
-from veltrix.registration.pages import series_page
 
-ADA = {"name": "Ada", "email": "ada@example.org", "payment": "at_door"}
-
-
-@pytest.fixture(autouse=True)
-def nothing_is_cached(monkeypatch):
-    """Pages may show what was true a second ago, and these tests do not wait for that."""
-    monkeypatch.setattr(limits, "BRANDING_FRESH_S", 0.0)
-    monkeypatch.setattr(series_page, "_FRESH_S", 0.0)
-
-
-async def a_course(house, **changes):
-    """An open course: its series, and the events of its dates."""
-    event = await house.open_event(**TIMES, **(PRICED | changes))
-    series = await a_series(house, event=event, only_together=True)
-    return series, [each["event"] for each in await dates_of(house, series)]
-
-
-def hidden(page):
-    """What a form sends that nobody typed."""
-    found = re.findall(r'<input type="hidden" name="([^"]+)" value="([^"]*)"', page)
-    return {name: unescape(value) for name, value in found}
+pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
 
 async def priced(house, event, price_minor):
@@ -282,11 +260,6 @@ async def test_a_date_that_was_taken_away_is_sold_no_more():
         await settled(house, series)
         assert [each["status"] for each in await dates_of(house, series)] == ["open"] * 6
         assert events[1] in (await house.public.get(f"/e/acme/{series}/dates")).text
-
-
-def sums(page):
-    """The amounts on the page of a registration, by their names."""
-    return dict(re.findall(r"<dt>([^<]+)</dt><dd>(€[^<]+)", page))
 
 
 async def test_who_chose_to_pay_at_the_door_pays_all_dates_online_at_once():

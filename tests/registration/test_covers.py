@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from xml.etree import ElementTree
 
-from tests.console.browsing import a_console
-from tests.registration.house import EVENT
+from tests.support.console.browsing import a_console
+from tests.support.house import EVENT
 from veltrix.registration.pages.covers import cover
 
 

@@ -2,7 +2,7 @@
 
 import hmac
 
-from tests.registration.house import a_house, person, until
+from tests.support.house import a_house, person, until
 from veltrix.domain.credentials import ticket_url
 
 LISTS = [

@@ -1,6 +1,6 @@
 """Links and devices of helpers, and people who come without a ticket."""
 
-from tests.registration.house import a_house, quick
+from tests.support.house import a_house, quick
 from veltrix.registration.organizer.door_access import DEVICE, DoorAccess
 
 

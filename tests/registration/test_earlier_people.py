@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
-from tests.registration.house import person
-from tests.registration.test_messages import NOW, an_office, quickly  # noqa: F401 - the fixture applies here
+import pytest
+
+from tests.support.house import person
+from tests.support.messaging.office import NOW, an_office
+
+pytestmark = pytest.mark.usefixtures("frequent_polls")
 
 NEWS = {"key": "news", "label": "Write to me about other events", "kind": "permission"}
 FORM = {"form": {"questions": [NEWS]}, "pools": [{"key": "main", "capacity": 9}]}

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 
-from tests.console.browsing import a_console
-from tests.registration.house import person, strong_key
+from tests.support.console.browsing import a_console
+from tests.support.house import person, strong_key
 
 
 async def test_a_body_that_is_not_there_has_no_type():

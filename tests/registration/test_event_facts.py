@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from tests.registration.house import EVENT, a_house
+from tests.support.house import EVENT, a_house
 
 
 @pytest.mark.parametrize(

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from tests.registration.house import House, a_house, person
-from tests.registration.test_pages import Outline
+from tests.support.house import House, a_house, person
+from tests.support.site.outline import Outline
 from veltrix.texts import texts
 
 RULES = {"key": "rules", "label": "I accept the house rules", "kind": "boolean", "required": True}

@@ -9,8 +9,8 @@ from html import unescape
 
 from PIL import Image
 
-from tests.console.browsing import a_console
-from tests.registration.house import EVENT, a_house
+from tests.support.console.browsing import a_console
+from tests.support.house import EVENT, a_house
 from veltrix.domain import limits
 
 

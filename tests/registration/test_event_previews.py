@@ -1,6 +1,6 @@
 """The page of an event before the public sees it."""
 
-from tests.registration.house import EVENT, a_house
+from tests.support.house import EVENT, a_house
 
 
 async def test_a_link_shows_a_draft_until_it_opens():

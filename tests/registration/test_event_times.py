@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from tests.registration.house import EVENT, a_house
+from tests.support.house import EVENT, a_house
 
 
 @pytest.mark.parametrize(

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from tests.domain.partition import event_spec
-from tests.registration.house import EVENT, a_house, person, strong_key
+from tests.support.domain.partition import event_spec
+from tests.support.house import EVENT, a_house, person, strong_key
 from veltrix.domain.identifiers import partition_of
 from veltrix.registration.bodies.plausible import check_plausible
 from veltrix.registration.events.events import Events

@@ -13,9 +13,9 @@ import msgspec
 import pytest
 from python_calamine import CalamineWorkbook
 
-from tests.registration.house import a_house, lines, person
-from tests.registration.sheets import XLSX
-from tests.registration.test_payments import TERMS, paid_by_transfer
+from tests.support.house import a_house, lines, person
+from tests.support.imports.sheets import XLSX
+from tests.support.payments.transfers import TERMS, paid_by_transfer
 from veltrix.registration.spreadsheets.xlsx_writer import Column, Kind, WriteOrder, write_export
 
 QUESTIONS = [{"key": "phone", "label": "Phone"}, {"key": "zip", "label": "Post code"}]

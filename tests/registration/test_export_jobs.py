@@ -6,8 +6,8 @@ import io
 
 from python_calamine import CalamineWorkbook
 
-from tests.registration.house import a_house, lines
-from tests.registration.test_bulk_actions import PAID, registered
+from tests.support.house import a_house, lines
+from tests.support.organizers.bulk_actions import PAID, registered
 from veltrix.registration.organizer import job_files
 
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from tests.registration.house import a_house, person
-from tests.registration.sheets import XLSX
-from tests.registration.test_import_files import send
+from tests.support.house import a_house, person
+from tests.support.imports.files import send
+from tests.support.imports.sheets import XLSX
 
 EVENT = {
     "pools": [{"key": "main", "capacity": 40}],

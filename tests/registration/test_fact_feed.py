@@ -10,8 +10,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.registration.house import a_house, person
-from tests.wire.examples import FACTS
+from tests.support.house import a_house, person
+from tests.support.wire.examples import FACTS
 from veltrix.domain.facts import FactKind
 from veltrix.domain.limits import FACTS_CURSOR_MAX_CHARS, PARTITIONS_MAX
 from veltrix.public import PUBLIC_KINDS, CloudEvent, encode_public_fact, public_fact

@@ -7,7 +7,7 @@ import json
 import httpx
 import pytest
 
-from tests.registration.house import a_house, person, strong_key
+from tests.support.house import a_house, person, strong_key
 
 PATCHES = "application/merge-patch+json, application/json"
 JSON = {"content-type": "application/json"}

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from tests.registration.house import EVENT, House, a_house, person
+from tests.support.house import EVENT, House, a_house, person
 from veltrix.observability.logging import ERROR, captured
 
 JSON = st.recursive(

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from tests.registration.house import QuickLog, a_house, person, quick, strong_key, until
+from tests.support.house import QuickLog, a_house, person, quick, strong_key, until
 from veltrix.adapters.memory import MemoryReplies, MemoryVault
 from veltrix.domain import limits
 from veltrix.ports.errors import OutcomeUnknown, Unavailable

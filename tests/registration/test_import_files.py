@@ -7,9 +7,10 @@ import datetime
 
 import pytest
 
-from tests.registration import sheets
-from tests.registration.house import a_house, lines
-from tests.registration.sheets import ODS, XLSX, delimited, ods, xlsx
+from tests.support.house import a_house
+from tests.support.imports import sheets
+from tests.support.imports.files import people, send
+from tests.support.imports.sheets import ODS, XLSX, delimited, ods, xlsx
 
 ROOM = {"pools": [{"key": "main", "capacity": 100}]}
 QUESTIONS = [
@@ -26,23 +27,6 @@ EXPECTED = [
     ("Jürgen Groß", "std", {"zip": "01067", "phone": "+49 170 1234567", "size": "xl"}),
     ("Zoé Lefèvre, née Noël", "vip", {"zip": "75001", "phone": "0033 1 23", "size": "xl"}),
 ]
-
-
-async def send(house, event, content, kind="text/csv", query="", **headers):
-    """The rows of an import's report, and its last line; or the problem."""
-    answer = await house.organizer.post(
-        f"/v1/events/{event}/imports{query}", content=content, headers={"content-type": kind} | headers
-    )
-    if answer.status_code != 200:
-        return [], answer.json()
-    *rows, last = lines(answer.text)
-    return rows, last
-
-
-async def people(house, event):
-    """Who is registered: name, category, answers."""
-    found = (await house.organizer.get(f"/v1/events/{event}/registrations?limit=500")).json()["items"]
-    return [(row["contact"]["name"], row["seats"][0]["category"], row["answers"]) for row in found]
 
 
 FILES = {

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from tests.registration.house import a_house
-from tests.registration.sheets import XLSX, delimited, xlsx
-from tests.registration.test_bulk_actions import carried_out
+from tests.support.house import a_house
+from tests.support.imports.sheets import XLSX, delimited, xlsx
+from tests.support.organizers.bulk_actions import carried_out
 from veltrix.domain import limits
 
 ROOM = {

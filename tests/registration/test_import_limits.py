@@ -8,9 +8,9 @@ import tempfile
 import psutil
 import pytest
 
-from tests.registration.house import a_house, person
-from tests.registration.sheets import XLSX, bomb_xlsx, sparse_xlsx
-from tests.registration.test_import_files import send
+from tests.support.house import a_house, person
+from tests.support.imports.files import send
+from tests.support.imports.sheets import XLSX, bomb_xlsx, sparse_xlsx
 from veltrix.adapters.isolation import Processes
 
 MIB = 1024**2

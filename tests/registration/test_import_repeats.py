@@ -6,13 +6,10 @@ import asyncio
 
 import pytest
 
-from tests.registration.house import a_house, person
-from tests.registration.sheets import column
-from tests.registration.test_import_files import people, send
-from tests.registration.test_imports import ndjson
+from tests.support.house import a_house, person
+from tests.support.imports.files import LIST, ROOM, ndjson, people, send
+from tests.support.imports.sheets import column
 
-ROOM = {"pools": [{"key": "main", "capacity": 100}]}
-LIST = b"Name,Email,Ticket\nAda,a@example.org,std\nByron,b@example.org,std\n"
 NDJSON = "application/x-ndjson"
 
 

@@ -3,20 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-import json
 
 import pytest
 
-from tests.registration.house import EVENT, a_house, lines, person, quick
+from tests.support.house import EVENT, a_house, lines, person, quick
+from tests.support.imports.files import ndjson
 
 BIG = {"pools": [{"key": "main", "capacity": 3}], "waitlist": {"size": 1}}
 NDJSON = {"content-type": "application/x-ndjson"}
 CSV = {"content-type": "text/csv; charset=utf-8"}
-
-
-def ndjson(*rows):
-    """Rows as they are sent."""
-    return "\n".join(row if isinstance(row, str) else json.dumps(row) for row in rows)
 
 
 async def imported(house, event, content, headers=NDJSON, **more):

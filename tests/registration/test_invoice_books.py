@@ -4,10 +4,10 @@ from random import Random
 
 import pytest
 
-from tests.registration.house import a_house, person, strong_key
-from tests.registration.test_bookings import book, booking
-from tests.registration.test_invoices import ADDRESS, SELLER, TAXED
-from tests.registration.test_online_payment import eventually
+from tests.support.house import a_house, person, strong_key
+from tests.support.invoices.business import ADDRESS, SELLER, TAXED
+from tests.support.payments.shop import eventually
+from tests.support.series.bookings import book, booking
 from veltrix.domain import limits
 from veltrix.domain.event import EventStatus
 from veltrix.domain.invoicing import open_invoice

@@ -8,25 +8,13 @@ import pytest
 import typst
 from msgspec import structs
 
-from tests.engines import unavailable
-from tests.registration.test_electronic_invoices import SELLER, any_invoice
-from tests.registration.test_invoices import words
+from tests.support.engines import unavailable
+from tests.support.invoices.business import words
+from tests.support.invoices.random_invoices import NAMES, SELLER, any_invoice
 from veltrix.registration.invoices.content import Party
 from veltrix.registration.invoices.drawing import draw_one, template
 from veltrix.registration.invoices.looks import shown_of
 from veltrix.registration.invoices.sheet import sheet_of
-
-NAMES = {
-    "Chinese": "王小明",
-    "Japanese": "さくら商事",
-    "Korean": "한국전자",
-    "Arabic": "مريم",
-    "Hebrew": "שלום",
-    "Greek": "Αθηνά",
-    "Cyrillic": "Наташа",
-    "Hindi": "राम",
-    "Thai": "สมชาย",
-}
 
 
 def drawn(buyer, *, fonts=True):

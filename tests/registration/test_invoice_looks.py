@@ -6,9 +6,9 @@ import zipfile
 import msgspec
 from PIL import Image
 
-from tests.registration.house import person
-from tests.registration.test_invoices import ADDRESS, a_business, books, invoiced, registered
-from tests.registration.test_mailed_files import files_of, found
+from tests.support.house import person
+from tests.support.invoices.attachments import files_of, found
+from tests.support.invoices.business import ADDRESS, a_business, books, invoiced, registered
 from veltrix.adapters.isolation import Processes
 from veltrix.domain import limits
 from veltrix.registration.invoices.sheet import sheet_of

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from tests.registration.house import a_house, until
+from tests.support.house import a_house, until
 from veltrix.domain import limits
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.errors import Unavailable

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.registration.house import a_house, person
+from tests.support.house import a_house, person
 
 TITLE = {"default": "en-US", "values": {"en-US": "Evening", "de-DE": "Abend", "it_CH": "Serata"}}
 

@@ -7,9 +7,9 @@ import io
 import pytest
 import xlsxwriter
 
-from tests.registration.house import a_house
-from tests.registration.sheets import ODS, XLSX, delimited, ods
-from tests.registration.test_import_files import people, send
+from tests.support.house import a_house
+from tests.support.imports.files import people, send
+from tests.support.imports.sheets import ODS, XLSX, delimited, ods
 from veltrix.domain.event import QuestionKind
 from veltrix.registration.spreadsheets.dates import Ambiguous, DateColumn
 from veltrix.registration.spreadsheets.people import last_names_first

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.registration.house import a_house, lines, person
+from tests.support.house import a_house, lines, person
 from veltrix.registration.http.cursors import read_cursor, write_cursor
 from veltrix.registration.http.problems import Problem
 from veltrix.registration.spreadsheets.csv_lines import csv_line

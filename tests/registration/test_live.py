@@ -3,69 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-import json
-from typing import Any
 
-from tests.registration.house import House, a_house, person, quick, until
+from tests.support.house import a_house, person, quick, until
+from tests.support.registrations.streams import Listener
 from veltrix.domain.identifiers import partition_of
 from veltrix.registration.http.event_streams import is_disconnected
 
 FAST = quick(stream_coalesce_s=0.01, stream_heartbeat_s=0.02)
-
-
-class Listener:
-    """A client of a stream, spoken to without a server in between."""
-
-    def __init__(self, house: House, path: str, last_id: str = "", method: str = "GET") -> None:
-        headers = [(b"last-event-id", last_id.encode())] if last_id else []
-        self.scope: dict[str, Any] = {
-            "type": "http", "method": method, "path": path, "query_string": b"", "headers": headers,
-            "client": ("127.0.0.1", 1), "root_path": "",
-        }  # fmt: skip
-        self.status = 0
-        self.text = ""
-        self.news = asyncio.Event()
-        self.taking = asyncio.Event()
-        self.taking.set()
-        self._left = asyncio.Event()
-        self._asked = False
-        self.task = asyncio.create_task(house.service.app(self.scope, self._receive, self._send))
-
-    async def _receive(self):
-        if not self._asked:
-            self._asked = True
-            return {"type": "http.request", "body": b"", "more_body": False}
-        await self._left.wait()
-        return {"type": "http.disconnect"}
-
-    async def _send(self, message):
-        await self.taking.wait()
-        self.status = message.get("status", self.status)
-        self.text += message.get("body", b"").decode()
-        self.news.set()
-
-    def leave(self):
-        """Go away without a word, as clients do."""
-        self._left.set()
-
-    @property
-    def events(self):
-        """The events so far: (name, id, data)."""
-        found = []
-        for block in self.text.split("\n\n"):
-            fields = dict(
-                line.split(": ", 1) for line in block.split("\n") if not line.startswith(":") and line
-            )
-            if "data" in fields:
-                found.append((fields.get("event"), fields.get("id"), json.loads(fields["data"])))
-        return found
-
-    async def until(self, condition):
-        """Wait for news until the condition holds."""
-        async with asyncio.timeout(30):
-            while not condition():
-                self.news.clear()
-                await self.news.wait()
 
 
 async def test_seats_are_pushed_as_they_change():

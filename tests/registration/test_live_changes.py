@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from tests.registration.house import EVENT, House, a_house, person, quick, until
-from tests.registration.test_live import Listener
+from tests.support.house import EVENT, House, a_house, person, quick, until
+from tests.support.registrations.streams import Listener
 from veltrix.domain import limits
 from veltrix.ports.access import Scope
 from veltrix.ports.errors import Unavailable

@@ -2,17 +2,17 @@
 
 from dataclasses import replace
 
-from tests.notification.mails import notice_data, opened
-from tests.notification.stage import SENDER, SIGNER, TEXTS
-from tests.registration.test_booking_invoices import at_the_door
-from tests.registration.test_invoices import a_business, invoiced, registered, words
-from tests.registration.test_online_payment import a_shop, eventually
+from tests.support.invoices.attachments import files_of, found
+from tests.support.invoices.bookings import at_the_door
+from tests.support.invoices.business import a_business, invoiced, registered, words
+from tests.support.notification.mails import notice_data, opened
+from tests.support.notification.stage import SENDER, SIGNER, TEXTS
+from tests.support.payments.shop import a_shop
 from veltrix.adapters.isolation import Processes
 from veltrix.domain import limits
 from veltrix.domain.notices import NoticeKind
 from veltrix.notification.mail.renderer import Renderer
 from veltrix.ports.isolation import Limit, TaskFailed
-from veltrix.registration.invoices.mailed import MailedInvoices
 
 
 class Broken:
@@ -21,25 +21,6 @@ class Broken:
     async def run(self, task, content, most):
         """Fail."""
         raise TaskFailed(Limit.MEMORY)
-
-
-async def found(files, *notice):
-    """What a mail gets in the end."""
-    answers = []
-
-    async def ready():
-        answers.append(files.find(*notice))
-        return not isinstance(answers[-1], float)
-
-    await eventually(ready)
-    return answers[-1]
-
-
-async def files_of(house, isolation):
-    """The port, with the house's stores."""
-    core = house.service.core
-    ports = core.ports
-    return MailedInvoices(ports.vault, ports.documents, core.brandings, core.signer, ports.entropy, isolation)
 
 
 async def test_a_mail_gets_its_files_once():

@@ -2,93 +2,18 @@
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import Awaitable, Callable
-from contextlib import asynccontextmanager
 from datetime import UTC, datetime, timedelta
-from typing import Any
 
 import pytest
 
-from tests.notification.mails import opened
-from tests.registration.house import POLL_S, a_house, person
-from veltrix.adapters.memory import MemoryMailbox
+from tests.support.messaging.office import NOW, WORDS, Office, an_office
 from veltrix.domain import limits
 from veltrix.domain.seating import TICKETING
-from veltrix.notification.config import NotificationConfig, OptionalStores
-from veltrix.notification.service import NotificationService
 from veltrix.ports.errors import Unavailable
 from veltrix.registration.commands import rules_in_force
-from veltrix.registration.organizer import message_sending
 from veltrix.registration.organizer.jobs import Jobs
 
-WORDS = {
-    "en": {"subject": "News: {{ title }}", "text": "Hello {{ name }}, bring a cup.\n\n{{ link }}"},
-    "de": {"subject": "Neues: {{ title }}", "text": "Hallo {{ name }}, bitte eine Tasse mitbringen."},
-}
-NOW = {"when": "now"}
-
-
-@pytest.fixture(autouse=True)
-def quickly(monkeypatch):
-    """Look for work more often than a real platform."""
-    for name in ("JOB_POLL_S", "ACTION_POLL_S", "NOTICE_POLL_S"):
-        monkeypatch.setattr(limits, name, 0.01)
-    monkeypatch.setattr(message_sending, "_PAUSE_MS", 10)
-
-
-class Office:
-    """An event, and notification, whose mails are kept."""
-
-    def __init__(self, house: Any, event: str) -> None:
-        self.house, self.event, self.mailbox = house, event, MemoryMailbox()
-        self.path = f"/v1/events/{event}/messages"
-        self.notification = NotificationService(
-            notices=house.notices,
-            queries=house.ledger,
-            feed=house.feed,
-            vault=house.vault,
-            mail=[self.mailbox],
-            clock=house.clock,
-            entropy=house.entropy,
-            settings=NotificationConfig("http://house", "Acme <acme@example.org>", house.signer, 1),
-            stores=OptionalStores(house.notification_settings, house.notices, house.notices, Any, b"t" * 32),
-        )
-
-    async def register(self, name: str, **more: Any) -> str:
-        """Register somebody; returns the registration's id."""
-        made = await self.house.register(self.event, person(name, **more))
-        return made.json()["registration"]["id"]
-
-    async def write(self, status: int = 201, **body: Any) -> dict[str, Any]:
-        """Write a message."""
-        answer = await self.house.organizer.post(self.path, json={"texts": WORDS, **body})
-        assert answer.status_code == status, answer.text
-        return answer.json()
-
-    async def ended(self, message: str, waiting: int = 0) -> dict[str, Any]:
-        """The message when it has ended and no more of its mails wait than these."""
-        found: dict[str, Any] = {}
-
-        async def over() -> bool:
-            found.update((await self.house.organizer.get(f"{self.path}/{message}")).json())
-            return bool(found["message"]["ended_at"]) and found["deliveries"]["waiting"] <= waiting
-
-        await self.until(over)
-        return found
-
-    async def until(self, condition: Callable[[], Awaitable[bool]]) -> None:
-        """Give way to other tasks until the condition holds."""
-        async with asyncio.timeout(30):
-            while not await condition():  # noqa: ASYNC110 - what is waited for has no event of its own
-                await asyncio.sleep(POLL_S)
-
-    def told(self) -> dict[str, str]:
-        """The texts of all messages that arrived, by the name in the address."""
-        mails = [(each.recipient, opened(each.content)) for each in self.mailbox.sent.values()]
-        found = [(to, mail) for to, mail in mails if str(mail.message["subject"]).startswith("Ne")]
-        assert len(dict(found)) == len(found), "nobody gets a message twice"
-        return {to.partition("@")[0]: mail.text for to, mail in found}
+pytestmark = pytest.mark.usefixtures("frequent_polls")
 
 
 async def _given(office: Office, actions: int) -> bool:
@@ -104,19 +29,6 @@ async def _arrived(office: Office) -> bool:
 async def _carried_out(office: Office, actions: int) -> bool:
     """Whether it carried so many out."""
     return (await office.house.notices.progress()).seq >= actions
-
-
-@asynccontextmanager
-async def an_office(sending: bool = True, **changes: Any):
-    """An open event with places for three, and notification."""
-    async with a_house() as house:
-        office = Office(house, await house.open_event(**changes))
-        if sending:
-            await office.notification.start()
-        try:
-            yield office
-        finally:
-            await office.notification.stop()
 
 
 async def test_a_message_reaches_its_group_once():

@@ -1,7 +1,7 @@
 """Organizers' notes and tags about registrations."""
 
-from tests.registration.house import a_house, person
-from tests.registration.test_attendees import erase
+from tests.support.house import a_house, person
+from tests.support.registrations.erasure import erase
 from veltrix.ports.documents import Selection
 from veltrix.registration.registrations.people_index import PeopleIndex
 

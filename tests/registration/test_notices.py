@@ -6,36 +6,12 @@ from dataclasses import replace
 
 import pytest
 
-from tests.registration.house import a_house
-from veltrix.domain.identifiers import notice_id
+from tests.support.house import a_house
+from tests.support.messaging.notices import ENDPOINT, EVENT, MS, a_notice
 from veltrix.ports.admin_actions import AdminActionKind
 from veltrix.ports.channel import Sent
 from veltrix.ports.notice_partitions import ACTION_PARTITION
-from veltrix.ports.notices import WEBHOOK, Notice, NoticeStatus, Planned, Result
-
-EVENT = "evt_" + "0" * 32
-REGISTRATION = "reg_" + "1" * 32
-ENDPOINT = "ep_" + "2" * 32
-MS = 1_900_000_000_000
-
-
-def a_notice(seq: int, organizer: str = "acme", channel: str = WEBHOOK, **changes) -> Notice:
-    """The obligation to tell an endpoint (or somebody by mail) of a fact."""
-    recipient = ENDPOINT if channel == WEBHOOK else "hash-of-an-address"
-    return Notice(
-        id=notice_id(0, seq, recipient, channel),
-        organizer=organizer,
-        event=EVENT,
-        partition=0,
-        seq=seq,
-        kind=changes.pop("kind", "registration.confirmed"),
-        registration=REGISTRATION,
-        recipient=recipient,
-        channel=channel,
-        key_id="",
-        created_ms=MS + seq * 1000,
-        **changes,
-    )
+from veltrix.ports.notices import NoticeStatus, Planned, Result
 
 
 @pytest.fixture

@@ -10,8 +10,8 @@ from importlib.resources import files
 import jsonschema_rs
 import msgspec
 
-from tests.goldens import GOLDEN
-from tests.registration.house import House, a_house
+from tests.support.house import House, a_house
+from tests.support.paths import GOLDEN
 from veltrix.adapters.memory import MemoryMembers
 from veltrix.console.service import console_of
 from veltrix.domain.event import EventStatus

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import Any
 
-from tests.registration.house import a_house, person
+from tests.support.house import a_house, person
 from veltrix.observability.logging import captured
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.feed import Published

@@ -4,7 +4,7 @@ from collections import deque
 
 import pytest
 
-from tests.conformance.adapters import HandClock
+from tests.support.conformance.adapters import HandClock
 from veltrix.domain import limits
 from veltrix.registration.online_payment.pace import Pace
 

@@ -6,8 +6,9 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from tests.registration.house import a_house
-from tests.registration.test_online_payment import (
+from tests.support.house import a_house
+from tests.support.payments.refunds import BO, STEPS, give_back, gone_back, paid
+from tests.support.payments.shop import (
     a_shop,
     begun,
     bought,
@@ -16,13 +17,12 @@ from tests.registration.test_online_payment import (
     practised,
     refund_is,
 )
-from tests.registration.test_refunds import STEPS, give_back, gone_back, paid
-from tests.registration.test_series_changes import letters
-from tests.registration.test_series_dates import a_course, nothing_is_cached, take  # noqa: F401 - a fixture
+from tests.support.series.changes import letters
+from tests.support.series.date_changes import a_course, take
 from veltrix.notification.mail.seat_lines import balance_of
 from veltrix.registration.registrations.passed_on import received_from
 
-BO = {"contact": {"name": "Bo", "email": "bo@example.org"}}
+pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 WITH_DINNER = STEPS | {
     "categories": [
         {"key": "std", "price": {"amount_minor": 2500}},

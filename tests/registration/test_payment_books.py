@@ -11,7 +11,7 @@ import msgspec
 import pytest
 from python_calamine import CalamineWorkbook
 
-from tests.registration.house import a_house, person, strong_key
+from tests.support.house import a_house, person, strong_key
 from veltrix.lab.simulator.payment_provider import Page, SimulatedProvider
 from veltrix.ports.payment_provider import ProviderPaymentState, ProviderRefund, RefundOrder, RefundState
 

@@ -1,6 +1,6 @@
 """Payments while something else happens to them. The simulator found each of these."""
 
-from tests.registration.test_online_payment import a_shop, begun, bought, eventually, noticed
+from tests.support.payments.shop import a_shop, begun, bought, eventually, noticed
 from veltrix.ports.errors import Unavailable
 from veltrix.registration.online_payment import payments, purchases
 

@@ -1,13 +1,8 @@
 """Payments: the total, what confirms a registration, and files as banks write them."""
 
-from tests.registration.house import a_house, person
+from tests.support.house import a_house, person
+from tests.support.payments.transfers import TERMS, paid_by_transfer
 
-TERMS = {
-    "payment": {
-        "at_door": True,
-        "transfer": {"account_holder": "Acme", "iban": "DE89 3704 0044 0532 0130 00", "days": 10},
-    }
-}
 GERMAN = """"Umsätze Girokonto";;;;
 Buchungstag;Auftraggeber / Begünstigter;Verwendungszweck;Betrag (EUR);Saldo
 18.12.2026;Ada Löwe;Karte {first};25,00;1.025,00
@@ -15,13 +10,6 @@ Buchungstag;Auftraggeber / Begünstigter;Verwendungszweck;Betrag (EUR);Saldo
 19.12.2026;Bo;{broken} danke;"50,00 EUR";-225,00
 19.12.2026;Unbekannt;Spende;10,00;-215,00
 """
-
-
-async def paid_by_transfer(house, event, name, seats=1):
-    """A new registration that is held until it is paid."""
-    made = (await house.register(event, person(name, seats, payment="transfer"))).json()["registration"]
-    assert (made["status"], made["payment"]["due_minor"]) == ("held", 2500 * seats)
-    return made
 
 
 async def test_a_payment_confirms_what_it_pays_for():

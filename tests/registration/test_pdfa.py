@@ -3,7 +3,6 @@
 import shutil
 import subprocess
 from dataclasses import replace
-from pathlib import Path
 from random import Random
 from zlib import crc32
 
@@ -11,17 +10,17 @@ import pytest
 import typst
 from msgspec import structs
 
-from tests.engines import unavailable
-from tests.registration.test_electronic_invoices import any_invoice
-from tests.registration.test_invoice_fonts import NAMES
+from tests.support.engines import unavailable
+from tests.support.invoices.random_invoices import NAMES, any_invoice
+from tests.support.paths import ROOT, SUPPORT
 from veltrix.formats import LANGUAGES
 from veltrix.registration.invoices.content import Party
 from veltrix.registration.invoices.drawing import draw_one, template
 from veltrix.registration.invoices.looks import shown_of
 from veltrix.registration.invoices.sheet import sheet_of
 
-HERE = Path(__file__).parent / "verapdf"
-ENGINES = Path(__file__).parents[2] / ".engines"
+HERE = SUPPORT / "invoices" / "verapdf"
+ENGINES = ROOT / ".engines"
 EACH = 4
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.registration.house import a_house, person
+from tests.support.house import a_house, person
 from veltrix.ports.notices import Notice, NoticeStatus, Planned, Result
 from veltrix.registration.registrations.people_index import PeopleIndex
 from veltrix.registration.registrations.selections import selected

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from uuid import uuid4
 
-from tests.registration.house import a_house, person
-from tests.registration.test_import_files import send
+from tests.support.house import a_house, person
+from tests.support.imports.files import send
 
 PHOTOS = {"key": "photos", "label": "You may show photos of me", "kind": "permission"}
 NEWS = {"key": "news", "label": "Newsletter", "kind": "permission", "scope": "seat"}

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from tests.registration.house import House, a_house, person, until
+from tests.support.house import House, a_house, person, until
 from veltrix.ports.notices import Notice, NoticeStatus, Planned, Result
 from veltrix.ports.notification_settings import Reason, Suppression
 from veltrix.sealing import AddressHashes

@@ -5,12 +5,12 @@ from __future__ import annotations
 import io
 from itertools import chain, combinations
 
-import pypdfium2
 import pytest
 import zxingcpp
 from PIL import Image
 
-from tests.registration.house import a_house, person
+from tests.support.house import a_house, person
+from tests.support.printing import pages_of, text_of
 from veltrix.adapters.isolation import Processes
 from veltrix.domain import limits
 
@@ -23,18 +23,6 @@ NAMES = (
     "#strong[x] *b* $a$",
     "Donaudampfschifffahrtskapitänsmütze",
 )
-
-
-def pages_of(answer):
-    """The pages of a PDF."""
-    assert answer.status_code == 200, answer.text
-    assert answer.headers["content-type"] == "application/pdf"
-    return list(pypdfium2.PdfDocument(answer.content))
-
-
-def text_of(page):
-    """The text on a page, with one space for each break."""
-    return " ".join(page.get_textpage().get_text_bounded().split())
 
 
 def glyphs_of(page):

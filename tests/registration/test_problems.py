@@ -10,9 +10,9 @@ import httpx
 import msgspec
 import pytest
 
-from tests.registration.house import EVENT, House, a_house, person, quick, strong_key
-from tests.registration.test_payments import TERMS
-from tests.registration.test_refund_files import IBAN, Office
+from tests.support.house import EVENT, House, a_house, person, quick, strong_key
+from tests.support.payments.refund_files import IBAN, Office
+from tests.support.payments.transfers import TERMS
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.outcomes import Decision, Outcome, Refusal

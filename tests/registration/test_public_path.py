@@ -4,8 +4,8 @@ import re
 
 import pytest
 
-from tests.console.browsing import a_console
-from tests.registration.house import a_house, person, quick, strong_key
+from tests.support.console.browsing import a_console
+from tests.support.house import a_house, person, quick, strong_key
 from veltrix.registration.http.public_path import URL_ATTRIBUTES
 
 PUBLIC = "https://example.org/tickets"

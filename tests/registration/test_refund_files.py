@@ -11,18 +11,15 @@ import pytest
 import sepaxml
 import xmlschema
 
-from tests.registration.house import a_house
-from tests.registration.test_payments import TERMS, paid_by_transfer
+from tests.support.house import a_house
+from tests.support.payments.refund_files import IBAN, OTHER, Office
+from tests.support.payments.transfers import TERMS
 from veltrix.registration.bodies.payments import is_sepa
 from veltrix.registration.payments.credit_transfers import Sender, Transfer, credit_transfers, sepa_text
 from veltrix.registration.records.refund_accounts import BankAccount
 
-IBAN, OTHER = "DE89370400440532013000", "FR1420041010050500013M02606"
 SCHEMA = Path(sepaxml.__file__).parent / "schemas/pain.001.001.09.xsd"
 NAMES = {"": "urn:iso:std:iso:20022:tech:xsd:pain.001.001.09"}
-STATEMENT = """Date,Amount,Payer,Payer IBAN,Purpose
-2031-01-02,25.00,Ada Löwe,{iban},{reference}
-"""
 
 
 @pytest.fixture(scope="module")
@@ -78,55 +75,6 @@ def test_texts_are_spelled_for_every_bank():
 def test_which_accounts_transfers_reach(iban, fits):
     """A wrong digit is found, and an account outside of SEPA."""
     assert is_sepa(iban) is fits
-
-
-class Office:
-    """An event with somebody who has paid by transfer, and what its organizer does."""
-
-    def __init__(self, house, event):
-        self.house = house
-        self.event = event
-        self.path = f"/v1/events/{event}"
-
-    async def paid(self, name, iban="", amount=2500):
-        """Somebody who has paid, by a bank's file if it names their account."""
-        made = await paid_by_transfer(self.house, self.event, name)
-        if iban:
-            text = STATEMENT.format(iban=iban, reference=made["payment"]["reference"])
-            answer = await self.house.organizer.post(
-                f"{self.path}/payments", content=text.encode(), headers={"content-type": "text/csv"}
-            )
-            assert answer.json()["summary"]["recorded"] == 1, answer.text
-        else:
-            await self.pay(made, amount)
-        return made
-
-    async def pay(self, made, amount):
-        """Record a payment by hand."""
-        path = f"/v1/registrations/{made['id']}/payments"
-        assert (await self.house.organizer.post(path, json={"amount_minor": amount})).is_success
-
-    async def cancel(self, *made):
-        """Cancel registrations, so that money is owed."""
-        for each in made:
-            assert (await self.house.organizer.post(f"/v1/registrations/{each['id']}/cancel")).is_success
-
-    async def owed(self):
-        """Name, amount, account and file of everybody who is owed money."""
-        items = (await self.house.organizer.get(f"{self.path}/transfer-refunds")).json()["items"]
-        return [
-            (each["name"], each["amount_minor"], (each["account"] or {}).get("iban"), each["file"])
-            for each in items
-        ]
-
-    async def make(self):
-        """A new file."""
-        return (await self.house.organizer.post(f"{self.path}/refund-files")).json()
-
-    async def due(self, made):
-        """What somebody owes."""
-        found = (await self.house.organizer.get(f"/v1/registrations/{made['id']}")).json()
-        return found["registration"]["payment"]["due_minor"]
 
 
 async def test_money_goes_back_once(schema):

@@ -5,59 +5,27 @@ import re
 
 import pytest
 
-from tests.registration.browser import browser, needs_browser
-from tests.registration.house import a_house, person, strong_key
-from tests.registration.test_browser import served
-from tests.registration.test_online_payment import (
+from tests.support.browser import browser, needs_browser
+from tests.support.house import a_house, person, strong_key
+from tests.support.payments.refund_files import Office
+from tests.support.payments.refunds import STEPS, failed, give_back, gone_back, paid
+from tests.support.payments.shop import (
     a_shop,
     begun,
     bought,
-    came,
     eventually,
     noticed,
     practised,
     refund_is,
 )
-from tests.registration.test_payments import TERMS
-from tests.registration.test_refund_files import Office
+from tests.support.payments.transfers import TERMS
+from tests.support.serving import served
 from veltrix.registration.organizer.bulk_actions import BulkActions
 
 PRICED = {
     "categories": [{"key": "std", "pools": ["main"], "price": {"amount_minor": 1000, "currency": "EUR"}}],
     "payment": {"at_door": True},
 }
-STEPS = {"refund_steps": [{"hours": 24, "percent": 50}]}
-
-
-async def paid(house, provider, event, *who):
-    """Somebody's registration after they paid: its id and link, and the payment."""
-    registration, link = await bought(house, event, *who)
-    payment = await begun(house, link)
-    provider.pay(payment["id"])
-    await noticed(house, payment["id"])
-    await came(house, registration, "confirmed")
-    return registration, link, payment["id"]
-
-
-async def gone_back(provider, payment, minor):
-    """Wait until the provider has refunded this amount."""
-
-    async def has():
-        return (
-            sum(each.refunded_minor for each in provider.pages.values() if each.opening.id == payment)
-            == minor
-        )
-
-    await eventually(has)
-
-
-async def give_back(house, link, seat=None):
-    """An attendee's request."""
-    return await house.public.post(
-        f"/v1/registrations/{link}/cancel",
-        json={} if seat is None else {"seat": seat},
-        headers={"idempotency-key": strong_key()},
-    )
 
 
 async def test_half_the_price_comes_back_as_the_page_said():
@@ -310,18 +278,6 @@ async def test_a_failed_refund_waits_until_the_money_went_back_otherwise():
         answer = await house.organizer.post(f"{path}/{payment}/dismiss", json={"returned": True})
         assert answer.status_code == 200, answer.text
         assert (await listed(), await due_minor()) == ([], 0)
-
-
-async def failed(house, provider, event, payment):
-    """The first refund of a payment fails. Returns the payment as the list of problems has it."""
-    provider.fail_refund(f"{payment}-1")
-    await noticed(house, payment)
-
-    async def listed():
-        return (await house.organizer.get(f"/v1/events/{event}/online-payment-problems")).json()["items"]
-
-    (problem,) = await eventually(listed)
-    return problem
 
 
 @pytest.mark.parametrize(("recorded", "returned"), [(False, True), (True, True), (True, False), (True, None)])

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.registration.house import a_house, person, quick, strong_key
+from tests.support.house import a_house, person, quick, strong_key
 
 
 async def test_a_registration_is_confirmed():

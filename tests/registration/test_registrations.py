@@ -7,7 +7,7 @@ import json
 
 import pytest
 
-from tests.registration.house import a_house, person, quick, strong_key
+from tests.support.house import a_house, person, quick, strong_key
 from veltrix.domain.identifiers import raw_of
 
 HOLDS = {"holds": {"ttl_s": 600}}

@@ -4,24 +4,18 @@ import re
 
 import pytest
 
-from tests.registration.test_course_transfers import ACCOUNT, a_school, booked
-from tests.registration.test_courses import ADA, a_course, hidden, nothing_is_cached  # noqa: F401 - a fixture
-from tests.registration.test_invoices import ADDRESS, invoiced, sheets_of_month, words
-from tests.registration.test_online_payment import eventually
-from tests.registration.test_series import dates as dates_of
-from tests.registration.test_series import settled
-from tests.registration.test_series_dates import registration, take, told
-from veltrix.domain.event import instant_ms
+from tests.support.invoices.business import ADDRESS, invoiced, sheets_of_month, words
+from tests.support.payments.shop import eventually
+from tests.support.series.course_transfers import ACCOUNT, a_school, booked
+from tests.support.series.courses import ADA, a_course, hidden
+from tests.support.series.date_changes import registration, take, told
+from tests.support.series.series import dates as dates_of
+from tests.support.series.series import jump, settled
+
+pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
 TERMS = {"payment": {"transfer": ACCOUNT}, "returning": True, "refund_steps": [{"hours": 24, "percent": 100}]}
 HERS = {"account_holder": "Ada Lovelace", "iban": "DE02120300000000202051"}
-
-
-def jump(house, local):
-    """Let it be that time."""
-    now_ms = house.clock.now_ms
-    ahead_ms = instant_ms(local, "Europe/Berlin") - now_ms()
-    house.clock.now_ms = lambda: now_ms() + ahead_ms
 
 
 async def replaced(house, paid_minor):

@@ -6,57 +6,11 @@ from datetime import date
 from pypdfium2 import PdfDocument
 from python_calamine import CalamineWorkbook
 
-from tests.registration.house import a_house, person
-from tests.registration.test_printing import text_of
+from tests.support.house import a_house, person
+from tests.support.printing import text_of
+from tests.support.registrations.reports import EVENT, eater
 from veltrix.ports.people_search import ReportQuery
 from veltrix.registration.registrations.people_index import PeopleIndex
-
-FORM = {
-    "questions": [
-        {
-            "key": "diet",
-            "label": {"default": "en", "values": {"en": "Diet", "de": "Essen"}},
-            "kind": "choice",
-            "scope": "seat",
-            "choices": {
-                "all": "Everything",
-                "vegan": {"default": "en", "values": {"en": "Vegan", "de": "Vegan!"}},
-            },
-        },
-        {"key": "allergies", "label": "Allergies", "scope": "seat"},
-        {"key": "beds", "label": "Beds", "kind": "number"},
-        {"key": "car", "label": "By car?", "kind": "boolean"},
-    ]
-}
-EVENT = {
-    "pools": [{"key": "main", "capacity": 3}, {"key": "ship", "capacity": 1}],
-    "categories": [
-        {
-            "key": "std",
-            "title": "Standard",
-            "pools": ["main"],
-            "price": {"amount_minor": 11900, "currency": "EUR"},
-            "tax_percent": 19,
-        },
-        {
-            "key": "dinner",
-            "title": "Dinner",
-            "pools": ["ship"],
-            "addon_to": ["std"],
-            "price": {"amount_minor": 4500, "currency": "EUR"},
-        },
-    ],
-    "waitlist": {"size": 5},
-    "payment": {"at_door": True},
-    "form": FORM,
-}
-
-
-def eater(name, diet, *, dinner=False, allergies=None, **answers):
-    """A registration for one ticket, with what this person eats."""
-    eats = {"diet": diet} | ({"allergies": allergies} if allergies else {})
-    seat = {"category": "std", "answers": eats} | ({"addons": ["dinner"]} if dinner else {})
-    return person(name) | {"seats": [seat], "answers": answers}
 
 
 async def report(house, event, language="en", **query):

@@ -7,9 +7,9 @@ import json
 import re
 import time
 
-from tests.registration.browser import browser, needs_browser
-from tests.registration.house import a_house, person, quick, strong_key, until
-from tests.registration.test_browser import served
+from tests.support.browser import browser, needs_browser
+from tests.support.house import a_house, person, quick, strong_key, until
+from tests.support.serving import served
 from veltrix.domain import limits
 from veltrix.registration.commands.intake import Demand, Intake, Standing
 from veltrix.registration.http.event_streams import Client, event_of

@@ -8,9 +8,9 @@ from contextlib import asynccontextmanager, suppress
 
 import uvicorn
 
-from tests.engines import free_port, running
-from tests.registration.browser import OPTIONS, PROGRAM, needs_browser
-from tests.registration.house import a_house, quick
+from tests.support.browser import OPTIONS, PROGRAM, needs_browser
+from tests.support.engines import free_port, running
+from tests.support.house import a_house, quick
 
 SOONER = b"const setTimeout = (run, ms, ...more) => window.setTimeout(run, ms / 50, ...more);\n"
 FILLED_IN = b"""

@@ -9,8 +9,9 @@ from datetime import datetime, timedelta
 import pytest
 from python_calamine import CalamineWorkbook
 
-from tests.registration.house import POLL_S, a_house, person
-from tests.registration.test_online_payment import eventually
+from tests.support.house import a_house, person
+from tests.support.payments.shop import eventually
+from tests.support.series.series import TUESDAYS, a_series, dates, settled
 from veltrix.domain import limits
 from veltrix.domain.event import instant_ms
 from veltrix.registration.http.problems import Problem
@@ -20,7 +21,6 @@ from veltrix.registration.series.rules import Calendar, dates_of, faults_of
 from veltrix.registration.series.words import calendar_text
 
 ZONE = "Europe/Berlin"
-TUESDAYS = "FREQ=WEEKLY;BYDAY=TU;COUNT=6"
 
 
 def when(rule, starts="2031-03-18T19:00", after="2031-01-01T00:00", **more):
@@ -109,36 +109,6 @@ def test_a_series_without_an_end_has_the_dates_of_the_next_months():
 def test_other_rules_are_refused(rule):
     """At once: a rule that never comes true would be searched for a long time."""
     assert [each.field for each in faults_of(Calendar("2031-02-18T19:00", rule), ZONE)] == ["/rule"]
-
-
-async def a_series(house, **changes):
-    """A new series of six Tuesdays in 2031, with its events; its id."""
-    event = changes.pop("event", None) or await house.open_event(
-        slug="pottery", starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00",
-        windows=[{"opens_at": None, "closes_at": "2031-03-18T17:00:00+01:00"}],
-    )  # fmt: skip
-    made = await house.organizer.post("/v1/series", json={"event": event, "rule": TUESDAYS} | changes)
-    assert made.status_code == 201, made.text
-    await settled(house, made.json()["id"])
-    return made.json()["id"]
-
-
-async def settled(house, series):
-    """Wait until all dates of a series have an event and its jobs have ended."""
-    async with asyncio.timeout(30):
-        while True:
-            found = (await house.organizer.get(f"/v1/series/{series}")).json()
-            jobs = (await house.organizer.get("/v1/jobs")).json()["items"]
-            if not found["unmade"] and all(each["ended_at"] for each in jobs):
-                return found
-            await asyncio.sleep(POLL_S)
-
-
-async def dates(house, series, **query):
-    """The dates of a series."""
-    answer = await house.organizer.get(f"/v1/series/{series}/dates", params=query)
-    assert answer.status_code == 200, answer.text
-    return answer.json()["items"]
 
 
 async def test_each_date_is_an_event_like_the_first():

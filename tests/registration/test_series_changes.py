@@ -4,35 +4,17 @@ by hand.
 
 from __future__ import annotations
 
-from tests.console.browsing import mails
-from tests.registration.house import a_house, notices_of, person, strong_key
-from tests.registration.test_all_dates import PRICED, TIMES
-from tests.registration.test_bookings import book, booking
-from tests.registration.test_online_payment import a_shop, eventually, noticed
-from tests.registration.test_online_payment import begun as begun_payment
-from tests.registration.test_series import a_series, dates, settled
-from tests.registration.test_series_dates import registration
+from tests.support.house import a_house, notices_of, person, strong_key
+from tests.support.payments.shop import a_shop, eventually, noticed
+from tests.support.payments.shop import begun as begun_payment
+from tests.support.series.bookings import book, booking
+from tests.support.series.changes import letters, moved_later
+from tests.support.series.date_changes import registration
+from tests.support.series.priced_dates import PRICED, TIMES
+from tests.support.series.series import a_series, dates, settled
 from veltrix.domain.notices import NoticeKind, addressees, fan_out
 from veltrix.registration.http.problems import Problem
 from veltrix.registration.series.changes import SeriesChanges
-
-
-async def moved_later(house, series, place, **changes):
-    """Change the date at this place as a single event, and then all later ones; the preview."""
-    event = (await dates(house, series))[place]["event"]
-    changed = await house.organizer.patch(f"/v1/events/{event}", json=changes)
-    assert changed.status_code == 200, changed.text
-    path = f"/v1/series/{series}/changes"
-    shown = (await house.organizer.get(path, params={"event": event})).json()
-    begun = await house.organizer.post(path, json={"event": event})
-    assert begun.status_code == 201, begun.text
-    await settled(house, series)
-    return shown
-
-
-def letters(house):
-    """The mails about a series: recipient, subject and text."""
-    return [(to, mail["subject"], mail.get_body(("plain",)).get_content()) for to, mail in mails(house)]
 
 
 async def test_all_later_dates_follow_one_with_one_mail_for_each_person():

@@ -7,46 +7,17 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from tests.registration.house import EVENT, a_house, person
-from tests.registration.test_invoices import SELLER
-from tests.registration.test_online_payment import TERMS as ONLINE
-from tests.registration.test_online_payment import a_shop, begun, bought, eventually
-from tests.registration.test_payments import TERMS
-from tests.registration.test_series import a_series, dates, settled
+from tests.support.house import EVENT, a_house, person
+from tests.support.invoices.business import SELLER
+from tests.support.payments.shop import TERMS as ONLINE
+from tests.support.payments.shop import a_shop, begun, bought, eventually
+from tests.support.payments.transfers import TERMS
+from tests.support.series.date_changes import a_course, registration, take, told
+from tests.support.series.series import a_series, dates, settled
 from veltrix.domain import limits
-from veltrix.domain.notices import addressees
-from veltrix.registration.pages import series_page
 from veltrix.registration.series import date_changes
 
-FORM = {"content-type": "application/x-www-form-urlencoded"}
-FREE = {"categories": [{"key": "std", "title": "One evening"}]}
-
-
-@pytest.fixture(autouse=True)
-def nothing_is_cached(monkeypatch):
-    """Pages may show what was true a second ago, and these tests do not wait for that."""
-    monkeypatch.setattr(limits, "BRANDING_FRESH_S", 0.0)
-    monkeypatch.setattr(series_page, "_FRESH_S", 0.0)
-
-
-async def a_course(house, **changes):
-    """A series of free evenings, or others; its id and events."""
-    event = await house.open_event(
-        starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00", **(FREE | changes)
-    )
-    series = await a_series(house, event=event, changeable_until=24)
-    return series, [each["event"] for each in await dates(house, series)]
-
-
-async def take(house, link, event):
-    """Send the form on a registration's page."""
-    key = "k" * 40
-    return await house.public.post(f"/r/{link}/date", content=f"key={key}&date={event}", headers=FORM)
-
-
-async def registration(house, link):
-    """A registration as its contact sees it."""
-    return (await house.public.get(f"/v1/registrations/{link}")).json()["registration"]
+pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
 
 async def test_somebody_takes_another_date_with_all_tickets():
@@ -116,15 +87,6 @@ async def test_what_was_paid_goes_along():
             0,
             0,
         )
-
-
-async def told(house, partitions=1):
-    """What the contacts of registrations are told, by event."""
-    found = []
-    for partition in range(partitions):
-        for each in await house.ledger.facts(partition, -1, 1_000):
-            found += [(each.fact.event, notice.kind.value) for notice in addressees(each.fact)]
-    return found
 
 
 async def test_a_new_date_leads_to_one_mail():

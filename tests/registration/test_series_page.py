@@ -8,18 +8,11 @@ from datetime import datetime
 import icalendar
 import pytest
 
-from tests.registration.house import a_house, person
-from tests.registration.test_all_dates import TIMES
-from tests.registration.test_series import a_series, dates
-from veltrix.domain import limits
-from veltrix.registration.pages import series_page
+from tests.support.house import a_house, person
+from tests.support.series.priced_dates import TIMES
+from tests.support.series.series import a_series, dates
 
-
-@pytest.fixture(autouse=True)
-def nothing_is_cached(monkeypatch):
-    """Pages may show what was true a second ago, and these tests do not wait for that."""
-    monkeypatch.setattr(limits, "BRANDING_FRESH_S", 0.0)
-    monkeypatch.setattr(series_page, "_FRESH_S", 0.0)
+pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
 
 async def test_the_page_shows_free_dates_and_a_month():

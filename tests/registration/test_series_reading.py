@@ -2,20 +2,24 @@
 
 import re
 
-from tests.registration.house import a_house, person, strong_key
-from tests.registration.test_all_dates import PRICED, TIMES
-from tests.registration.test_bookings import book, booking
-from tests.registration.test_cards import a_card, a_sale, act
-from tests.registration.test_cards import book as visit
-from tests.registration.test_course_transfers import booked
-from tests.registration.test_courses import a_course, nothing_is_cached, sums  # noqa: F401 - it is used by itself
-from tests.registration.test_online_payment import TERMS as ONLINE
-from tests.registration.test_online_payment import a_shop, begun, bought, eventually, noticed
-from tests.registration.test_series import a_series, dates
-from tests.registration.test_series_dates import take
+import pytest
+
+from tests.support.house import a_house, person, strong_key
+from tests.support.payments.shop import TERMS as ONLINE
+from tests.support.payments.shop import a_shop, begun, bought, eventually, noticed
+from tests.support.series.bookings import book, booking
+from tests.support.series.course_transfers import booked
+from tests.support.series.courses import a_course, sums
+from tests.support.series.date_changes import take
+from tests.support.series.passes import a_card, a_sale, act
+from tests.support.series.passes import book as visit
+from tests.support.series.priced_dates import PRICED, TIMES
+from tests.support.series.series import a_series, dates
 from veltrix.domain.event import instant_ms
 from veltrix.registration.commands.dates_together import contact_of
 from veltrix.sealing import DateBefore
+
+pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
 
 async def read(house, path):

@@ -11,24 +11,17 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from tests.registration.house import a_house, person, strong_key
-from tests.registration.test_online_payment import a_shop, noticed
-from tests.registration.test_online_payment import begun as begun_payment
-from tests.registration.test_payments import TERMS
-from tests.registration.test_series import dates, settled
-from tests.registration.test_series_changes import letters
-from tests.registration.test_series_dates import registration, take
-from veltrix.domain import limits
-from veltrix.registration.pages import series_page
+from tests.support.house import a_house, person, strong_key
+from tests.support.payments.shop import a_shop, noticed
+from tests.support.payments.shop import begun as begun_payment
+from tests.support.payments.transfers import TERMS
+from tests.support.series.changes import letters
+from tests.support.series.date_changes import registration, take
+from tests.support.series.series import dates, settled
+
+pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
 ALL_BACK = {"hours": 48, "percent": 100}
-
-
-@pytest.fixture(autouse=True)
-def nothing_is_cached(monkeypatch):
-    """Pages may show what was true a second ago, and these tests do not wait for that."""
-    monkeypatch.setattr(limits, "BRANDING_FRESH_S", 0.0)
-    monkeypatch.setattr(series_page, "_FRESH_S", 0.0)
 
 
 class Calendar:

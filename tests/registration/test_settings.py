@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from tests.registration.house import a_house, quick, until
+from tests.support.house import a_house, quick, until
 
 
 async def test_a_rate_that_is_lowered_counts_at_once():

@@ -6,8 +6,8 @@ import asyncio
 
 import pytest
 
-from tests.registration.house import House, a_house, person
-from tests.registration.test_attendees import erase, readable
+from tests.support.house import House, a_house, person
+from tests.support.registrations.erasure import erase, readable
 from veltrix.registration.bodies import registrations as bodies
 
 NEW, OTHER = "ada@straße.de", "ada@strasse.de"

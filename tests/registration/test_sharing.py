@@ -10,8 +10,8 @@ import pytest
 from PIL import Image
 from pypdfium2.raw import FPDF_PAGEOBJ_IMAGE
 
-from tests.console.browsing import a_console
-from tests.registration.house import EVENT, a_house
+from tests.support.console.browsing import a_console
+from tests.support.house import EVENT, a_house
 from veltrix.domain import limits
 
 

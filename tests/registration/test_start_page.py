@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.registration.house import a_house, quick
+from tests.support.house import a_house, quick
 
 
 async def test_it_leads_to_events_and_to_the_console():

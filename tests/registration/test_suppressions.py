@@ -7,8 +7,8 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from tests.registration.house import House, a_house, person
-from tests.registration.test_bounce_parser import arf, dsn, failed
+from tests.support.house import House, a_house, person
+from tests.support.messaging.bounces import arf, dsn, failed
 from veltrix.domain.identifiers import notice_id
 from veltrix.ports.admin_actions import AdminActionKind
 from veltrix.ports.notices import Notice, Planned, Wanted

@@ -10,7 +10,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from tests.registration.house import House, a_house
+from tests.support.house import House, a_house
 from veltrix.domain import limits
 from veltrix.domain.notices import TEMPLATED
 from veltrix.ports.admin_actions import AdminActionKind

@@ -7,8 +7,8 @@ import asyncio
 import icalendar
 import zxingcpp
 
-from tests.registration.house import a_house, person, until
-from tests.registration.test_printing import pages_of, text_of
+from tests.support.house import a_house, person, until
+from tests.support.printing import pages_of, text_of
 from veltrix.domain import limits
 from veltrix.ports.isolation import Limit, TaskFailed
 

@@ -7,9 +7,9 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from tests.registration.browser import browser, needs_browser
-from tests.registration.house import a_house, person, quick
-from tests.registration.test_browser import served
+from tests.support.browser import browser, needs_browser
+from tests.support.house import a_house, person, quick
+from tests.support.serving import served
 
 HERE = "document.querySelector('.passes').scrollLeft / document.querySelector('.passes section').offsetWidth"
 FORGOTTEN = """caches.open("veltrix-tickets").then((kept) => kept.keys()).then((all) => {

@@ -9,30 +9,17 @@ from typing import Any
 
 import pytest
 
-from tests.registration.house import House, a_house, person, strong_key
-from tests.registration.test_pages import Outline
-from tests.registration.test_ticket_form import CONFERENCE
+from tests.support.house import House, a_house, person, strong_key
+from tests.support.site.conference import ACCOUNT, BOB, conference
+from tests.support.site.outline import Outline
+from tests.support.site.ticket_form import CONFERENCE
 from veltrix.ports.errors import OutcomeUnknown
 from veltrix.registration.bodies.personal_data import decrypt_registrations
-
-ACCOUNT = {"account_holder": "Acme", "iban": "DE89370400440532013000", "bic": "COBADEFFXXX", "days": 10}
-BOB = {"category": "conf", "attendee": {"name": "Bob", "email": "bob@example.org"}}
 
 
 async def read(house: House, path: str) -> str:
     """The text of a page, as people read it."""
     return html.unescape((await house.public.get(path)).text).replace("\u00a0", " ")
-
-
-async def conference(house: House, *seats: dict[str, Any], **more: Any) -> tuple[dict[str, Any], str]:
-    """A conference whose Rust workshop is full, and Ada's registration for it with its path."""
-    event = await house.open_event(**CONFERENCE | more)
-    first = person("Eve") | {"seats": [{"category": "conf", "addons": ["rust"]}]}
-    assert (await house.register(event, first)).status_code == 201
-    body = person("Ada") | {"seats": list(seats) or [{"category": "conf", "addons": ["rust", "eat"]}]}
-    made = await house.register(event, body)
-    assert made.status_code == 201, made.text
-    return made.json(), f"/r/{made.json()['link']}"
 
 
 async def press(house: House, path: str, **fields: Any) -> str:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from tests.registration.house import a_house, person
+from tests.support.house import a_house, person
 from veltrix.domain import limits
 from veltrix.domain.seating import TICKETING
 from veltrix.ports.admin_actions import AdminActionKind

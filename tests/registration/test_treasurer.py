@@ -9,8 +9,8 @@ from zoneinfo import ZoneInfo
 
 from python_calamine import CalamineWorkbook
 
-from tests.registration.house import person, strong_key
-from tests.registration.test_invoices import (
+from tests.support.house import person, strong_key
+from tests.support.invoices.business import (
     ADDRESS,
     BANK,
     SELLER,
@@ -21,7 +21,7 @@ from tests.registration.test_invoices import (
     paid,
     words,
 )
-from tests.registration.test_online_payment import eventually
+from tests.support.payments.shop import eventually
 
 OFFER = {
     "payment": {"transfer": BANK},

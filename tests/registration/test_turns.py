@@ -6,10 +6,9 @@ import asyncio
 
 import pytest
 
-from tests.registration.house import a_house, until
-from tests.registration.sheets import column
-from tests.registration.test_import_files import send
-from tests.registration.test_import_repeats import LIST, ROOM
+from tests.support.house import a_house, until
+from tests.support.imports.files import LIST, ROOM, send
+from tests.support.imports.sheets import column
 from veltrix.adapters.memory import MemoryDocuments
 from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.domain import limits

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.registration.house import a_house
+from tests.support.house import a_house
 from veltrix.registration.http.url_repair import parameters, repaired
 
 HTML = {"accept": "text/html,application/xhtml+xml,*/*;q=0.8"}

@@ -10,11 +10,11 @@ from dataclasses import replace
 
 import pytest
 
-from tests.conformance.certificates import Authority
-from tests.registration.house import a_house, person, quick
-from tests.registration.test_online_payment import eventually
-from tests.registration.test_passes import configured, files  # noqa: F401 - a fixture
-from tests.registration.wallet_makers import apple, google
+from tests.support.conformance.certificates import Authority
+from tests.support.house import a_house, person, quick
+from tests.support.payments.shop import eventually
+from tests.support.site.wallet_makers import apple, google
+from tests.support.site.wallet_settings import configured, wallet_files
 from veltrix.app import service_settings
 from veltrix.domain.limits import GOOGLE_TOKEN_MAX_CHARS
 from veltrix.registration.passes.content import PassContent
@@ -29,8 +29,14 @@ def pass_in(answer):
         return json.loads(archive.read("pass.json"))
 
 
+@pytest.fixture(scope="module")
+def files(tmp_path_factory):
+    """The files that an operator has, and their settings."""
+    return wallet_files(tmp_path_factory.mktemp("wallet"))
+
+
 @pytest.fixture
-def updating(files, tmp_path, monkeypatch):  # noqa: F811 - the fixture
+def updating(files, tmp_path, monkeypatch):
     """A function for the settings of an operator who wants passes to change."""
     for each in (service_settings._pushes, service_settings._objects):
         each.cache_clear()
@@ -52,7 +58,7 @@ def updating(files, tmp_path, monkeypatch):  # noqa: F811 - the fixture
     return settings
 
 
-async def test_a_pass_on_an_iphone_changes_with_its_event(files, updating, tmp_path):  # noqa: F811 - the fixture
+async def test_a_pass_on_an_iphone_changes_with_its_event(files, updating, tmp_path):
     """The phone registers, is told, asks what has changed, and fetches it. A cancelled ticket is void."""
     server = Authority(tmp_path).issue("server")
     gone = {"dead"}
@@ -105,7 +111,7 @@ async def test_a_pass_on_an_iphone_changes_with_its_event(files, updating, tmp_p
             assert (await phone.get(path)).status_code == 204
 
 
-async def test_a_ticket_in_google_wallet_changes_with_its_event(files, updating):  # noqa: F811 - the fixture
+async def test_a_ticket_in_google_wallet_changes_with_its_event(files, updating):
     """Google gets it before the link, which only names it and is short however long the texts are."""
     key = json.loads((files / "account.json").read_text())["private_key"].encode()
     async with google(key) as (url, there), a_house(updating("http://127.0.0.1:9", url)) as house:
@@ -137,7 +143,7 @@ async def test_a_ticket_in_google_wallet_changes_with_its_event(files, updating)
         assert len(token) <= GOOGLE_TOKEN_MAX_CHARS, "then it has the whole ticket"
 
 
-async def test_without_the_setting_passes_ask_nobody(files):  # noqa: F811 - the fixture
+async def test_without_the_setting_passes_ask_nobody(files):
     """They have no address to ask, and there is no service."""
     made = configured(files)
     assert (made.pass_pushes, made.pass_objects) == (None, None)
@@ -149,7 +155,7 @@ async def test_without_the_setting_passes_ask_nobody(files):  # noqa: F811 - the
         assert (await house.public.get(f"/wallet/en/v1/passes/{type_}/{serial}")).status_code == 404
 
 
-def test_the_longest_ticket_fits_into_a_link(files):  # noqa: F811 - the fixture
+def test_the_longest_ticket_fits_into_a_link(files):
     """Of its texts, only the ends are missing."""
     long = "Ü" * 500
     times = ("2031-10-04T19:00:00+02:00", "2031-10-04T22:00:00+02:00")

@@ -7,10 +7,10 @@ import pytest
 
 from tests.payment_doubles.double import Fault
 from tests.payment_doubles.stripe import KEY, StripeDouble
-from tests.registration.browser import browser, needs_browser
-from tests.registration.house import a_house
-from tests.registration.test_browser import served
-from tests.registration.test_websites import a_website
+from tests.support.browser import browser, needs_browser
+from tests.support.house import a_house
+from tests.support.organizers.websites import a_website
+from tests.support.serving import served
 from veltrix.adapters.payment_providers.stripe import Stripe
 from veltrix.formats import LANGUAGES, amount
 from veltrix.texts import texts

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.registration.house import a_house
+from tests.support.house import a_house
 from veltrix.adapters.webhook import WebhookDestinations
 from veltrix.domain import limits
 from veltrix.domain.identifiers import notice_id

@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import asyncio
-from contextlib import asynccontextmanager, suppress
-
 import icalendar
 import pytest
 
-from tests.registration.browser import browser, needs_browser
-from tests.registration.house import a_house, person, quick
-from tests.registration.test_browser import served
+from tests.support.browser import browser, needs_browser
+from tests.support.house import a_house, person, quick
+from tests.support.organizers.websites import a_website
+from tests.support.serving import served
 from veltrix.registration.organizer.websites import origin_of
 
 
@@ -90,24 +88,6 @@ async def test_only_forms_and_free_seats_can_be_framed():
 def test_a_website_is_one_origin(given, origin):
     """Whatever else stands in the field cannot change the policy."""
     assert origin_of(given) == origin
-
-
-@asynccontextmanager
-async def a_website(script: str):
-    """A page on another port, which has this line of HTML."""
-    page = f"<!doctype html><html lang=de><title>Club</title><body><p>Welcome</p>{script}"
-
-    async def answer(reader, writer):
-        with suppress(asyncio.IncompleteReadError):  # browsers open connections that they may need
-            await reader.readuntil(b"\r\n\r\n")
-        head = f"HTTP/1.1 200 OK\r\nContent-Type: text/html\r\nContent-Length: {len(page)}\r\n"
-        writer.write(f"{head}Connection: close\r\n\r\n{page}".encode())
-        await writer.drain()
-        writer.close()
-
-    server = await asyncio.start_server(answer, "127.0.0.1", 0)
-    async with server:
-        yield f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
 
 
 FRAME = """new Promise((resolve) => {

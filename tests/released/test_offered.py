@@ -6,9 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.released.offered import offered
+from tests.support.paths import RELEASED
+from tests.support.released.offered import offered
 
-RELEASES = sorted(Path(__file__).parent.glob("*/offered.txt"))
+RELEASES = sorted(RELEASED.glob("*/offered.txt"))
 # Lines of those files that are gone on purpose, with the reason: only what nobody can have relied on.
 GONE: dict[str, str] = {
     'setting imports.body_max is "16 MiB" by default': "raised, so that the lists of large events fit",

@@ -8,11 +8,11 @@ from pathlib import Path
 import httpx
 import pytest
 
-from tests.conformance.on_postgres import execute
-from tests.engines import PostgresServer
-from tests.filling.outside import SETTINGS
-from tests.filling.platform import Question
-from tests.filling.served import (
+from tests.support.conformance.on_postgres import execute
+from tests.support.engines import PostgresServer
+from tests.support.filling.outside import SETTINGS
+from tests.support.filling.platform import Question
+from tests.support.filling.served import (
     EVERYTHING,
     Connect,
     config_of,
@@ -21,9 +21,9 @@ from tests.filling.served import (
     run_in_cluster,
     served,
 )
-from tests.moving.prepared import Cluster
-from tests.registration.house import EVENT, person, strong_key
-from tests.released.stored import (
+from tests.support.house import EVENT, person, strong_key
+from tests.support.moving.prepared import Cluster
+from tests.support.released.stored import (
     DATABASES,
     ORGANIZER,
     RELEASES,
@@ -34,7 +34,7 @@ from tests.released.stored import (
     answers_to,
     unexplained,
 )
-from tests.released.write import PARTITIONS
+from tests.support.released.write import PARTITIONS
 from veltrix.adapters.kafka import inspect_topics
 from veltrix.adapters.kafka.log_copy import LogCopy
 from veltrix.adapters.postgres.roles import OWNER

@@ -8,7 +8,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from tests.cli.console import veltrix
+from tests.support.cli.console import veltrix
 from veltrix.lab.simulator.availability.model import MONTH_S, Outcome, simulate
 from veltrix.lab.simulator.availability.profile import (
     Behaviour,

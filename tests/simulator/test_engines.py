@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from tests.simulator.world import a_cluster, on
+from tests.support.simulator.world import a_cluster, on
 from veltrix.lab.simulator.coordinator import LEASE_TTL_S, SimCoordinator
 from veltrix.lab.simulator.engines import SimLedger, SimLog
 from veltrix.lab.simulator.network import PATIENCE_S

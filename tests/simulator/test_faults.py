@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from tests.conformance.test_notices import notice, plan, result
-from tests.simulator.world import a_cluster, on
+from tests.support.conformance.notice_examples import notice, plan, result
+from tests.support.simulator.world import a_cluster, on
 from veltrix.lab.simulator import plans, workload
 from veltrix.lab.simulator.chance import Chance
 from veltrix.lab.simulator.cluster import Cluster

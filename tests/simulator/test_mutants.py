@@ -7,9 +7,9 @@ from __future__ import annotations
 
 import pytest
 
-from tests.simulator.mutants.catalogue import MUTANTS
-from tests.simulator.mutants.matrix import look_for
-from tests.simulator.mutants.planting import Misplanted, Mutant, Patch, check
+from tests.support.simulator.mutants.catalogue import MUTANTS
+from tests.support.simulator.mutants.matrix import look_for
+from tests.support.simulator.mutants.planting import Misplanted, Mutant, Patch, check
 
 SECONDS = 10.0
 PLANTED = [mutant for mutant in MUTANTS.values() if not mutant.equivalent]

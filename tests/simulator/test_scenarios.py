@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 import json
-from pathlib import Path
 
 import pytest
 
-from tests.simulator.mutants.catalogue import MUTANTS
+from tests.support.paths import SCENARIOS
+from tests.support.simulator.mutants.catalogue import MUTANTS
 from veltrix.lab.simulator.explore import run, run_plan
 from veltrix.lab.simulator.scenarios import PYTHON, Scenario, ScenarioError, from_text, to_text
 
-KEPT = sorted((Path(__file__).parents[1] / "scenarios").glob("*.json"))
+KEPT = sorted(SCENARIOS.glob("*.json"))
 SEED = 3
 SECONDS = 3.0
 

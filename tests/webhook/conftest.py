@@ -9,7 +9,7 @@ import ssl
 import pytest
 from aiohttp import web
 
-from tests.conformance.certificates import Authority
+from tests.support.conformance.certificates import Authority
 
 
 @pytest.fixture(autouse=True)

@@ -8,9 +8,9 @@ from functools import partial
 
 import pytest
 
-from tests.webhook import receiver as acts
-from tests.webhook.delivering import delivering
-from tests.webhook.receiver import a_receiver as receiver_in_real_time
+from tests.support.webhook import receiver as acts
+from tests.support.webhook.delivering import delivering
+from tests.support.webhook.receiver import a_receiver as receiver_in_real_time
 from veltrix.adapters.sql.notification_settings import SqlNotificationSettings
 from veltrix.adapters.sqlite import OutreachFile, SqliteNotices
 from veltrix.domain import limits

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.registration.house import until
+from tests.support.house import until
 from veltrix.adapters.webhook.exchange import Answered, Exchange, Unanswered
 from veltrix.domain import limits
 

@@ -14,9 +14,9 @@ from email.utils import formatdate
 import pytest
 from standardwebhooks import WebhookAsymmetric
 
-from tests.notification.stage import Dice
-from tests.webhook import receiver as acts
-from tests.webhook.receiver import SECRET, a_closing_port, a_receiver
+from tests.support.notification.stage import Dice
+from tests.support.webhook import receiver as acts
+from tests.support.webhook.receiver import SECRET, a_closing_port, a_receiver
 from veltrix.adapters.webhook import Names, WebhookDestinations, WebhookPoster
 from veltrix.adapters.webhook.addresses import Allowed
 from veltrix.adapters.webhook.exchange import Answered, Exchange

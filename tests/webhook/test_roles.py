@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.conformance.on_postgres import OwnNotices, OwnTables, opened_server, postgres_notices
-from tests.registration.test_notices import ENDPOINT, a_notice
+from tests.support.conformance.on_postgres import OwnNotices, OwnTables, opened_server, postgres_notices
+from tests.support.messaging.notices import ENDPOINT, a_notice
 from veltrix.adapters.postgres.roles import NOTIFICATION, REGISTRATION
 from veltrix.adapters.sql.notification_settings import SqlNotificationSettings
 from veltrix.ports.errors import PortError

@@ -13,7 +13,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from standardwebhooks import Webhook, WebhookAsymmetric, WebhookVerificationError
 
-from tests.notification.stage import Dice
+from tests.support.notification.stage import Dice
 from veltrix.adapters.webhook.signing import BadSecret, signatures
 from veltrix.ports.notification_settings import Scheme
 from veltrix.registration.organizer.webhook_endpoints import for_receiver, new_secret, scheme_of

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.wire.examples import FACTS
+from tests.support.wire.examples import FACTS
 from veltrix.domain.facts import FactKind
 from veltrix.wire import encode_fact, rfc3339
 

@@ -9,8 +9,9 @@ from dataclasses import dataclass, field, fields, is_dataclass
 import msgspec
 import pytest
 
-from tests.goldens import GOLDEN, Goldens
-from tests.wire.examples import ENVELOPES, FACTS
+from tests.support.goldens import Goldens
+from tests.support.paths import GOLDEN
+from tests.support.wire.examples import ENVELOPES, FACTS
 from veltrix.domain import event
 from veltrix.domain.commands import KINDS
 from veltrix.domain.event import ADDED_LATER

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from tests.wire.examples import ENVELOPES, FACTS
+from tests.support.wire.examples import ENVELOPES, FACTS
 from veltrix.domain import limits
 from veltrix.domain.commands import KINDS
 from veltrix.domain.facts import FactKind

@@ -14,8 +14,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec import UNSET, UnsetType
 
-from tests.domain.asking import Asker, any_intent, any_spec
-from tests.domain.partition import Partition
+from tests.support.domain.asking import Asker, any_intent, any_spec
+from tests.support.domain.partition import Partition
 from veltrix.domain.commands import KINDS, CreateEvent, Envelope, OpenEvent
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.event import EventSpec, Text

@@ -7,10 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.paths import GOLDEN
 from veltrix.domain.outcomes import Refusal
 from veltrix.wire import COMMAND_VERSION, FACT_VERSION, WireError, decode_command, decode_fact
-
-GOLDEN = Path(__file__).parents[1] / "golden"
 
 
 @pytest.mark.parametrize("path", sorted((GOLDEN / "commands").glob("v1/*.json")), ids=lambda path: path.stem)

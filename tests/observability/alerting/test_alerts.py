@@ -10,10 +10,11 @@ from typing import Any
 
 import pytest
 
-from tests.engines import unavailable
-from tests.observability.alerting import engines, objectives, processes, serving
-from tests.observability.alerting.cases import HEALTHY, STEP_S, Case, flat, metrics_of, of, rising
-from tests.observability.asking import queries
+from tests.support.engines import unavailable
+from tests.support.observability.alerting import engines, objectives, processes, serving
+from tests.support.observability.alerting.cases import HEALTHY, STEP_S, Case, flat, metrics_of, of, rising
+from tests.support.observability.asking import queries
+from tests.support.paths import ROOT
 from veltrix.lab.cluster.tools import EngineMissing, Tools
 from veltrix.observability.catalogue import CATALOGUE, Metric, Type
 from veltrix.observability.rules.alerts import DECIDING, ENGINES, GROUPS, INTAKE, NOTICES, PROCESSES, alerts
@@ -21,7 +22,6 @@ from veltrix.observability.rules.model import RUNBOOKS, Group
 from veltrix.observability.rules.objectives import OBJECTIVE_ALERTS, OBJECTIVE_RECORDINGS
 
 pytestmark = pytest.mark.timeout(300)  # so that this long file begins early
-ROOT = Path(__file__).parents[3]
 RULES = ROOT / "deploy" / "prometheus" / "veltrix.rules.yml"
 CASES: dict[str, tuple[list[Group], list[Case]]] = {
     "objectives": ([OBJECTIVE_RECORDINGS, OBJECTIVE_ALERTS], objectives.CASES),

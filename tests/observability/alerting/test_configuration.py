@@ -10,12 +10,13 @@ import yaml
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.engines import unavailable
+from tests.support.engines import unavailable
+from tests.support.paths import ROOT
 from veltrix.lab.cluster.tools import EngineMissing, Tools
 from veltrix.observability.prometheus import INHIBITIONS, Target, alertmanager_file, prometheus_file
 from veltrix.observability.yaml import to_yaml
 
-DEPLOY = Path(__file__).parents[3] / "deploy"
+DEPLOY = ROOT / "deploy"
 ALERTMANAGER = DEPLOY / "alertmanager" / "alertmanager.yml"
 
 

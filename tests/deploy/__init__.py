@@ -1,1 +1,0 @@
-"""The files in deploy/, with the real programs that read them."""

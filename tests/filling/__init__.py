@@ -1,1 +1,0 @@
-"""Fills a platform with data of every kind, by using it as organizers, guests and helpers do."""

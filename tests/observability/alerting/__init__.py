@@ -1,1 +1,0 @@
-"""When each alert fires and when it is silent, asked of promtool."""

@@ -1,0 +1,401 @@
+"""A headless Chromium that tests look at pages with, driven over its debugging pipe (Chrome DevTools
+Protocol)."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import json
+import os
+import shutil
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, nullcontext
+from dataclasses import dataclass
+from functools import lru_cache
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from tests.support.engines import directory_for, unavailable
+from veltrix.lab.cluster.tools import CHECKOUT
+
+PROGRAM = next(filter(None, map(shutil.which, ("chromium", "chromium-browser", "google-chrome"))), None)
+needs_browser = pytest.mark.skipif(PROGRAM is None, reason="NOT TESTED: no Chromium for the pages' scripts")
+OPTIONS = (
+    "--headless=new",
+    "--no-sandbox",
+    "--disable-gpu",
+    "--no-first-run",
+    "--disable-background-networking",
+    "--disable-component-update",
+    "--disable-extensions",
+    "--disable-sync",
+    # Each window would start processes that draw its toolbar.
+    "--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,WebUIOmniboxFullPopup,PreloadTopChromeWebUI,"
+    "InitialWebUI,WebUIReloadButton",
+)
+KEYS = {"Tab": (9, ""), "Enter": (13, "\r"), " ": (32, " "), "ArrowLeft": (37, "")}
+"""Code and text of the keys that `press` knows."""
+_NAMED = """(kinds, name, group) => {
+  const text = (each) => each?.textContent.trim().split("\\n")[0];
+  const groups = [...document.querySelectorAll("fieldset, form, section")];
+  const place = group ? groups.find((each) => text(each.querySelector("legend, h2")) === group) : document;
+  const found = [...(place?.querySelectorAll(kinds) ?? [])].find((each) => each.checkVisibility()
+    && [each.ariaLabel, text(each), ...[...(each.labels ?? [])].map(text)].includes(name));
+  if (!found) throw new Error(`no "${name}" to see in "${group}" of ${location}`);
+  return found;
+}"""
+"""Finds an element by what people read on it or next to it, in the part of the page with this heading."""
+_OFF_SCREEN = """(() => {
+  const closed = [...document.querySelectorAll("details:not([open])")];
+  const hidden = [...document.querySelectorAll("main [hidden]")];
+  const show = (is) => {
+    for (const each of closed) each.open = is;
+    for (const each of hidden) each.hidden = !is;
+  };
+  show(true);
+  const width = document.documentElement.clientWidth;
+  const scrolls = (each) => each !== document.documentElement
+    && (getComputedStyle(each).overflowX !== "visible" || scrolls(each.parentElement));
+  const found = [...document.querySelectorAll("body *")].filter((each) => {
+    const { left, right, width: own } = each.getBoundingClientRect();
+    const off = own > 1 && (right > width + 1 || left < -1);
+    return off && each.checkVisibility() && !each.matches(".skip") && !scrolls(each.parentElement);
+  }).map((each) => `${each.outerHTML.slice(0, 150)} … ${Math.round(each.getBoundingClientRect().right)}`);
+  show(false);
+  return found;
+})()"""
+"""Opens everything, and finds what is wider than the window. What scrolls inside the page may be."""
+_READ = 1 << 20
+_INTERRUPTIONS_MAX = 5
+_START = """
+import os, sys
+for end, place in ((1, 10), (2, 11)):
+    os.dup2(int(sys.argv[end]), place)
+os.dup2(10, 3)
+os.dup2(11, 4)
+os.execv(sys.argv[3], sys.argv[3:])
+"""
+"""Starts the browser with its pipe where it expects it: it reads from file descriptor 3 and writes to 4."""
+
+
+class Interrupted(Exception):
+    """The browser replaced the page's process while a script ran. It does that now and then with the first
+    page of a site."""
+
+
+@dataclass
+class Running:
+    """A browser's process, and its pipe, which its tabs share."""
+
+    process: subprocess.Popen[bytes]
+    to: int
+    back: int
+    _number: int = 0
+    _buffer: bytes = b""
+
+    def send(self, message: dict[str, Any]) -> int:
+        """Send a message; its number."""
+        self._number += 1
+        os.write(self.to, json.dumps(message | {"id": self._number}).encode() + b"\0")
+        return self._number
+
+    def receive(self) -> dict[str, Any]:
+        """Wait for the next message."""
+        while b"\0" not in self._buffer:
+            got = os.read(self.back, _READ)
+            assert got, "the browser has ended"
+            self._buffer += got
+        text, _, self._buffer = self._buffer.partition(b"\0")
+        message: dict[str, Any] = json.loads(text)
+        return message
+
+
+class Browser:
+    """One tab, with cookies and storage of its own. Its methods wait for the browser in a thread, so that the
+    test's loop can serve the pages."""
+
+    def __init__(self, running: Running) -> None:
+        self._running = running
+        self._session = ""
+        self._workers: dict[str, str] = {}
+        """The sessions of service workers, which have a network of their own."""
+        self._events: list[dict[str, Any]] = []
+        self.errors: list[str] = []
+        """What the pages wrote to the console as errors, and their scripts' exceptions."""
+        self._profile = self._ask("Target.createBrowserContext", {}, None)
+        target = self._ask("Target.createTarget", {"url": "about:blank"} | self._profile, None)["targetId"]
+        self._session = self._ask("Target.attachToTarget", {"targetId": target, "flatten": True}, None)[
+            "sessionId"
+        ]
+        for domain in ("Page", "Runtime", "Log", "Network"):
+            self._ask(f"{domain}.enable", {})
+        self._ask("Emulation.setFocusEmulationEnabled", {"enabled": True})
+        self._ask("Page.setLifecycleEventsEnabled", {"enabled": True})
+
+    async def look(self, *, width: int, dark: bool, language: str = "") -> None:
+        """Give the window this width, the system this colour scheme, and the reader this language instead of
+        the system's."""
+        size = {"width": width, "height": 900, "deviceScaleFactor": 1, "mobile": width < 600}
+        scheme = {"name": "prefers-color-scheme", "value": "dark" if dark else "light"}
+        await asyncio.to_thread(self._ask, "Emulation.setDeviceMetricsOverride", size)
+        await asyncio.to_thread(self._ask, "Emulation.setEmulatedMedia", {"features": [scheme]})
+        headers = {"Accept-Language": language} if language else {}
+        await asyncio.to_thread(self._ask, "Network.setExtraHTTPHeaders", {"headers": headers})
+
+    async def live_in(self, time_zone: str) -> None:
+        """Give the reader's clock this time zone."""
+        await asyncio.to_thread(self._ask, "Emulation.setTimezoneOverride", {"timezoneId": time_zone})
+
+    async def plug_in_authenticator(self) -> None:
+        """Give this tab an authenticator for passkeys, whose owner confirms everything."""
+        kind = {"protocol": "ctap2", "transport": "internal", "hasResidentKey": True}
+        able = {"hasUserVerification": True, "isUserVerified": True, "automaticPresenceSimulation": True}
+        await asyncio.to_thread(self._ask, "WebAuthn.enable", {})
+        await asyncio.to_thread(self._ask, "WebAuthn.addVirtualAuthenticator", {"options": kind | able})
+
+    async def offline(self, away: bool) -> None:
+        """Take the network away from the page and its service workers, or give it back."""
+        conditions = {"offline": away, "latency": 0, "downloadThroughput": -1, "uploadThroughput": -1}
+
+        def run() -> None:
+            own, context = self._session, self._profile["browserContextId"]
+            self._ask("Network.emulateNetworkConditions", conditions)
+            for target in self._ask("Target.getTargets", {}, None)["targetInfos"]:
+                if target["type"] != "service_worker" or target.get("browserContextId") != context:
+                    continue
+                found, worker = target["targetId"], {"targetId": target["targetId"], "flatten": True}
+                if found not in self._workers:
+                    self._workers[found] = self._ask("Target.attachToTarget", worker, None)["sessionId"]
+                self._session = self._workers[found]
+                self._ask("Network.enable", {})
+                self._ask("Network.emulateNetworkConditions", conditions)
+                self._session = own
+
+        await asyncio.to_thread(run)
+
+    async def open(self, url: str) -> None:
+        """Open a page, and wait until it is loaded."""
+
+        def run() -> None:
+            self._events.clear()
+            # By its number, because the load of the page before may be reported late.
+            answer = self._ask("Page.navigate", {"url": url})
+            assert "errorText" not in answer, (url, answer["errorText"])
+            self._wait("Page.lifecycleEvent", loaderId=answer["loaderId"], name="load")
+
+        await asyncio.to_thread(run)
+
+    async def leave(self, script: str) -> None:
+        """Run a script that leads to another page, and wait until that is loaded."""
+
+        def run() -> None:
+            self._events.clear()
+            self._evaluate(script)
+            self._wait("Page.loadEventFired")
+
+        await asyncio.to_thread(run)
+
+    async def fill(self, fields: dict[str, str], group: str = "") -> None:
+        """Fill in fields by their labels, in the part of the page with this heading."""
+        await self.run(
+            f"""for (const [name, value] of Object.entries({json.dumps(fields)})) {{
+              const field = ({_NAMED})("input, select, textarea", name, {json.dumps(group)});
+              field.value = value;
+              field.dispatchEvent(new Event("change", {{ bubbles: true }}));
+            }}"""
+        )
+
+    async def click(self, name: str, group: str = "") -> None:
+        """Click what has this name and stays on the page."""
+        await self.run(self._click(name, group))
+
+    async def follow(self, name: str, group: str = "") -> None:
+        """Click a link or button that leads to another page, and wait until that is loaded."""
+        await self.leave(self._click(name, group, "a, button, summary"))
+
+    @staticmethod
+    def _click(name: str, group: str, kinds: str = "a, button, summary, [type=checkbox]") -> str:
+        wanted = f"{json.dumps(kinds)}, {json.dumps(name)}, {json.dumps(group)}"
+        return f"({_NAMED})({wanted}).click()"
+
+    async def press(self, key: str, *, leaves: bool = False) -> None:
+        """Press one of `KEYS`, and wait for the next page if it leads to one."""
+        code, text = KEYS[key]
+        sent = {"key": key, "code": key.replace(" ", "Space"), "windowsVirtualKeyCode": code}
+
+        def run() -> None:
+            self._events.clear()
+            self._ask("Input.dispatchKeyEvent", sent | {"type": "keyDown", "text": text})
+            self._ask("Input.dispatchKeyEvent", sent | {"type": "keyUp"})
+            if leaves:
+                self._wait("Page.loadEventFired")
+
+        await asyncio.to_thread(run)
+
+    async def deny(self, permission: str) -> None:
+        """Refuse pages a permission, as people do when the browser asks."""
+        refused = {"permission": {"name": permission}, "setting": "denied"}
+        await asyncio.to_thread(self._ask, "Browser.setPermission", refused | self._profile, None)
+
+    def close(self) -> None:
+        """Close it, with all that its pages opened and stored."""
+        self._ask("Target.disposeBrowserContext", self._profile, None)
+
+    async def type(self, text: str) -> None:
+        """Type into the field that has the focus."""
+        await asyncio.to_thread(self._ask, "Input.insertText", {"text": text})
+
+    async def run(self, script: str) -> Any:
+        """The value of a script, or of its promise."""
+        return await asyncio.to_thread(self._evaluate, script)
+
+    async def picture(self, quality: int = 80) -> bytes:
+        """What the window shows, as WebP."""
+        wanted = {"format": "webp", "quality": quality}
+        answer = await asyncio.to_thread(self._ask, "Page.captureScreenshot", wanted)
+        return base64.b64decode(answer["data"])
+
+    async def violations(self) -> list[str]:
+        """What axe finds wrong with the page."""
+        found: list[str] = await self.run(
+            f"(async () => {{ if (!('axe' in window)) {{ {axe()} }}\n"
+            "const { violations } = await axe.run(document, { resultTypes: ['violations'] });"
+            "return violations.flatMap((each) =>"
+            " each.nodes.map((node) => `${each.id}: ${node.html.slice(0, 200)}`)); })()"
+        )
+        return found
+
+    async def off_screen(self) -> list[str]:
+        """What of the page lies beyond the edges of the window, also in parts that open or appear later."""
+        found: list[str] = await self.run(_OFF_SCREEN)
+        return found
+
+    def _evaluate(self, script: str) -> Any:
+        wanted = {"expression": script, "awaitPromise": True, "returnByValue": True, "userGesture": True}
+        for _ in range(_INTERRUPTIONS_MAX):
+            try:
+                answer = self._ask("Runtime.evaluate", wanted)
+                break
+            except Interrupted:
+                continue
+        else:
+            raise AssertionError("the page is loaded again and again")
+        assert "exceptionDetails" not in answer, answer["exceptionDetails"]
+        return answer["result"].get("value")
+
+    def _ask(self, method: str, params: dict[str, Any], session: str | None = "") -> dict[str, Any]:
+        message = {"method": method, "params": params}
+        if session is not None:
+            message["sessionId"] = self._session
+        number = self._running.send(message)
+        while True:
+            answer = self._next()
+            if answer.get("id") == number:
+                if "navigated" in answer.get("error", {}).get("message", ""):
+                    raise Interrupted
+                assert "error" not in answer, (method, answer["error"])
+                result: dict[str, Any] = answer["result"]
+                return result
+            self._events.append(answer)
+
+    def _wait(self, event: str, **params: str) -> None:
+        """Wait for an event with these parameters."""
+        while not any(
+            each.get("method") == event and params.items() <= each["params"].items() for each in self._events
+        ):
+            self._events.append(self._next())
+
+    def _next(self) -> dict[str, Any]:
+        message = self._running.receive()
+        while message.get("sessionId", self._session) != self._session:  # it is about another tab
+            message = self._running.receive()
+        told = message.get("params", {})
+        match message.get("method"):
+            case "Runtime.exceptionThrown":
+                self.errors.append(str(told["exceptionDetails"]))
+            case "Runtime.consoleAPICalled" if told["type"] == "error":
+                self.errors.append(str(told["args"]))
+            case "Log.entryAdded" if told["entry"]["level"] == "error":
+                self.errors.append(f"{told['entry']['text']} {told['entry'].get('url', '')}")
+        return message
+
+
+@contextmanager
+def _started(directory: Path, *options: str) -> Iterator[Running]:
+    theirs, send = os.pipe()
+    receive, ours = os.pipe()
+    start = [sys.executable, "-c", _START, str(theirs), str(ours), str(PROGRAM), *OPTIONS]
+    command = [
+        *start,
+        *options,
+        "--remote-debugging-pipe",
+        f"--user-data-dir={directory / 'browser'}",
+        "about:blank",
+    ]
+    leash = ["setpriv", "--pdeathsig", "KILL"] if shutil.which("setpriv") else []
+    with (directory / "log").open("wb") as log:
+        process = subprocess.Popen(
+            [*leash, *command], pass_fds=(theirs, ours), stdin=subprocess.DEVNULL, stdout=log, stderr=log
+        )
+    os.close(theirs)
+    os.close(ours)
+    try:
+        yield Running(process, send, receive)
+    finally:
+        process.kill()
+        process.wait()
+        os.close(send)
+        os.close(receive)
+
+
+class _Shared:
+    """The browser that the tests of this process share: to start one takes seconds."""
+
+    def __init__(self) -> None:
+        self._stack = ExitStack()
+        self._running: Running | None = None
+
+    def running(self) -> Running:
+        """It, started if it does not run."""
+        if self._running is None or self._running.process.poll() is not None:
+            self.close()
+            directory = self._stack.enter_context(directory_for("browser"))
+            self._running = self._stack.enter_context(_started(directory))
+        return self._running
+
+    def close(self) -> None:
+        """End it, if it was started."""
+        self._running = None
+        self._stack.close()
+
+
+_SHARED = _Shared()
+
+
+def pytest_unconfigure() -> None:
+    """Ends the shared browser after the last test."""
+    _SHARED.close()
+
+
+@contextmanager
+def browser(directory: Path, *options: str) -> Iterator[Browser]:
+    """A new tab of the shared browser; or of one that is started with these options, in this directory."""
+    with _started(directory, *options) if options else nullcontext(_SHARED.running()) as running:
+        tab = Browser(running)
+        yield tab
+        tab.close()
+
+
+@lru_cache
+def axe() -> str:
+    """The source of axe-core, which `make clients` gets."""
+    script = ["sh", str(CHECKOUT / "scripts/clients.sh"), "--where"]
+    tools = Path(subprocess.run(script, check=True, capture_output=True, text=True).stdout.strip())
+    found = tools / "node_modules/axe-core/axe.min.js"
+    if not found.exists():
+        unavailable("axe-core is missing (make clients gets it)")
+    return found.read_text(encoding="utf-8")

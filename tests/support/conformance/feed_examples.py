@@ -1,0 +1,46 @@
+"""Facts, replies and a listener, for tests of feeds."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from typing import Any
+
+from veltrix.domain.facts import Fact, FactKind, NumberedFact
+from veltrix.domain.outcomes import Decision, Outcome
+from veltrix.ports.feed import Published, Reply
+
+
+def fact(seq: int) -> NumberedFact:
+    """A fact of a sequence number."""
+    return NumberedFact(0, seq, seq, f"cmd_{seq}", 0, "", Fact(FactKind.PERSON_ERASED, "evt", "org"))
+
+
+def reply(offset: int) -> Reply:
+    """A reply about an offset."""
+    return Reply(Decision(0, offset, Outcome.ACCEPTED, 0, 1), None)
+
+
+async def take(batches: Any, count: int) -> list[Published]:
+    """The next so many batches."""
+    return [await anext(batches) for _ in range(count)]
+
+
+class Listener:
+    """Collects replies, and says when so many have come."""
+
+    def __init__(self) -> None:
+        self.got: list[Reply] = []
+        self._more = asyncio.Event()
+
+    def __call__(self, replies: Sequence[Reply]) -> None:
+        self.got += replies
+        self._more.set()
+
+    async def has(self, count: int) -> list[Reply]:
+        """What has come, once it is that much."""
+        async with asyncio.timeout(10):
+            while len(self.got) < count:
+                self._more.clear()
+                await self._more.wait()
+        return self.got

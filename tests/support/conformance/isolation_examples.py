@@ -1,0 +1,13 @@
+"""Limits and input for isolated tasks."""
+
+from __future__ import annotations
+
+from veltrix.ports.isolation import Limits
+
+LIMITS = Limits(memory_bytes=256 * 1024**2, file_bytes=8 * 1024**2, cpu_s=20, total_s=60)
+
+
+async def content(*chunks):
+    """Chunks as they are sent."""
+    for chunk in chunks:
+        yield chunk

@@ -1,0 +1,16 @@
+"""Records, for tests of logs."""
+
+from __future__ import annotations
+
+from veltrix.ports.log import Log, Record
+
+
+def records(count: int, start: int = 0) -> list[Record]:
+    """Records that can be told apart."""
+    return [Record(b"record %d" % number, f"trace-{number}", "me") for number in range(start, start + count)]
+
+
+async def values(log: Log, partition: int = 0, offset: int = 0) -> list[bytes]:
+    """All values from an offset on."""
+    found = await log.read(partition, offset, 10_000, 0)
+    return [record.value for record in found]

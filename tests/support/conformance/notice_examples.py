@@ -1,0 +1,51 @@
+"""Notices and results, for tests of notice stores."""
+
+from __future__ import annotations
+
+from veltrix.domain.identifiers import notice_id
+from veltrix.ports.channel import Sent
+from veltrix.ports.notices import (
+    Claimed,
+    Notice,
+    Notices,
+    NoticeStatus,
+    Planned,
+    Result,
+)
+
+LEASE_MS = 60_000
+OUTCOMES = {
+    NoticeStatus.ACCEPTED: Sent.ACCEPTED,
+    NoticeStatus.PENDING: Sent.NOT_SENT,
+    NoticeStatus.UNKNOWN: Sent.UNKNOWN,
+}
+
+
+def notice(seq: int, recipient: str = "anna", created_ms: int = 100, event: str = "evt") -> Notice:
+    """The notice of a fact to somebody."""
+    return Notice(
+        notice_id(0, seq, recipient, "email"),
+        "org",
+        event,
+        0,
+        seq,
+        "registration.confirmed",
+        f"reg_{recipient}",
+        recipient,
+        "email",
+        "key",
+        created_ms,
+        "trace",
+    )
+
+
+def result(claimed: Claimed, status: NoticeStatus, next_ms: int | None = None, detail: str = "") -> Result:
+    """How an attempt ended."""
+    outcome = OUTCOMES.get(status, Sent.REFUSED)
+    return Result(claimed.notice.id, claimed.fence, status, detail, 500, next_ms, outcome)
+
+
+async def plan(store: Notices, *notices: Notice) -> None:
+    """Record these as what the next fact leads to."""
+    at = await store.position(0)
+    await store.record(0, at, at + 1, Planned(list(notices)))

@@ -1,0 +1,39 @@
+"""Orders and payments, for tests of payment providers."""
+
+from __future__ import annotations
+
+import time
+from dataclasses import replace
+
+from tests.support.conformance.at_providers import AtProvider
+from veltrix.ports.payment_provider import (
+    Opening,
+    RefundOrder,
+)
+
+OPENING = Opening(
+    id="pay_" + "1" * 32,
+    attempt=1,
+    amount_minor=30_000,
+    currency="EUR",
+    title="Autumn evening",
+    email="ada@example.org",
+    language="de",
+    success_url="http://house.example/r/link/paid",
+    cancel_url="http://house.example/r/link/paid",
+    notice_url="http://house.example/payment-notices/some/acme",
+    closes_ms=0,
+)
+ORDER = RefundOrder(OPENING.id + "-1", 1, OPENING.id, "", 10_000, "EUR")
+
+
+def opening(**changes):
+    """A payment to open, that lasts an hour."""
+    return replace(OPENING, closes_ms=round(time.time() * 1000) + 3_600_000, **changes)
+
+
+async def paid(at: AtProvider, **changes):
+    """A payment that was made."""
+    found = await at.it.open(at.account, opening(**changes))
+    await at.pay(found.id)
+    return await at.it.look(at.account, found.id)

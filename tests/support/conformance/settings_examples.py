@@ -1,0 +1,35 @@
+"""Endpoints, secrets and templates, for tests of notification settings."""
+
+from __future__ import annotations
+
+from veltrix.ports.notification_settings import (
+    Endpoint,
+    NoticeTemplate,
+    OnUnknown,
+    Scheme,
+    SigningSecret,
+)
+
+ENDPOINT = Endpoint(
+    "ep_1",
+    "org",
+    "https://example.org/hook",
+    frozenset({"registration.confirmed", "event.cancelled"}),
+    True,
+    OnUnknown.HOLD,
+    "the box office",
+    True,
+    100,
+    200,
+    2.5,
+)
+
+
+def secret(name: str, created_ms: int, scheme: Scheme = Scheme.V1, endpoint: str = "ep_1") -> SigningSecret:
+    """A sealed secret."""
+    return SigningSecret(name, endpoint, scheme, b"\x01" + name.encode(), created_ms)
+
+
+def template(version: int, locale: str = "en", kind: str = "confirmed") -> NoticeTemplate:
+    """A text."""
+    return NoticeTemplate("org", kind, locale, version, f"subject {version}", "text", "<p>", 100)

@@ -1,0 +1,104 @@
+"""An organizer's browser without a browser: keeps the cookie, and sends forms as pages have them."""
+
+from __future__ import annotations
+
+import re
+from contextlib import asynccontextmanager
+from dataclasses import replace
+from email import policy
+from email.message import EmailMessage
+from email.parser import BytesParser
+from html import unescape
+from urllib.parse import urlencode
+
+import httpx
+import msgspec
+
+from tests.support.house import QUICK, a_house
+from veltrix.adapters.memory import MemoryMembers
+from veltrix.console.common.sign_in import Profile, SignIns
+from veltrix.console.service import console_of
+from veltrix.ports.admin_actions import AdminActionKind
+from veltrix.ports.members import Role
+from veltrix.registration.pages.pages import FORM
+from veltrix.sealing import open_secret
+
+
+class Browser:
+    """A browser that is signed in as a member."""
+
+    def __init__(self, client: httpx.AsyncClient) -> None:
+        self.client = client
+        self.page = httpx.Response(200, text="")
+        self.asked = ""
+
+    async def open(self, path: str) -> str:
+        """Open a page; its text."""
+        self.page = await self.client.get(path, follow_redirects=True)
+        return self.page.text
+
+    def hidden(self) -> dict[str, str]:
+        """The hidden fields of the open page."""
+        found = re.findall(r'<input type="hidden" name="([^"]+)" value="([^"]*)"', self.page.text)
+        return {name: unescape(value) for name, value in found}
+
+    async def send(self, fields: dict[str, str], path: str = "") -> str:
+        """Send a form of the open page with these fields; the text of the page that follows.
+
+        If that page asks first, `asked` is its question, and the answer is yes.
+        """
+        data = self.hidden() | fields
+        url = path or str(self.page.url.path)
+        self.page = await self.client.post(
+            url, content=urlencode(data), headers={"content-type": FORM[0]}, follow_redirects=True
+        )
+        self.asked = ""
+        if question := re.search(
+            r"<h2>([^<]+)</h2>\n<p>([^<]+)</p>\n<form[^>]*>\n.*name=\"sure\"", self.page.text
+        ):
+            text = await self.send(data | {"sure": self.hidden()["sure"]}, url)
+            self.asked = unescape(f"{question[1]} {question[2]} {self.asked}").strip()
+            return text
+        return self.page.text
+
+
+def mails(house) -> list[tuple[str, EmailMessage]]:
+    """The mails that the console asked notification to send: recipient and mail."""
+    found = []
+    for action in house.notification_settings._actions:
+        key = house.notification_ports.secret_key
+        recipient, raw = msgspec.msgpack.decode(
+            open_secret(action.payload, key, action.organizer, AdminActionKind.TEST_MAIL)
+        )
+        found.append((recipient, BytesParser(_class=EmailMessage, policy=policy.default).parsebytes(raw)))
+    return found
+
+
+def link_in(mail: EmailMessage) -> str:
+    """The path of the sign-in link in a mail, which both parts have."""
+    plain, rich = (mail.get_body((kind,)).get_content() for kind in ("plain", "html"))
+    (path,) = re.findall(r"/console/sign-in/[\w-]{43}", plain)
+    assert path in rich
+    return path
+
+
+@asynccontextmanager
+async def a_console(settings=QUICK, provider=None, **changes):
+    """A house with a console, and a function that signs a new member in. `provider`: of identities."""
+    members = MemoryMembers()
+    async with a_house(settings, more=console_of(members, provider), **changes) as house:
+        sign_ins = SignIns(members, house.signer, house.clock, house.entropy)
+
+        async def browser(
+            role: Role = Role.OWNER, organizer: str = "acme", events: tuple[str, ...] = ()
+        ) -> Browser:
+            profile = Profile(f"The {role.value}", f"{role}@example.org")
+            member = replace(sign_ins.new_member(organizer, role, profile), events=events)
+            await members.save(member)
+            made = Browser(house.client())
+            await made.open(f"/console/sign-in/{await sign_ins.link(member.id)}")
+            await made.send({})
+            assert made.page.url.path.endswith("/console")
+            return made
+
+        yield house, sign_ins, browser

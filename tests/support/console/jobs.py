@@ -1,0 +1,15 @@
+"""Waiting for a job that the console started."""
+
+import asyncio
+
+from tests.support.house import POLL_S
+
+
+async def finished(browser):
+    """The text of the open page of a job, once its work has ended."""
+    async with asyncio.timeout(30):
+        text = await browser.open(browser.page.url.path)
+        while "data-refresh" in text:
+            await asyncio.sleep(POLL_S)
+            text = await browser.open(browser.page.url.path)
+    return text

@@ -1,0 +1,16 @@
+"""What an organizer enters before opening a paid event."""
+
+from tests.support.house import EVENT
+
+PAID = EVENT | {
+    "slug": "gala",
+    "categories": [{"key": "std", "title": "Regular", "price": {"amount_minor": 5000}}, {"key": "free"}],
+    "payment": {"at_door": True},
+}
+SELLER = {
+    "name": "Acme e.V.",
+    "address": "Quay Street 12, 20457 Hamburg",
+    "imprint": "https://www.example.org/imprint",
+    "privacy": "https://www.example.org/privacy",
+    "terms": "https://www.example.org/terms",
+}

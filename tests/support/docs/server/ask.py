@@ -1,0 +1,57 @@
+"""Writes what a released version's platform shows of events, people and documents into the file $1.
+
+It runs on port 8080 with the data of the last release, as `tests/released` keeps them.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import sys
+from pathlib import Path
+from typing import Any
+
+import httpx
+import pypdfium2
+
+from tests.support.filling.platform import Question
+from tests.support.released.stored import RELEASES, answers_to
+
+RELEASE = RELEASES[-1]
+SHOWN = ("/v1/events", "/v1/registrations", "/v1/members", "/v1/website", "/v1/branding", "/v1/templates")
+CHANGES_BY_ITSELF = ("/history", "/messages", "/doors")  # mails go out, and links end
+
+
+def connect(**headers: str) -> httpx.AsyncClient:
+    """A client of the platform."""
+    return httpx.AsyncClient(base_url="http://127.0.0.1:8080", trust_env=False, timeout=30, headers=headers)
+
+
+async def shown() -> list[list[Any]]:
+    """Who saw what where."""
+    questions = [
+        Question(*asked, [])
+        for asked in RELEASE.answers("embedded")
+        if asked.path.startswith(SHOWN) and not asked.path.endswith(CHANGES_BY_ITSELF)
+    ]
+    answers = await answers_to(connect, RELEASE.users("embedded"), questions)
+    found = [[*asked, answer] for asked, answer in answers.items()]
+    links = [each.path.rpartition("/")[2] for each in questions if "/registrations/r1" in each.path]
+    async with connect() as public:
+        for link in links:
+            file = await public.get(f"/r/{link}/tickets.pdf")
+            pages = pypdfium2.PdfDocument(file.content) if file.is_success else ()
+            texts = [page.get_textpage().get_text_range().split() for page in pages]
+            found.append(["", f"/r/{link}/tickets.pdf", {"status": file.status_code, "pages": texts}])
+    return found
+
+
+async def settled() -> list[list[Any]]:
+    """What is shown once all that was due has happened."""
+    before: list[list[Any]] = []
+    while (now := await shown()) != before:
+        before = now
+    return now
+
+
+Path(sys.argv[1]).write_text(json.dumps(asyncio.run(settled())), encoding="utf-8")

@@ -1,0 +1,678 @@
+"""Made-up commands: intents drawn at random, turned into envelopes by looking at a partition.
+
+An intent says "cancel the third registration"; which that is depends on what happened before. So intents
+can be drawn without knowing what they will meet, and still meet registrations that exist. They are drawn
+from a `Random`: a seeded one walks evenly, Hypothesis' own one shrinks.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from random import Random
+from typing import Any
+
+from msgspec import UNSET, UnsetType
+
+from tests.support.domain.partition import NOW_MS, Partition, category, event_spec, sealed, text
+from veltrix.domain import commands as ask
+from veltrix.domain.commands import Actor, Command, Envelope
+from veltrix.domain.event import (
+    AccessCode,
+    BankTransfer,
+    CodeBatch,
+    Discount,
+    DiscountKind,
+    EventSpec,
+    Form,
+    Holds,
+    PaymentTerms,
+    PoolSpec,
+    Waitlist,
+    WaitlistMode,
+    Window,
+)
+from veltrix.domain.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus
+from veltrix.domain.rules.prices import CHOSEN_PRICES
+from veltrix.domain.seating import TICKETING
+
+CATEGORIES: dict[str, tuple[str, ...]] = {
+    "std": ("main",),
+    "veg": ("main", "kitchen"),
+    "vip": ("lounge",),
+    "all": ("main", "kitchen", "lounge"),
+}
+POOLS = ("main", "kitchen", "lounge")
+ADDONS: dict[str, dict[str, Any]] = {
+    "rust": {"pools": ("shop",), "addon_to": (), "group": "slot"},
+    "cook": {"pools": ("shop", "kitchen"), "addon_to": (), "group": "slot"},
+    "dinner": {"pools": ("lounge",), "addon_to": ("std", "veg")},
+}
+CODES = (AccessCode("code-1", "one", uses=2), AccessCode("code-2", "two", categories=("std", "veg")))
+CODES_BY_CATEGORY = (
+    AccessCode("code-1", uses=3, categories=("vip", "rust"), discount=Discount(DiscountKind.PERCENT, 5_000)),
+    AccessCode("code-2", uses=4, discount=Discount(DiscountKind.AMOUNT, 150), locks=False),
+    AccessCode("code-3", valid=Window(None, NOW_MS + 60_000), categories=("std", "dinner"), locks=False),
+)
+BATCH = CodeBatch("press", 2, AccessCode("", categories=("all",), discount=Discount(DiscountKind.PRICE, 0)))
+CODE_NAMES = ("code-1", "code-2", "code-3", "press/0", "press/1", "press/2", "code-9")
+ENDS_S = 9_187_200  # from a partition's first instant to the end of their events
+SOON_S = 9_072_000  # to the day before their events begin
+PEOPLE = 12
+
+
+def any_waitlist(random: Random) -> Waitlist | None:
+    """Mostly one, of either mode."""
+    if random.random() < 0.2:
+        return None
+    return Waitlist(random.randint(1, 9), random.choice(list(WaitlistMode)), random.random() < 0.5)
+
+
+def any_holds(random: Random) -> Holds | None:
+    """In every second event."""
+    return Holds(random.randint(10, 60), random.random() < 0.7) if random.random() < 0.5 else None
+
+
+def any_window(random: Random) -> Window:
+    """Around the first minutes of a partition."""
+    opens = random.choice([None, NOW_MS, NOW_MS + 30_000])
+    return Window(opens, random.choice([None, NOW_MS + 60_000, NOW_MS + 600_000]))
+
+
+def any_restriction(random: Random) -> dict[str, Any]:
+    """At most one thing that keeps people out, or most commands would be refused for it."""
+    return random.choice(
+        [
+            {},
+            {},
+            {"access_codes": CODES},
+            {"one_per_email": True},
+            {"seats_per_person": random.randint(1, 6)},
+            {"windows": (any_window(random),)},
+            {"form": Form(2, 2)},
+        ]
+    )
+
+
+def any_codes(random: Random) -> dict[str, Any]:
+    """Codes for single categories, or for the whole event."""
+    return random.choice(
+        [
+            {"codes_by_category": True},
+            {"codes_by_category": True, "access_codes": CODES_BY_CATEGORY},
+            {"codes_by_category": True, "access_codes": CODES_BY_CATEGORY[1:], "code_batches": (BATCH,)},
+            {"codes_by_category": True, "access_codes": (AccessCode("code-1", uses=9),)},
+            {"codes_by_category": False, "access_codes": (), "code_batches": ()},
+        ]
+    )
+
+
+def any_payment(random: Random) -> dict[str, Any]:
+    """Ways to pay, or holds without payment."""
+    transfer = BankTransfer("Conference Ltd", "DE02120300000000202051", random.randint(1, 3))
+    terms = random.choice(
+        [None, PaymentTerms(True), *[PaymentTerms(False, transfer)] * 3, PaymentTerms(True, transfer)]
+    )
+    return {"payment": terms, "holds": any_holds(random) if terms is None else None}
+
+
+def with_ticketing(random: Random, spec: EventSpec) -> EventSpec:
+    """The event with what version 4 has: add-ons, codes for single categories, payments."""
+    addons = [
+        replace(category(key, price_minor=random.choice([0, 200, 300])), **kind)
+        for key, kind in ADDONS.items()
+    ]
+    settings: dict[str, Any] = {} if spec.access_codes else any_codes(random)
+    return replace(
+        spec,
+        pools=(*spec.pools, PoolSpec("shop", random.randint(0, 4))),
+        categories=(*spec.categories, *addons),
+        windows=(),
+        passing_on=random.random() < 0.9,
+        returning=random.random() < 0.9,
+        **settings,
+        **any_payment(random),
+    )
+
+
+def any_spec(random: Random, slug: str, rules: int = 1) -> EventSpec:
+    """A small event in which everything is scarce."""
+    spec = _any_plain_spec(random, slug)
+    if rules < TICKETING:
+        return spec
+    spec = with_ticketing(random, spec)
+    return spec if rules < CHOSEN_PRICES else with_chosen_price(random, spec)
+
+
+def with_chosen_price(random: Random, spec: EventSpec) -> EventSpec:
+    """The event with a ticket whose price people choose, and perhaps one only for people with a code."""
+    chosen = {
+        "std": {"minimum_minor": random.choice([0, 50])},
+        "vip": {"needs_code": spec.codes_by_category and random.random() < 0.3},
+    }
+    return replace(
+        spec, categories=tuple(replace(each, **chosen.get(each.key, {})) for each in spec.categories)
+    )
+
+
+def _any_plain_spec(random: Random, slug: str) -> EventSpec:
+    categories = [
+        category(
+            key,
+            *pools,
+            price_minor=100 * len(pools),
+            window=any_window(random) if key == "vip" and random.random() < 0.3 else None,
+        )
+        for key, pools in CATEGORIES.items()
+    ]
+    settings: dict[str, Any] = {"form": Form(2, 1), **any_restriction(random)}
+    return event_spec(
+        slug=slug,
+        title=text(slug),
+        pools=tuple(PoolSpec(key, random.randint(0, 9)) for key in POOLS),
+        categories=tuple(categories),
+        seats_per_registration=random.randint(2, 4),
+        waitlist=any_waitlist(random),
+        holds=any_holds(random),
+        **settings,
+    )
+
+
+@dataclass(frozen=True)
+class Intent:
+    """What someone means to do: the name of a method of `Asker`, and its arguments."""
+
+    name: str
+    arguments: dict[str, Any]
+
+    def __repr__(self) -> str:
+        return f"{self.name}({', '.join(f'{key}={value!r}' for key, value in self.arguments.items())})"
+
+
+# How often each is meant. What ends an event for good ends a test's interest in it too.
+WEIGHTS = {
+    "register": 40,
+    "register_oddly": 2,
+    "confirm": 6,
+    "extend": 3,
+    "release": 3,
+    "expire": 6,
+    "set_back": 1,
+    "correct_hold": 3,
+    "cancel": 9,
+    "move": 8,
+    "transfer": 5,
+    "answer": 2,
+    "check_in": 12,
+    "erase": 1,
+    "take_out": 1,
+    "attribute": 1,
+    "proceed": 2,
+    "resize": 6,
+    "reform": 2,
+    "open": 2,
+    "close": 1,
+    "again": 4,
+    "trespass": 1,
+    "wait": 8,
+    "call_off": 0.15,
+    "end": 0.5,
+    "remind": 1,
+    "wait_until_soon": 0.2,
+    "wait_long": 0.1,
+}
+
+
+SINCE_4 = {"choose": 25, "pay": 14, "wait_days": 4, "expire": 14, "open": 6, "call_off": 0.05, "end": 0.1}
+
+
+def any_intent(random: Random, rules: int = 1) -> Intent:
+    """Something that somebody may mean to do."""
+    weights = WEIGHTS if rules < TICKETING else WEIGHTS | SINCE_4
+    [name] = random.choices(list(weights), list(weights.values()))
+    return of_kind(name, random, rules)
+
+
+def of_kind(name: str, random: Random, rules: int = 1) -> Intent:
+    """An intent of one kind."""
+    intent = _plain_intent(name, random)
+    if rules < TICKETING:
+        return intent
+    more: dict[str, Any] = {}
+    if intent.name == "register":
+        tickets = len(intent.arguments["categories"])
+        more["code"] = random.choice([None, 0, 0, 1, 2, 3])
+        more["form"] = random.choice([intent.arguments["form"], 2, 2])
+        more["addons"] = tuple(
+            (seat, key)
+            for seat, ticket in enumerate(intent.arguments["categories"])
+            for key in random.choice([(), ("rust",), ("cook",), ("dinner", "rust")])
+            if ticket in ("std", "veg") or key != "dinner" or random.random() < 0.1
+        )
+        more["guests"] = tuple(random.choice([None, random.randrange(PEOPLE)]) for _ in range(tickets))
+        more["payment"] = random.choice([*[UNSET] * 20, *PaymentMethod])
+        if rules >= CHOSEN_PRICES and random.random() < 0.3:
+            more["prices"] = tuple(
+                random.choice([50, 700]) if key == "std" or random.random() < 0.1 else None
+                for key in intent.arguments["categories"]
+            )
+    elif name in BY_TICKET and random.random() < 0.2:
+        more["ticket"] = random.randrange(3)
+    elif name == "reform" and random.random() < 0.5:
+        more["changes"] = random.choice(
+            [any_codes(random), any_payment(random), {"returning": True}, {"passing_on": True}]
+        )
+    elif name == "move":
+        more["category"] = random.choice([*CATEGORIES, *ADDONS])
+    return replace(intent, arguments=intent.arguments | more)
+
+
+def _plain_intent(name: str, random: Random) -> Intent:
+    event = random.choice([0, 0, 0, 1])
+    if name in TURNS:
+        return Intent("turn", {"event": event, "body": TURNS[name]})
+    if name.startswith("register"):
+        return Intent("register", {"event": event, **_registering(random, oddly=name == "register_oddly")})
+    if name in ORGANIZING:
+        return Intent(name, {"event": event, **ORGANIZING[name](random)})
+    if name == "wait_long":
+        return Intent("wait", {"seconds": ENDS_S})
+    if name == "wait_days":
+        return Intent("wait", {"seconds": 86_400 * random.randint(1, 3)})
+    if name == "wait_until_soon":
+        return Intent("wait", {"seconds": random.choice([SOON_S, 3_600])})
+    return Intent(name, TOUCHING[name](random))
+
+
+def _registering(random: Random, *, oddly: bool) -> dict[str, Any]:
+    known = [*CATEGORIES, "std", "std", "veg"]
+    categories = random.choices(known, k=random.choice([1, 1, 1, 2, 2, 3]))
+    if oddly:
+        categories = random.choices([*CATEGORIES, "none"], k=random.randint(0, 6))
+    return {
+        "who": random.randrange(PEOPLE),
+        "categories": categories,
+        "code": random.choice(["code-1", "code-2", "code-2", "code-9", None]),
+        "form": random.randint(0, 4) if oddly else random.choice([2, 2, 2, 2, 1]),
+        "by": _anyone(random),
+    }
+
+
+def _anyone(random: Random) -> Actor:
+    return random.choice([Actor.REGISTRANT, Actor.REGISTRANT, Actor.ORGANIZER])
+
+
+def _of_somebody(random: Random) -> dict[str, Any]:
+    return {
+        "which": random.randrange(40),
+        "by": _anyone(random),
+        "stale": int(random.random() < 0.1),
+    }
+
+
+def _any_seat(random: Random) -> int | None:
+    return random.choice([None, None, 0, 0, 1, 2])
+
+
+BY_TICKET = ("cancel", "transfer", "answer", "choose", "move", "confirm", "release")
+"""What can be asked with the link of a single ticket too."""
+
+TURNS: dict[str, Command] = {
+    "open": ask.OpenEvent(),
+    "close": ask.CloseEvent(),
+    "end": ask.EndEvent(),
+    "call_off": ask.CancelEvent(),
+    "remind": ask.Remind(),
+}
+ORGANIZING: dict[str, Callable[[Random], dict[str, Any]]] = {
+    "erase": lambda random: {"who": random.randrange(PEOPLE)},
+    "proceed": lambda _: {},
+    "resize": lambda random: {
+        "capacities": tuple(random.randint(0, 12) for _ in POOLS),
+        "version_off": int(random.random() < 0.1),
+        "lost_pool": int(random.random() < 0.1),
+    },
+    "reform": lambda random: {
+        "changes": random.choice(
+            [
+                {"waitlist": any_waitlist(random)},
+                {"holds": any_holds(random)},
+                {"access_codes": random.choice([(), CODES])},
+                {"one_per_email": random.random() < 0.5},
+                {"seats_per_person": random.choice([None, random.randint(1, 6)])},
+                {"reminders": random.choice([None, (), (1,), (26, 24), (2, 23, 25)])},
+                {"starts_local": random.choice(["2027-05-01T10:00", "2027-05-01T11:30"])},
+            ]
+        )
+    },
+}
+TOUCHING: dict[str, Callable[[Random], dict[str, Any]]] = {
+    "confirm": lambda random: {**_of_somebody(random), "ref": random.choice([None, "pay_1"])},
+    "extend": lambda random: {**_of_somebody(random), "ttl_s": random.randint(0, 90)},
+    "release": _of_somebody,
+    "expire": lambda random: {"which": random.randrange(40), "older": int(random.random() < 0.1)},
+    "set_back": lambda random: {
+        "seconds": random.choice([5, 20, 60, 600]),
+        "wrong": random.choice([None, None, 0, 1]),
+    },
+    "correct_hold": lambda random: {
+        "which": random.randrange(40),
+        "older": int(random.random() < 0.1),
+        "ahead_s": random.choice([0, 20, 60, 600]),
+    },
+    "cancel": lambda random: {**_of_somebody(random), "seat": _any_seat(random)},
+    "move": lambda random: {
+        **_of_somebody(random),
+        "seat": random.choice([0, 0, 1, 2]),
+        "category": random.choice([*CATEGORIES, *CATEGORIES, "none"]),
+    },
+    "choose": lambda random: {
+        **_of_somebody(random),
+        "seat": random.choice([0, 0, 0, 0, 0, 1]),
+        "category": random.choice([*ADDONS, *ADDONS, *ADDONS, "std", "none"]),
+    },
+    "pay": lambda random: {
+        "which": random.randrange(40),
+        "by": random.choice([Actor.ORGANIZER] * 9 + [Actor.REGISTRANT]),
+        "share": random.choice([1.0, 1.0, 1.0, 0.5, 1.5, -1.0]),
+    },
+    "transfer": lambda random: {
+        **_of_somebody(random),
+        "who": random.randrange(PEOPLE),
+        "seat": _any_seat(random),
+    },
+    "answer": lambda random: {**_of_somebody(random), "form": random.choice([2, 2, 1, 3])},
+    "take_out": lambda random: {"which": random.randrange(40), "older": int(random.random() < 0.2)},
+    "attribute": lambda random: {
+        "which": random.randrange(40),
+        "in_use": random.random() < 0.5,
+        "whole": random.random() < 0.2,
+    },
+    "check_in": lambda random: {
+        "which": random.randrange(40),
+        "seat": random.randrange(3),
+        "stale": int(random.random() < 0.1),
+        "undo": random.random() < 0.2,
+        "ago_s": random.choice([None, 0, 5]),
+    },
+    "again": lambda random: {"which": random.randrange(40), "other_body": random.random() < 0.3},
+    "trespass": lambda random: {"which": random.randrange(40)},
+    "wait": lambda random: {"seconds": random.choice([0.5, 1, 5, 20, 60])},
+}
+
+
+class Asker:
+    """Turns intents into envelopes, by the state of its partition."""
+
+    def __init__(self, partition: Partition, events: list[str]) -> None:
+        self.partition = partition
+        self.events = events
+
+    def envelope(self, intent: Intent) -> Envelope | None:
+        """The command that is meant; None when there is nothing to be meant yet, or nothing to ask."""
+        make: Callable[..., Envelope | None] = getattr(self, intent.name)
+        arguments = dict(intent.arguments)
+        ticket = arguments.pop("ticket", None)
+        made = make(**arguments)
+        if made is None or ticket is None or made.actor is not Actor.REGISTRANT:
+            return made
+        found = self.partition.registration(getattr(made.body, "registration", ""))
+        tickets = [seat for seat in found.seats if seat.addon is UNSET]
+        seat = tickets[ticket % len(tickets)]
+        return replace(made, seat=seat.number, holder=seat.holder)
+
+    def register(
+        self,
+        event: int,
+        who: int,
+        categories: list[str],
+        code: str | int | None,
+        form: int,
+        by: Actor,
+        addons: tuple[tuple[int, str], ...] = (),
+        guests: tuple[int | None, ...] = (),
+        payment: PaymentMethod | UnsetType = UNSET,
+        prices: tuple[int | None, ...] | UnsetType = UNSET,
+    ) -> Envelope:
+        """Somebody wants seats."""
+        envelope = self._about_event(event, ask.OpenEvent(), by)
+        box = sealed(envelope.id, form)
+        if isinstance(code, int):
+            spec = self._event(event).spec
+            numbers = [f"{batch.batch}/{number}" for batch in spec.code_batches for number in (0, 1, 9)]
+            names = [*(each.hash for each in spec.access_codes), *numbers]
+            code = names[code % len(names)] if names else None
+        body = ask.Register(
+            f"person-{who}", box, tuple(categories), form, code, payment=payment, prices=prices
+        )
+        if addons:
+            body.addons = tuple(ask.ChosenAddOn(seat, key) for seat, key in addons)
+        if any(guest is not None for guest in guests):
+            body.guests = tuple(
+                None
+                if guest is None
+                else ask.Guest(f"person-{guest}", replace(box, key_id=f"{box.key_id}-{number}"))
+                for number, guest in enumerate(guests)
+            )
+        return replace(envelope, body=body)
+
+    def choose(self, which: int, seat: int, category: str, by: Actor, stale: int) -> Envelope | None:
+        """Somebody wants an add-on."""
+        return self._about(
+            which,
+            by,
+            stale,
+            lambda found: ask.ChooseAddOn(found.id, _seat(found, seat) or 0, category),
+            _is_active,
+        )
+
+    def pay(self, which: int, by: Actor, share: float) -> Envelope | None:
+        """Money arrives for a registration, or goes back."""
+
+        def paid(found: Registration) -> Command:
+            price = sum(seat.price_minor for seat in found.active_seats())
+            return ask.RecordPayment(found.id, found.person, round(price * share) or 100, "bank")
+
+        return self._about(which, by, 0, paid, _owes)
+
+    def confirm(self, which: int, by: Actor, stale: int, ref: str | None) -> Envelope | None:
+        """Somebody confirms a hold."""
+        return self._about(which, by, stale, lambda found: ask.ConfirmHold(found.id, ref), _has_hold)
+
+    def extend(self, which: int, by: Actor, stale: int, ttl_s: int) -> Envelope | None:
+        """Somebody wants more time."""
+        return self._about(which, by, stale, lambda found: ask.ExtendHold(found.id, ttl_s), _has_hold)
+
+    def release(self, which: int, by: Actor, stale: int) -> Envelope | None:
+        """Somebody gives a hold back."""
+        return self._about(which, by, stale, lambda found: ask.ReleaseHold(found.id))
+
+    def expire(self, which: int, older: int) -> Envelope | None:
+        """The ticker ends a hold, or one that is none any more."""
+        return self._about(
+            which,
+            Actor.SYSTEM,
+            0,
+            lambda found: ask.ExpireHold(found.id, found.hold_number - older),
+            _has_hold,
+        )
+
+    def set_back(self, seconds: int, wrong: int | None) -> Envelope:
+        """All clocks are set back, and log time follows, though one of two clocks may still be wrong."""
+        wrong_ms = self.partition.now_ms
+        self.partition.now_ms -= seconds * 1000
+        envelope = self.partition.envelope(ask.CorrectTime(self.partition.now_ms), actor=Actor.SYSTEM)
+        if wrong == 0:
+            return replace(envelope, body=ask.CorrectTime(wrong_ms))
+        return envelope if wrong is None else replace(envelope, stamp_ms=wrong_ms)
+
+    def correct_hold(self, which: int, older: int, ahead_s: int) -> Envelope | None:
+        """The ticker corrects a hold of the wrong time, or another one."""
+        return self._about(
+            which,
+            Actor.SYSTEM,
+            0,
+            lambda found: ask.CorrectHold(found.id, found.hold_number - older, ahead_s * 1000),
+            _has_hold,
+        )
+
+    def cancel(self, which: int, seat: int | None, by: Actor, stale: int) -> Envelope | None:
+        """Somebody cancels all or one seat."""
+        return self._about(which, by, stale, lambda found: ask.Cancel(found.id, _seat(found, seat)))
+
+    def move(self, which: int, seat: int, category: str, by: Actor, stale: int) -> Envelope | None:
+        """Somebody wants another category."""
+        return self._about(
+            which, by, stale, lambda found: ask.Move(found.id, _seat(found, seat) or 0, category)
+        )
+
+    def transfer(self, which: int, seat: int | None, who: int, by: Actor, stale: int) -> Envelope | None:
+        """Somebody hands a registration, or a seat, to somebody else."""
+        envelope = self._about(which, by, stale, lambda found: ask.ReleaseHold(found.id))
+        if envelope is None:
+            return None
+        found = self._registration(which)
+        box = sealed(envelope.id)
+        return replace(envelope, body=ask.Transfer(found.id, f"person-{who}", box, _seat(found, seat)))
+
+    def answer(self, which: int, form: int, by: Actor, stale: int) -> Envelope | None:
+        """Somebody corrects an answer."""
+        envelope = self._about(which, by, stale, lambda found: ask.ReleaseHold(found.id))
+        if envelope is None:
+            return None
+        found = self._registration(which)
+        box = sealed(envelope.id, form)
+        return replace(envelope, body=ask.ChangeAnswers(found.id, found.person, box, form))
+
+    def check_in(self, which: int, seat: int, stale: int, undo: bool, ago_s: int | None) -> Envelope | None:
+        """Somebody shows a ticket at the door."""
+        if not self._registrations():
+            return None
+        found = self._registration(which)
+        place = found.seats[seat % len(found.seats)]
+        scanned_ms = None if ago_s is None else self.partition.now_ms - ago_s * 1000
+        body = ask.CheckIn(place.number, place.holder - stale, f"scan-{which}", scanned_ms, undo)
+        return self.partition.envelope(body, found.event)
+
+    def erase(self, event: int, who: int) -> Envelope:
+        """Somebody wants to be forgotten."""
+        return self._about_event(event, ask.ErasePerson(f"person-{who}"))
+
+    def take_out(self, which: int, older: int) -> Envelope | None:
+        """Somebody whom a contact named is erased, sometimes from what has changed since."""
+        if not self._registrations():
+            return None
+        found = self._registration(which)
+        envelope = self.partition.envelope(ask.EndEvent(), found.event, actor=Actor.SYSTEM)
+        envelope.body = ask.RemoveAttendee(found.id, found.person, sealed(envelope.id))
+        envelope.version = found.version - older
+        return envelope
+
+    def attribute(self, which: int, in_use: bool, whole: bool) -> Envelope | None:
+        """A key protects somebody's data too: the one that the registration stands under, or another."""
+        if not self._registrations():
+            return None
+        found = self._registration(which)
+        key_id = found.box.key_id if in_use else "key_before"
+        body = ask.AttributeKey("person-1", key_id, found.id, whole)
+        return self.partition.envelope(body, found.event, actor=Actor.SYSTEM)
+
+    def proceed(self, event: int) -> Envelope:
+        """Promotions go on."""
+        return self._about_event(event, ask.ContinuePromotions(), Actor.SYSTEM)
+
+    def resize(self, event: int, capacities: tuple[int, ...], version_off: int, lost_pool: int) -> Envelope:
+        """The organizer sets other capacities, sometimes after somebody else did, sometimes one too few."""
+        standing = self._event(event)
+        sizes = (*capacities, capacities[0] % 5)
+        pools = tuple(
+            PoolSpec(pool.key, size) for pool, size in zip(standing.spec.pools, sizes, strict=False)
+        )
+        spec = replace(standing.spec, pools=pools)
+        if lost_pool:
+            spec = replace(spec, pools=pools[:2], categories=spec.categories[:2])
+        return self._about_event(event, ask.ChangeEvent(spec, standing.version - version_off))
+
+    def reform(self, event: int, changes: dict[str, Any]) -> Envelope:
+        """The organizer sets other rules."""
+        standing = self._event(event)
+        if "holds" in changes:
+            changes = {"payment": None, **changes}
+        return self._about_event(event, ask.ChangeEvent(replace(standing.spec, **changes), standing.version))
+
+    def turn(self, event: int, body: Command) -> Envelope:
+        """The organizer opens, closes, ends or cancels."""
+        return self._about_event(event, body)
+
+    def again(self, which: int, other_body: bool) -> Envelope | None:
+        """A command comes a second time, or its key does with another body."""
+        if not self.partition.log:
+            return None
+        earlier, _ = self.partition.log[-1 - which % len(self.partition.log)]
+        changes: dict[str, Any] = {"fingerprint": "g"} if other_body else {}
+        return replace(earlier, stamp_ms=self.partition.now_ms, **changes)
+
+    def trespass(self, which: int) -> Envelope | None:
+        """Another organizer asks for what is not theirs."""
+        envelope = self._about(which, Actor.ORGANIZER, 0, lambda found: ask.Cancel(found.id))
+        return envelope and replace(envelope, organizer="org_2")
+
+    def wait(self, seconds: float) -> None:
+        """Time passes."""
+        self.partition.later(seconds)
+
+    def _event(self, event: int) -> Any:
+        return self.partition.event(self.events[event % len(self.events)])
+
+    def _about_event(self, event: int, body: Command, by: Actor = Actor.ORGANIZER) -> Envelope:
+        return self.partition.envelope(body, self.events[event % len(self.events)], actor=by)
+
+    def _registrations(self) -> list[Registration]:
+        return [
+            found
+            for event in self.events
+            for found in self.partition.of(event).registrations.values()
+            if found
+        ]
+
+    def _registration(self, which: int) -> Registration:
+        found = self._registrations()
+        return found[which % len(found)]
+
+    def _about(
+        self,
+        which: int,
+        by: Actor,
+        stale: int,
+        body: Callable[[Registration], Command],
+        rather: Callable[[Registration], bool] | None = None,
+    ) -> Envelope | None:
+        """A command about one of the registrations; every second time about one that is `rather` meant."""
+        among = self._registrations()
+        if rather is not None and which % 2:
+            among = list(filter(rather, among)) or among
+        if not among:
+            return None
+        found = among[which // 2 % len(among)] if rather else among[which % len(among)]
+        holder = found.holder - stale if by is Actor.REGISTRANT else None
+        return self.partition.envelope(body(found), found.event, actor=by, holder=holder)
+
+
+def _has_hold(found: Registration) -> bool:
+    return found.hold_deadline_ms is not None
+
+
+def _owes(found: Registration) -> bool:
+    return _has_hold(found) or found.status is RegistrationStatus.EXPIRED
+
+
+def _is_active(found: Registration) -> bool:
+    return found.status in ACTIVE
+
+
+def _seat(registration: Registration, seat: int | None) -> int | None:
+    """The number of the seat at a position; a position beyond the party is a seat of somebody else."""
+    if seat is None:
+        return None
+    numbers = [each.number for each in registration.seats]
+    return (*numbers, numbers[-1] + 1)[seat % (len(numbers) + 1)]

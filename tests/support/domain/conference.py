@@ -1,0 +1,80 @@
+"""A conference with add-ons and payments, for tests of the rules."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from msgspec import UNSET
+
+from tests.support.domain.partition import (
+    Partition,
+    category,
+    event_spec,
+)
+from veltrix.domain import commands as ask
+from veltrix.domain.commands import Actor
+from veltrix.domain.decider import Judgement
+from veltrix.domain.event import (
+    BankTransfer,
+    EventSpec,
+    PoolSpec,
+    Waitlist,
+)
+from veltrix.domain.registration import (
+    AddOnStatus,
+    Registration,
+    Seat,
+)
+
+DAY_S = 24 * 3600
+TRANSFER = BankTransfer("Conference Ltd", "DE02120300000000202051", days=14)
+
+
+def conference(seats: int = 10, places: int = 1, **changes: Any) -> EventSpec:
+    """A conference with two workshops at the same time and a dinner, and a waitlist."""
+    settings: dict[str, Any] = {
+        "pools": tuple(
+            PoolSpec(key, size)
+            for key, size in {"main": seats, "rust": places, "cook": places, "dinner": places}.items()
+        ),
+        "categories": (
+            category("std", price_minor=30_000),
+            category("student", price_minor=10_000),
+            category("rust", "rust", price_minor=5_000, addon_to=(), group="morning"),
+            category("cook", "cook", price_minor=5_000, addon_to=(), group="morning"),
+            category("dinner", "dinner", price_minor=4_000, addon_to=("std",)),
+        ),
+        "waitlist": Waitlist(50),
+    }
+    return event_spec(**settings | changes)
+
+
+def of_decision(judgement: Judgement) -> Registration:
+    """The registration that the command was about, as it is after it."""
+    registration = judgement.facts[-1].registration
+    assert registration is not None, judgement.decision.detail
+    return registration
+
+
+def addons(registration: Registration) -> dict[str, AddOnStatus]:
+    """What became of each add-on."""
+    return {seat.category: seat.addon.status for seat in registration.seats if seat.addon is not UNSET}
+
+
+def with_workshop(partition: Partition, event: str, *keys: str, **rest: Any) -> Registration:
+    """Somebody registers for the conference, with add-ons."""
+    chosen = tuple((0, key) for key in keys or ("rust",))
+    return of_decision(partition.register(event, "std", addons=chosen, **rest))
+
+
+def by_contact(partition: Partition, registration: Registration, body: ask.Command) -> Judgement:
+    """The contact asks with the link of the registration."""
+    holder = partition.registration(registration.id).holder
+    return partition.ask(body, registration.event, actor=Actor.REGISTRANT, holder=holder)
+
+
+def by_ticket(partition: Partition, registration: Registration, seat: Seat, body: ask.Command) -> Judgement:
+    """An attendee asks with the link of their ticket."""
+    return partition.ask(
+        body, registration.event, actor=Actor.REGISTRANT, holder=seat.holder, seat=seat.number
+    )

@@ -1,0 +1,34 @@
+"""A paid conference with refund terms, for tests of the rules."""
+
+from tests.support.domain.conference import conference, of_decision
+from veltrix.domain import commands as ask
+from veltrix.domain.commands import Actor
+from veltrix.domain.event import OnlinePayment, PaymentTerms, RefundStep
+from veltrix.domain.registration import MoneySource
+
+STEPS = (RefundStep(30 * 24, 100), RefundStep(7 * 24, 50))
+DAY_S = 86_400
+PAY, LATER = "pay_" + "1" * 32, "pay_" + "2" * 32
+
+
+def paid_conference(partition, **changes):
+    """A conference for 300 euros, with everything back until 30 days before, and half until 7 days."""
+    terms = PaymentTerms(online=OnlinePayment())
+    return partition.create(conference(**{"payment": terms, "refund_steps": STEPS} | changes))
+
+
+def bought(partition, event, *categories, **rest):
+    """Somebody's tickets, paid online."""
+    held = of_decision(partition.register(event, *(categories or ("std",)), **rest))
+    return recorded(partition, held, held.total_minor())
+
+
+def recorded(partition, found, amount_minor, payment=PAY, **rest):
+    """The registration after the provider took or returned this amount."""
+    body = ask.RecordPayment(found.id, found.person, amount_minor, payment, MoneySource.PROVIDER, **rest)
+    return of_decision(partition.ask(body, found.event, actor=Actor.SYSTEM))
+
+
+def days_before(partition, event, days):
+    """Let the clock say that the event is in so many days."""
+    partition.now_ms = partition.event(event).spec.starts_ms() - days * DAY_S * 1000

@@ -1,0 +1,234 @@
+"""A real `veltrix serve` process on a directory, to be used, killed and started again."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+import re
+import signal
+import subprocess
+from collections import deque
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import Any
+
+import httpx
+import psutil
+
+from tests.support.engines import unavailable
+from tests.support.processes import Process, veltrix
+
+START_TIMEOUT_S = 60.0
+EVENT = {
+    "slug": "autumn",
+    "title": {"default": "en", "values": {"en": "Autumn evening", "de": "Herbstabend"}},
+    "time_zone": "Europe/Berlin",
+    "starts_at": "2031-10-04T19:00",
+    "ends_at": "2031-10-04T22:00",
+    "pools": [{"key": "main", "capacity": 100}],
+    "categories": [
+        {
+            "key": "std",
+            "title": "Standard",
+            "pools": ["main"],
+            "price": {"amount_minor": 2500, "currency": "EUR"},
+        }
+    ],
+    "waitlist": {"size": 1000, "mode": "strict", "promote_after_close": False},
+}
+
+
+@contextmanager
+def small_disk(directory: Path, mib: int) -> Iterator[Path]:
+    """A file system of this size, which needs root."""
+    directory.mkdir()
+    mount = ["mount", "-t", "tmpfs", "-o", f"size={mib}m", "none", str(directory)]
+    if subprocess.run(mount, check=False, capture_output=True).returncode:
+        unavailable("a full disk: mounting one needs root")
+    try:
+        yield directory
+    finally:
+        subprocess.run(["umount", "--lazy", directory], check=True)
+
+
+def wrong_clock(file: Path) -> dict[str, str]:
+    """The environment of a process whose clock is so many seconds ahead as the file says."""
+    return {"PYTHONPATH": str(Path(__file__).with_name("wrong_clock")), "WRONG_CLOCK_FILE": str(file)}
+
+
+class Platform:
+    """One data directory; at most one process on it at a time."""
+
+    def __init__(self, directory: Path, prefix: Sequence[str] = ()) -> None:
+        self.directory = directory
+        self.prefix = prefix
+        self.settings: dict[str, str] = {}
+        self.url = ""
+        self.tail: deque[str] = deque(maxlen=200)
+        self.process: Process | None = None
+        self._reader: asyncio.Task[None] | None = None
+
+    def environment(self) -> dict[str, str]:
+        """What the process sees: nothing of the developer's own configuration."""
+        kept = {key: value for key, value in os.environ.items() if not key.startswith("VELTRIX_")}
+        return kept | {
+            "VELTRIX_DATA_DIRECTORY": str(self.directory),
+            "VELTRIX_LOGGING_FORMAT": "json",
+            "XDG_CONFIG_HOME": str(self.directory / "no-config"),
+            **self.settings,
+        }
+
+    async def start(self) -> None:
+        """Start and return once it says that it serves; raises with its last words when it does not."""
+        environment = self.environment()
+        self.process = await veltrix(
+            "serve", "--port", "0", env=environment, one_output=True, below=self.prefix
+        )
+        serving: asyncio.Future[str] = asyncio.get_running_loop().create_future()
+        self._reader = asyncio.create_task(self._read(serving))
+        self.url = await asyncio.wait_for(serving, START_TIMEOUT_S)
+
+    async def _read(self, serving: asyncio.Future[str]) -> None:
+        assert self.process is not None
+        assert self.process.stdout is not None
+        async for raw in self.process.stdout:
+            line = raw.decode(errors="replace").rstrip()
+            self.tail.append(line)
+            if not serving.done() and '"serving"' in line:
+                serving.set_result(json.loads(line)["url"])
+        if not serving.done():
+            serving.set_exception(AssertionError("veltrix did not serve:\n" + "\n".join(self.tail)))
+
+    async def _gone(self) -> int:
+        assert self.process is not None
+        code = await asyncio.wait_for(self.process.wait(), START_TIMEOUT_S)
+        if self._reader is not None:
+            await self._reader
+        return code
+
+    def _signal(self, number: signal.Signals) -> None:
+        """To the platform itself, which is a child where it was started through another program."""
+        assert self.process is not None
+        if not self.prefix:
+            self.process.send_signal(number)
+            return
+        first = psutil.Process(self.process.pid)
+        serving = [each for each in (first, *first.children(recursive=True)) if "serve" in each.cmdline()]
+        serving[-1].send_signal(number)
+
+    def children(self, kind: str = "") -> list[psutil.Process]:
+        """Its processes beside the deciding one: all, or those for `http` or for `notice`s."""
+        assert self.process is not None
+        found = []
+        for each in psutil.Process(self.process.pid).children(recursive=True):
+            with suppress(psutil.NoSuchProcess):
+                if any(re.fullmatch(rf"veltrix\.app\.{kind}\w+\.child", word) for word in each.cmdline()):
+                    found.append(each)
+        return found
+
+    async def kill(self) -> None:
+        """kill -9."""
+        self._signal(signal.SIGKILL)
+        await self._gone()
+
+    async def stop(self) -> int:
+        """SIGTERM; returns the exit code."""
+        assert self.process is not None
+        if self.process.returncode is None:
+            self._signal(signal.SIGTERM)
+        return await self._gone()
+
+    async def run(self, *arguments: str) -> tuple[int, str]:
+        """Run `veltrix ARGUMENTS` on the same directory; (exit code, standard output)."""
+        process = await veltrix(*arguments, env=self.environment())
+        out, err = await process.communicate()
+        assert process.returncode is not None
+        return process.returncode, out.decode() or err.decode()
+
+    async def key(self, organizer: str = "acme") -> str:
+        """A new API key that may do everything."""
+        scopes = [part for each in ("read", "write", "check-in", "admin") for part in ("--scope", each)]
+        code, out = await self.run("key", "create", "--organizer", organizer, *scopes, "--json")
+        assert code == 0, out
+        key = json.loads(out)["key"]
+        assert isinstance(key, str)
+        return key
+
+    def mails(self, to: str = "") -> list[Path]:
+        """The spooled mails, all or those to an address."""
+        found = (self.directory / "spool").rglob("*.eml")
+        return [mail for mail in found if to.encode() in mail.read_bytes()]
+
+    def organizer(self, key: str) -> httpx.AsyncClient:
+        """A client with that key."""
+        return httpx.AsyncClient(
+            base_url=self.url,
+            headers={"authorization": f"Bearer {key}"},
+            timeout=30,
+            trust_env=False,
+            verify=False,
+        )
+
+    def public(self) -> httpx.AsyncClient:
+        """A client of nobody in particular."""
+        limits = httpx.Limits(max_connections=100, max_keepalive_connections=100)
+        return httpx.AsyncClient(base_url=self.url, timeout=30, limits=limits, trust_env=False, verify=False)
+
+    async def open_event(self, key: str, **changes: Any) -> str:
+        """Create and open an event; returns its id."""
+        async with self.organizer(key) as client:
+            made = await client.post("/v1/events", json=EVENT | changes)
+            assert made.status_code == 201, made.text
+            event = made.json()["id"]
+            opened = await client.post(f"/v1/events/{event}/open")
+            assert opened.status_code == 200, opened.text
+        assert isinstance(event, str)
+        return event
+
+    async def export(self, key: str, event: str) -> list[dict[str, Any]]:
+        """Every registration of an event, by arrival."""
+        async with self.organizer(key) as client:
+            answer = await client.get(
+                f"/v1/events/{event}/export", params={"by": "registration", "format": "ndjson"}
+            )
+            assert answer.status_code == 200, answer.text
+            return [json.loads(line) for line in answer.text.splitlines() if line]
+
+
+def person(number: int, seats: int = 1) -> dict[str, Any]:
+    """The body of a registration."""
+    return {
+        "contact": {"name": f"Person {number}", "email": f"person{number}@example.org", "locale": "en"},
+        "seats": [{"category": "std"}] * seats,
+    }
+
+
+def key_of(number: int) -> str:
+    """An Idempotency-Key of 128 bits."""
+    return f"{number:032x}"
+
+
+async def told(organizer: httpx.AsyncClient, channel: str, people: int) -> list[dict[str, Any]]:
+    """The notices of a channel, each with its attempts, once so many are accepted and no others are there."""
+    async with asyncio.timeout(START_TIMEOUT_S):
+        while True:
+            answer = await organizer.get("/v1/notices", params={"channel": channel, "limit": 100})
+            assert answer.status_code == 200, answer.text
+            found = answer.json()["items"]
+            if [each["status"] for each in found] == ["accepted"] * people:
+                break
+            await asyncio.sleep(0.1)  # another process tells nobody
+    views = [await organizer.get(f"/v1/notices/{each['id']}") for each in found]
+    return [view.json() for view in views]
+
+
+async def until(condition: Callable[[], bool], what: str) -> None:
+    """Return once the condition holds; it is about another process or a directory, which send no signals."""
+    try:
+        async with asyncio.timeout(START_TIMEOUT_S):
+            while not condition():  # noqa: ASYNC110 - see above
+                await asyncio.sleep(0.02)
+    except TimeoutError:
+        raise AssertionError(f"waited {START_TIMEOUT_S} s in vain for {what}") from None

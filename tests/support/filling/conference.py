@@ -1,0 +1,452 @@
+"""An event with everything: questions, add-ons, codes, payments, changed tickets, doors and messages."""
+
+from __future__ import annotations
+
+import html
+import json
+import re
+from datetime import UTC, datetime
+from typing import Any
+
+from tests.support.filling.organizers import PICTURE, picture, team
+from tests.support.filling.platform import Platform, cookies_of, send
+from tests.support.house import strong_key
+
+QUESTIONS: list[dict[str, Any]] = [
+    {
+        "key": "firm",
+        "label": {"default": "en", "values": {"en": "Company", "de": "Firma"}},
+        "kind": "text",
+        "scope": "registration",
+        "required": True,
+    },
+    {"key": "wishes", "label": "Wishes", "kind": "long_text", "scope": "registration"},
+    {"key": "mail", "label": "Second address", "kind": "email", "scope": "registration"},
+    {"key": "phone", "label": "Phone", "kind": "phone", "scope": "registration"},
+    {"key": "land", "label": "Country", "kind": "country", "scope": "registration"},
+    {
+        "key": "terms",
+        "label": "I accept the house rules",
+        "kind": "consent",
+        "scope": "registration",
+        "required": True,
+    },
+    {
+        "key": "diet",
+        "label": "Diet",
+        "kind": "choice",
+        "scope": "seat",
+        "choices": {
+            "vegan": "Vegan",
+            "all": {"default": "en", "values": {"en": "Everything", "de": "Alles"}},
+        },
+    },
+    {
+        "key": "days",
+        "label": "Days",
+        "kind": "multiple",
+        "scope": "seat",
+        "choices": {"one": "Day 1", "two": "Day 2"},
+    },
+    {"key": "age", "label": "Age", "kind": "number", "scope": "seat"},
+    {"key": "born", "label": "Born", "kind": "date", "scope": "seat"},
+    {
+        "key": "first",
+        "label": "First time here",
+        "kind": "boolean",
+        "scope": "seat",
+        "categories": ["regular", "early"],
+    },
+]
+ANSWERS = {
+    "firm": "Löwe & Söhne",
+    "wishes": "A chair\nby the door",
+    "mail": "second@example.org",
+    "phone": "+49 30 123456",
+    "land": "DE",
+    "terms": True,
+}
+SEAT = {"diet": "vegan", "days": ["one", "two"], "age": 37, "born": "1990-02-28"}
+
+
+def _euros(minor: int) -> dict[str, Any]:
+    return {"amount_minor": minor, "currency": "EUR"}
+
+
+LONG_AGO, SOON_OVER = "2026-01-01T00:00:00Z", "2031-06-09T00:00:00Z"
+CATEGORIES: list[dict[str, Any]] = [
+    {
+        "key": "early",
+        "title": "Early bird",
+        "pools": ["hall", "early"],
+        "price": _euros(14900),
+        "tax_percent": 19,
+    },
+    {
+        "key": "regular",
+        "title": "Regular",
+        "pools": ["hall"],
+        "price": _euros(19900),
+        "tax_percent": 19,
+        "after": "early",
+        "summary": "Both days",
+    },
+    {
+        "key": "vip",
+        "title": "VIP",
+        "pools": ["hall"],
+        "price": _euros(49900),
+        "tax_percent": 7.7,
+        "opens_at": LONG_AGO,
+        "closes_at": "2031-06-01T00:00:00Z",
+    },
+    {"key": "speaker", "title": "Speaker", "pools": ["hall"], "hidden": True},
+    {
+        "key": "rust",
+        "title": "Workshop Rust",
+        "pools": ["rust"],
+        "price": _euros(2000),
+        "addon_to": [],
+        "group": "morning",
+    },
+    {"key": "go", "title": "Workshop Go", "pools": ["dinner"], "addon_to": [], "group": "morning"},
+    {
+        "key": "dinner",
+        "title": "Dinner",
+        "pools": ["dinner"],
+        "price": _euros(4550),
+        "addon_to": ["regular", "vip", "speaker"],
+    },
+]
+CODES: dict[str, list[dict[str, Any]]] = {
+    "access_codes": [
+        {"code": "FRIENDS", "label": "Friends", "uses": 5, "discount": {"percent": 12.5}},
+        {"code": "MINUS20", "discount": {"amount_minor": 2000}, "opens_at": LONG_AGO},
+        {
+            "code": "PRESS",
+            "label": "Press",
+            "categories": ["vip"],
+            "discount": {"price_minor": 5000},
+            "locks": False,
+        },
+        {"code": "NEVER", "label": "Nobody used it", "uses": 1, "categories": ["speaker"]},
+    ],
+    "code_batches": [
+        {"key": "speakers", "count": 5, "label": "For speakers", "categories": ["speaker"]},
+        {"key": "half", "count": 3, "discount": {"percent": 50}},
+    ],
+}
+LISTS = [
+    {"key": "day-1", "title": "Day 1"},
+    {
+        "key": "day-2",
+        "title": "Day 2",
+        "opens_at": "2031-06-11T05:00:00Z",
+        "closes_at": "2031-06-11T20:00:00Z",
+    },
+    {"key": "rust", "title": "Workshop Rust", "categories": ["rust"]},
+    {"key": "lunch", "title": "Lunch", "times": 2},
+]
+TRANSFER = {
+    "account_holder": "Example Society",
+    "iban": "DE89 3704 0044 0532 0130 00",
+    "bic": "COBADEFFXXX",
+    "days": 90,
+    "remind_days": 3,
+    "instructions": "Thank you!",
+}
+CONFERENCE: dict[str, Any] = {
+    "title": {"default": "en", "values": {"en": "Dev Days", "de": "Entwicklertage"}},
+    "description": {
+        "default": "en",
+        "values": {"en": "Two days.\n\nBring a friend.", "de": "Zwei Tage."},
+    },
+    "venue": "Old Town Hall",
+    "pools": [
+        {"key": "hall", "capacity": 40},
+        {"key": "early", "capacity": 4},
+        {"key": "rust", "capacity": 2},
+        {"key": "dinner", "capacity": 30},
+    ],
+    "categories": CATEGORIES,
+    "windows": [{"opens_at": LONG_AGO, "closes_at": SOON_OVER}],
+    "seats_per_registration": 6,
+    "seats_per_person": 12,
+    "waitlist": {"size": 50},
+    "reminders": [168, 24],
+    "form": {"version": 3, "min_version": 1, "questions": QUESTIONS},
+    "passing_on": True,
+    "returning": True,
+    "payment": {"at_door": True, "transfer": TRANSFER},
+    "check_in_lists": LISTS,
+    **CODES,
+}
+GIVEN: dict[str, Any] = {"answers": ANSWERS, "form_version": 3}
+BY_TRANSFER = GIVEN | {"payment": "transfer"}
+AT_DOOR = GIVEN | {"payment": "at_door"}
+BANK_FILE = """"Umsätze Girokonto";;;;
+Buchungstag;Auftraggeber / Begünstigter;Verwendungszweck;Betrag (EUR);Saldo
+18.12.2026;Ada Löwe;Karte {ada};318,00;1.025,00
+18.12.2026;Miete GmbH;Miete Dezember;-1.300,00;-275,00
+19.12.2026;Ben;{ben} danke;"149,00 EUR";-225,00
+19.12.2026;Olaf;{olaf};300,00;-225,00
+19.12.2026;Unbekannt;Spende;10,00;-215,00
+"""
+
+
+async def conference(platform: Platform) -> str:
+    """The event; its id."""
+    made = await platform.event("acme", "devdays", **CONFERENCE)
+    logo = await platform.api("acme", "POST", "/v1/images", content=picture("#224488"), **PICTURE)
+    look = {"name": "Dev Days", "colour": "#224488", "logo": logo["id"]}
+    await platform.api("acme", "PUT", f"/v1/events/{made}/branding", look)
+    await platform.api("acme", "PUT", f"/v1/events/{made}/short-address", {"word": "devdays"})
+    await team(platform, made)
+    ben = await _payments(platform, made)
+    door = await _codes(platform, made)
+    await _changes(platform, made, ben, door)
+    await _at_the_door(platform, made, door)
+    await _messages(platform, made)
+    await _jobs(platform, made)
+    await _series(platform)
+    platform.ask("", "/e/acme/devdays", f"/embed/{made}", has=["Dev Days", "Early bird", "Company"])
+    platform.ask("", f"/embed/{made}/seats", f"/tickets/{made}", "/e/acme", has=["Dev Days"])
+    return made
+
+
+async def _series(platform: Platform) -> None:
+    """A course with dates in the next weeks."""
+    event = await platform.event(
+        "acme", "pottery", title={"default": "en", "values": {"en": "Pottery", "de": "Töpfern"}}
+    )
+    body = {
+        "event": event,
+        "rule": "FREQ=WEEKLY;COUNT=3",
+        "warn": {"people": 5, "days": 90},
+        "changeable_until": 0,
+    }
+    series = (await platform.api("acme", "POST", "/v1/series", body))["id"]
+    platform.ask("acme", f"/console/series/{series}", f"/console/series/{series}/calendar", has=["Pottery"])
+    ada = await platform.guest(event, "Ada Potter", "seat")
+    platform.ask("", f"/e/acme/{series}", f"/r/{ada['link']}", has=["Pottery"])
+
+    async def made() -> bool:
+        return not (await platform.api("acme", "GET", f"/v1/series/{series}"))["unmade"]
+
+    await platform.until(made)
+    dates = (await platform.api("acme", "GET", f"/v1/series/{series}/dates"))["items"]
+    booked = {
+        "contact": {"name": "Cy Potter", "email": "cy@example.org"},
+        "dates": [{"event": each["event"], "seats": [{"category": "seat"}]} for each in dates],
+    }
+    links = (await platform.api("", "POST", "/v1/bookings", booked, idempotency_key=strong_key()))["dates"]
+    platform.ask("", f"/r/{links[0]['link']}", has=["Cy Potter"])
+    offer = {"visits": 10, "months": 60, "price": {"amount_minor": 9000, "currency": "EUR"}}
+    sale = (await platform.api("acme", "POST", f"/v1/series/{series}/cards", offer))["event"]
+    card = await platform.guest(sale, "Bo Potter", "visits-10", answers={"begin": True})
+    await platform.act(card["id"], "payments", {"amount_minor": 9000}, who="acme")
+    platform.ask("", f"/r/{card['link']}", f"/r/{card['link']}/withdraw", has=["Pottery"])
+    platform.ask("acme", f"/console/events/{sale}/people/{card['id']}", has=["Bo Potter"])
+
+
+async def _payments(platform: Platform, event: str) -> dict[str, Any]:
+    """People who paid by transfer: all, some of it, too much, not yet, and with the money returned."""
+
+    async def pays(registration: dict[str, Any], amount: int, reference: str = "") -> None:
+        body = {"amount_minor": amount, "reference": reference}
+        await platform.act(registration["id"], "payments", body, who="acme")
+
+    ada = await platform.guest(
+        event,
+        "Ada Lovelace",
+        {"category": "early", "answers": SEAT | {"first": True}, "addons": ["rust"]},
+        {
+            "category": "early",
+            "attendee": {"name": "Byron King", "email": "byron@example.org"},
+            "addons": ["go"],
+        },
+        **BY_TRANSFER,
+        metadata={"table": "7"},
+        consents=[{"key": "terms", "version": "2031-01"}],
+        locale="de",
+    )
+    ben = await platform.guest(event, "Ben Bank", "early", **BY_TRANSFER)
+    part = await platform.guest(event, "Pia Part", "early", **BY_TRANSFER)
+    olaf = await platform.guest(event, "Olaf Over", "regular", **BY_TRANSFER, access_code="FRIENDS")
+    await platform.guest(event, "Hella Held", "regular", **BY_TRANSFER)
+    for name, money in (("Rita Refund", "back"), ("Otto Owed", "in a file"), ("Iris Iban", "owed")):
+        back = await platform.guest(event, name, "regular", **BY_TRANSFER)
+        await pays(back, 19900, "statement 3")
+        await platform.act(back["link"], "cancel")
+        if money == "back":
+            await pays(back, -19900, "refund 3")
+        elif money == "in a file":
+            account = {"account_holder": name, "iban": "FR14 2004 1010 0505 0001 3M02 606"}
+            await platform.api("acme", "PUT", f"/v1/registrations/{back['id']}/refund-account", account)
+            await platform.api("acme", "POST", f"/v1/events/{event}/refund-files")
+    await pays(part, 5000, "cash")
+    references = {
+        "ada": ada["payment"]["reference"],
+        "ben": ben["payment"]["reference"].lower().replace("-", " "),
+        "olaf": olaf["payment"]["reference"],
+    }
+    file = BANK_FILE.format(**references).encode("cp1252")
+    path = f"/v1/events/{event}/payments"
+    read = await platform.api("acme", "POST", path, content=file, content_type="text/csv")
+    results = {each["result"] for each in read["payments"]}
+    assert len(results) > 1, "some are recorded, and others are not"
+    platform.ask("", f"/v1/registrations/{ada['link']}")
+    platform.ask("", f"/r/{ada['link']}", has=["Dev Days", "Ada Lovelace", "Byron King"])
+    return ben
+
+
+async def _codes(platform: Platform, event: str) -> dict[str, Any]:
+    """People with codes and add-ons, and one who waits for a workshop."""
+    door = await platform.guest(
+        event,
+        "Dora Door",
+        {"category": "regular", "addons": ["rust", "dinner"], "answers": SEAT},
+        **AT_DOOR,
+        access_code="MINUS20",
+    )
+    waits = await platform.guest(
+        event, "Wim Workshop", {"category": "regular", "addons": ["rust"]}, **AT_DOOR
+    )
+    codes = {}
+    for batch in ("speakers", "half"):
+        path = f"/v1/events/{event}/code-batches/{batch}"
+        codes[batch] = (await platform.api("acme", "GET", path))["codes"][0]["code"]
+        platform.ask("acme", path)
+    speaker = await platform.guest(event, "Sue Speaker", "speaker", **GIVEN, access_code=codes["speakers"])
+    await platform.guest(event, "Petra Press", "vip", **AT_DOOR, access_code="PRESS")
+    await platform.guest(event, "Hal Half", "regular", **AT_DOOR, access_code=codes["half"])
+    dinner = {"seat": speaker["seats"][0]["number"], "category": "dinner"}
+    await platform.act(speaker["id"], "addons", dinner, who="acme")
+    platform.ask("", *(f"/v1/registrations/{each['link']}" for each in (door, waits)))
+    return door
+
+
+async def _changes(platform: Platform, event: str, ben: dict[str, Any], door: dict[str, Any]) -> None:
+    """Tickets that were offered, taken over, given away and exchanged, notes, and a person who was erased."""
+    seats = [{"seat": each["seats"][0]["number"]} for each in (ben, door)]
+    offers = [
+        (await platform.act(each["link"], "offers", seat))["offer"]
+        for each, seat in zip((ben, door), seats, strict=True)
+    ]
+    nora = {"contact": {"name": "Nora New", "email": "nora@example.org"}, "answers": ANSWERS}
+    await platform.api("", "POST", f"/v1/offers/{offers[0]}/accept", nora)
+    given = await platform.guest(event, "Gil Giver", "regular", "regular", **AT_DOOR)
+    tess = {"contact": {"name": "Tess Taker", "email": "tess@example.org"}, "answers": ANSWERS}
+    await platform.act(given["link"], "transfer", tess | {"seat": given["seats"][1]["number"]})
+    moved = await platform.guest(event, "Mo Moved", "regular", **AT_DOOR)
+    other = {"seat": moved["seats"][0]["number"], "category": "vip"}
+    await platform.act(moved["id"], "move", other, who="acme")
+    change = {"contact": {"name": "Mo Renamed"}, "answers": {"wishes": None, "firm": "New & Co"}}
+    await platform.api("", "PATCH", f"/v1/registrations/{moved['link']}", change)
+    note = {"text": "Arrives late.", "add_tags": ["helper", "vip"]}
+    await platform.api("acme", "PATCH", f"/v1/registrations/{moved['id']}/note", note)
+    gone = await platform.guest(event, "Erik Erased", "regular", **AT_DOOR)
+    await platform.api("acme", "PATCH", f"/v1/registrations/{gone['id']}/note", {"text": "Erik called."})
+    await platform.api("acme", "POST", f"/v1/events/{event}/erasures", {"email": "erik@example.org"})
+    platform.ask("", f"/v1/offers/{offers[1]}")
+    platform.ask("", f"/o/{offers[1]}", has=["Dev Days"])
+
+
+async def _at_the_door(platform: Platform, event: str, guest: dict[str, Any]) -> None:
+    """Check-ins by a program and on phones, with and without a network, a walk-in, and an undone check-in."""
+    at = f"/v1/events/{event}"
+    rows = await platform.api("acme", "GET", f"{at}/export?by=seat&format=ndjson&status=confirmed")
+    seats = [
+        row for row in map(json.loads, rows.splitlines()) if row["category"] in ("early", "regular", "vip")
+    ]
+    one, two, three = [row["ticket"] for row in seats if row.get("ticket")][:3]
+    scans = [
+        {"ticket": one},
+        {"ticket": one, "list": "lunch"},
+        {"ticket": one, "list": "lunch"},
+        {"ticket": two, "list": "day-1"},
+        {"ticket": three},
+        {"ticket": three, "undo": True},
+    ]
+    for number, scan in enumerate(scans):
+        await platform.api("checker", "POST", f"{at}/check-ins", scan | {"scan_id": f"scan-{number}"})
+    walk_in = {"category": "vip", "scan_id": "walk-1", "name": "Walt Walk", "paid": True}
+    await platform.api("door", "POST", f"{at}/walk-ins", walk_in)
+    link = (await platform.api("acme", "POST", f"{at}/doors", {"label": "Main entrance"}))["url"]
+    await platform.api("acme", "POST", f"{at}/doors", {"label": "Workshop only", "lists": ["rust"]})
+    seat = guest["seats"][0]["number"]
+    tickets = (await platform.api("door", "GET", f"{at}/check-ins"))["tickets"]
+    holder = next(each["holder"] for each in tickets if each["seat"] == seat)
+    scan = {"seat": seat, "holder": holder, "registration": guest["id"], "offline": True}
+    for name, result in {"Tom": "in", "Tina": "used", "Tim": ""}.items():
+        phone = platform.browser()
+        await phone.open(link[link.index("/door/") :])
+        page = await send(phone, {"name": name})
+        shown = json.loads(html.unescape(re.findall(r'data-door="([^"]*)"', page)[0]))
+        if name == "Tom":
+            platform.cookies["phone"] = cookies_of(phone)
+        if result:
+            now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+            sent = {"scans": [scan | {"scan_id": f"off-{name}", "scanned_at": now}]}
+            answer = await phone.client.post(
+                f"/door/{event}/scans", json=sent, headers={"x-door": shown["csrf"]}
+            )
+            assert answer.json()["results"][0]["result"] == result, answer.text
+    devices = (await platform.api("acme", "GET", f"{at}/doors"))["devices"]
+    (locked,) = [each["id"] for each in devices if each["name"] == "Tim"]
+    await platform.api("acme", "DELETE", f"{at}/doors/{locked}")
+    platform.ask("phone", f"/door/{event}/tickets", f"/door/{event}/settings")
+    platform.ask("phone", f"/door/{event}", has=["Dev Days"])
+    platform.ask("", link[link.index("/door/") :], f"/t/{shown['short']}/{one}", has=["Dev Days"])
+
+
+async def _messages(platform: Platform, event: str) -> None:
+    """A message that is a draft, one that was sent, and some that will be."""
+    words = {
+        "en": {"subject": "News of {{ title }}", "text": "Hello {{ name }},\n\n{{ link }}"},
+        "de": {"subject": "Neues", "text": "Hallo {{ name }}, {{ link }}"},
+    }
+    sends = [
+        None,
+        {"when": "now"},
+        {"when": "at", "time": "2031-05-01T10:00:00Z"},
+        {"when": "before_start", "hours": 48},
+        {"when": "after_end", "hours": 24},
+    ]
+    for send_when in sends:
+        message = {"texts": words, "to": {"category": "regular"}, "guests": False, "send": send_when}
+        await platform.api("acme", "POST", f"/v1/events/{event}/messages", message)
+
+
+async def _jobs(platform: Platform, event: str) -> None:
+    """A job of each kind, one of which waits for somebody to begin it."""
+    at = f"/v1/events/{event}"
+    people = {"people": {"status": "confirmed"}}
+
+    async def begun(job: dict[str, Any]) -> str:
+        await platform.job("acme", job)
+        await platform.api("acme", "POST", f"/v1/jobs/{job['id']}/begin")
+        ended = await platform.job("acme", job)
+        assert ended["status"] == "done", ended
+        return str(job["id"])
+
+    tag = {"action": "add_tag", "tag": "seen", **people}
+    tagged = await begun(await platform.api("acme", "POST", f"{at}/actions", tag))
+    again = {"action": "send_tickets", **people}
+    await platform.job("acme", await platform.api("acme", "POST", f"{at}/actions", again))
+    wanted = {"format": "csv", **people}
+    file = await platform.job("acme", await platform.api("acme", "POST", f"{at}/exports", wanted))
+    assert file["file"], file
+    rows = b"Attendee;E-Mail;Firm;Agreed\nUla Upload;ula@example.org;Upload Ltd;yes\nBroken;nowhere;;\n"
+    upload = await platform.api("acme", "POST", f"{at}/uploads", content=rows, content_type="text/csv")
+    columns = {"A": "name", "B": "email", "C": "answers.firm", "D": "answers.terms"}
+    chosen = {"columns": columns, "category": "vip"}
+    path = f"{at}/uploads/{upload['id']}"
+    imported = await begun(await platform.api("acme", "POST", f"{path}/import", chosen))
+    platform.ask("acme", f"/v1/jobs/{file['id']}/file", path)
+    platform.ask("acme", *(f"/v1/jobs/{each}/report" for each in (tagged, imported)))
+    platform.ask("owner", f"/console/events/{event}/lists/{upload['id']}", has=["Ula Upload"])
+    unclear, path = b"when,sum one,sum two\n2031-01-04,25,10\n", f"/v1/events/{event}/payments/uploads"
+    upload = await platform.api("acme", "POST", path, content=unclear, content_type="text/csv")
+    platform.ask("owner", f"/console/events/{event}/payments/files/{upload['id']}", has=["sum one"])
+    platform.ask("owner", f"/console/events/{event}/export")

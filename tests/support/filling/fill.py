@@ -1,0 +1,266 @@
+"""Fills a platform, and says what can be read there."""
+
+from __future__ import annotations
+
+import json
+import re
+from datetime import UTC, datetime, timedelta
+from email import message_from_string
+from email.policy import default
+from typing import Any
+from urllib.parse import urlsplit
+
+from tests.support.filling.conference import conference
+from tests.support.filling.organizers import organize
+from tests.support.filling.platform import Platform
+
+END_S = 125
+"""After this time the shortest event has ended, and holds have expired."""
+MAILS_MIN = 20
+MAIL_RETURNED = """From: mailer-daemon@example.org
+To: bounces@example.org
+Subject: failed
+MIME-Version: 1.0
+Content-Type: multipart/report; report-type=delivery-status; boundary="b"
+
+--b
+Content-Type: text/plain
+
+No such user.
+--b
+Content-Type: message/delivery-status
+
+Reporting-MTA: dns; mx.example.org
+
+Final-Recipient: rfc822; x@example.org
+Action: failed
+Status: 5.1.1
+
+--b
+Content-Type: message/rfc822
+
+Message-ID: {id}
+Subject: x
+
+x
+--b--
+"""
+
+SELLER = {
+    "name": "Acme Events Ltd",
+    "street": "Seestrasse 1",
+    "postal_code": "8002",
+    "city": "Zürich",
+    "country": "CH",
+    "vat_id": "CHE-123.456.788 MWST",
+    "exempt": "No VAT is due for this event.",
+}
+
+
+async def fill(platform: Platform) -> None:
+    """Use every part of the platform."""
+    endpoints = await organize(platform)
+    event = await conference(platform)
+    others = await _other_events(platform)
+    tokyo = await _tokyo(platform)
+    await platform.later(END_S)
+    await _expired(platform, others["short"])
+    await _mails(platform)
+    quiet = {"kinds": ["event.cancelled"]}, {"enabled": False}
+    for endpoint, change in zip(endpoints, quiet, strict=False):  # opening the data posts nothing
+        await platform.api("acme", "PATCH", f"/v1/endpoints/{endpoint}", change)
+    await ask_everything(platform, {"acme": [event, *others.values()], "beta": [tokyo]})
+    for who, texts in {
+        "owner": ["Dev Days", "Begun, not created"],
+        "manager": ["Dev Days", "Gala"],
+        "viewer": ["Dev Days"],
+        "door": ["Dev Days"],
+        "beta-owner": ["Tokyo"],
+    }.items():
+        platform.ask(who, "/console", has=texts)
+    platform.ask("owner", "/console/account", has=["Laptop", "Example ID"])
+    platform.ask("owner", "/console/team", has=["Viewer Limited"])
+    platform.ask("owner", "/console/branding", has=["Acme e.V."])
+
+
+async def _other_events(platform: Platform) -> dict[str, str]:
+    """Smaller events in every state; their ids."""
+    closed, cancelled = [await platform.event("acme", slug) for slug in ("closed", "cancelled")]
+    for made in (closed, cancelled):
+        await platform.guest(made, "Quin Guest")
+    rows = [
+        {"contact": {"name": f"Row {n}", "email": f"row{n}@example.org"}, "seats": [{"category": "seat"}]}
+        for n in range(3)
+    ]
+    lines = "".join(json.dumps(row) + "\n" for row in rows).encode()
+    path = f"/v1/events/{closed}/imports"
+    await platform.api("acme", "POST", path, content=lines, content_type="application/x-ndjson")
+    await platform.api("acme", "POST", f"/v1/events/{closed}/close")
+    await platform.api("acme", "POST", f"/v1/events/{cancelled}/cancel")
+    draft = await platform.event("acme", "draft", opened=False, venue="Not decided")
+    link = (await platform.api("acme", "POST", f"/v1/events/{draft}/preview"))["url"]
+    platform.ask("", urlsplit(link).path, has=["Not decided"])
+    soon = datetime.now(UTC) + timedelta(minutes=1)
+    times = [each.strftime("%Y-%m-%dT%H:%M") for each in (soon, soon + timedelta(minutes=1))]
+    ended = await platform.event("acme", "ended", time_zone="UTC", starts_at=times[0], ends_at=times[1])
+    await platform.guest(ended, "Rob Early")
+    platform.ask("", await platform.place_in_line(ended, "Robin"), has=["Robin"])
+    holds = await _holds(platform)
+    website = {"sites": ["https://www.example.org"], "unlisted": [holds["holds"]]}
+    await platform.api("acme", "PUT", "/v1/website", website)
+    states = {"closed": closed, "cancelled": cancelled, "draft": draft, "ended": ended}
+    return {"gala": await _gala(platform), "online": await _online(platform)} | holds | states
+
+
+async def _gala(platform: Platform) -> str:
+    """An event in francs with a waitlist: somebody was promoted, some wait, one gave up. One has an invoice,
+    and then another for a company."""
+    await platform.api("acme", "PUT", "/v1/invoice-details", SELLER)
+    gala = await platform.event(
+        "acme",
+        "gala",
+        categories=[{"key": "seat", "title": "Sitz", "price": {"amount_minor": 2550, "currency": "CHF"}}],
+        pools=[{"key": "room", "capacity": 3}],
+        waitlist={"size": 3, "mode": "skip", "promote_after_close": True},
+        one_per_email=True,
+        payment={"at_door": True},
+        time_zone="Europe/Zurich",
+        returning=True,
+        seats_per_registration=3,
+    )
+    crowd = {"Gina Gala": 1, "Hugo Gala": 2, "Ida Waits": 1, "Jan Waits": 2, "Kim Waits": 1}
+    people = [await platform.guest(gala, name, *["seat"] * seats) for name, seats in crowd.items()]
+    for number in (0, 4):
+        await platform.act(people[number]["link"], "cancel")
+    await platform.act(people[1]["link"], "invoices", {})
+    buyer = {"name": "Acme Rockets", "city": "Bern", "country": "CH", "order": "PO 7781"}
+    await platform.act(people[1]["id"], "invoices", {"buyer": buyer}, who="acme")
+    month = datetime.now(UTC).strftime("%Y-%m")
+    await platform.job("acme", await platform.api("acme", "POST", "/v1/invoice-books", {"month": month}))
+    return gala
+
+
+async def _online(platform: Platform) -> str:
+    """An event that is paid online: one has paid, one is on the payment page, one has not begun."""
+    await platform.api("acme", "PUT", "/v1/payment-account", {"provider": "practice"})
+    event = await platform.event(
+        "acme",
+        "online",
+        title="Paid online",
+        categories=[{"key": "seat", "title": "Seat", "price": {"amount_minor": 1500}}],
+        payment={"online": {"minutes": 10_000}},
+    )
+    for name, does in (("Olga Paid", "pay"), ("Otto Pays", "look"), ("Oda Waits", "")):
+        guest = await platform.guest(event, name)
+        if does:
+            payment = await platform.act(guest["link"], "online-payments", {})
+            path = f"/practice-payments/{payment['id']}"
+            platform.ask("", f"/r/{guest['link']}/pay", path)
+        if does == "pay":
+            form = {"content": b"do=pay", "content_type": "application/x-www-form-urlencoded"}
+            await platform.api("", "POST", path, status=303, **form)
+    return event
+
+
+async def _holds(platform: Platform) -> dict[str, str]:
+    """Seats that were held, and then confirmed, released, extended, or lost."""
+    lasting = {"ttl_s": 7_776_000, "registrant_may_confirm": True}
+    event = await platform.event("acme", "holds", holds=lasting, title="Holds", seats_per_registration=5)
+    lea, max_, nina, otis = [
+        await platform.guest(event, f"{name} Hold", "seat", "seat") for name in ("Lea", "Max", "Nina", "Otis")
+    ]
+    await platform.act(lea["link"], "confirm")
+    await platform.act(lea["id"], "cancel", {"seat": lea["seats"][1]["number"]}, who="acme")
+    await platform.act(max_["link"], "release")
+    await platform.act(nina["id"], "extend", {"ttl_s": 7_000_000}, who="acme")
+    await platform.act(otis["id"], "confirm", {"external_ref": "invoice 4711"}, who="acme")
+    short = await platform.event("acme", "short", holds={"ttl_s": 10})
+    await platform.guest(short, "Paul Expired")
+    return {"holds": event, "short": short}
+
+
+async def _expired(platform: Platform, event: str) -> None:
+    """Wait until the platform has ended an event's holds."""
+    path = f"/v1/events/{event}/summary"
+
+    async def ended() -> bool:
+        return "held" not in (await platform.api("acme", "GET", path))["registrations"]
+
+    await platform.until(ended)
+
+
+async def _tokyo(platform: Platform) -> str:
+    """An event of another organizer, in a currency without cents."""
+    tokyo = await platform.event(
+        "beta",
+        "tokyo",
+        time_zone="Asia/Tokyo",
+        categories=[{"key": "seat", "title": "席", "price": {"amount_minor": 5000, "currency": "JPY"}}],
+        payment={"at_door": True},
+        title={"default": "ja", "values": {"ja": "東京の夕べ", "en": "Tokyo evening"}},
+    )
+    await platform.guest(tokyo, "Sakura 山田", locale="ja")
+    return tokyo
+
+
+async def _mails(platform: Platform) -> None:
+    """A mail that came back, and somebody who unsubscribed."""
+
+    async def sent() -> bool:
+        return len(platform.mails()) >= MAILS_MIN
+
+    await platform.until(sent)
+    texts = [text.replace("\r", "").replace("\n ", "") for text in platform.mails().values()]
+    mails = [message_from_string(text, policy=default) for text in platform.mails().values()]
+    # Letters are no notices, and Sakura's is another organizer's.
+    message = next(
+        it["message-id"] for it in mails if "ltr_" not in it["message-id"] and "Sakura" not in it["to"]
+    )
+    returned = MAIL_RETURNED.format(id=message).replace("\n", "\r\n").encode()
+    await platform.api("acme", "POST", "/v1/bounces", content=returned, content_type="message/rfc822")
+    links = [link for text in texts for link in re.findall(r"List-Unsubscribe: <([^>]+)>", text)]
+    form = {"content": b"List-Unsubscribe=One-Click", "content_type": "application/x-www-form-urlencoded"}
+    await platform.api("", "POST", urlsplit(links[0]).path, **form)
+
+
+async def ask_everything(platform: Platform, events: dict[str, list[str]]) -> None:
+    """Everything that can be read about organizers, events, and each registration."""
+    for organizer, ids in events.items():
+        for event in ids:
+            await _ask_event(platform, organizer, event)
+        lists = [
+            *("events?limit=100", "members", "keys", "drafts", "website", "branding", "endpoints"),
+            *("templates", "suppressions", "bounces", "facts?limit=500", "notices?limit=500"),
+            *("audit-log?limit=500", "jobs"),
+        ]
+        platform.ask(organizer, *(f"/v1/{each}" for each in lists))
+    main = events["acme"][0]
+    filters = [
+        *("q=Löwe", "payment=due", "payment=refund_owed", "tag=vip", "addon=rust", "answer=diet:vegan"),
+        *("checked_in=true", "email=byron@example.org"),
+    ]
+    platform.ask("acme", *(f"/v1/events/{main}/registrations?{each}" for each in filters))
+    names = ["ada", "byron", "ben", "dora", "erik", "nora", "paul", "rita", "silent0", "walt", "nobody"]
+    platform.ask("acme", *(f"/v1/people/export?email={name}@example.org" for name in names))
+    platform.ask(
+        "acme", *(f"/v1/templates/{each}" for each in ("confirmed/en", "reminder/de", "cancelled/en"))
+    )
+    dead = await platform.api("acme", "GET", "/v1/notices?channel=webhook&limit=5&status=dead")
+    platform.ask("acme", *(f"/v1/notices/{each['id']}" for each in dead["items"]))
+    platform.ask("reader", "/v1/events?limit=100")
+
+
+async def _ask_event(platform: Platform, organizer: str, event: str) -> None:
+    at = f"/v1/events/{event}"
+    parts = ["summary", "registrations?limit=500", "messages", "doors", "branding", "check-ins?limit=500"]
+    platform.ask(organizer, at, *(f"{at}/{part}" for part in parts), f"/v1/jobs?event={event}")
+    exports = [
+        f"{at}/export?by={by}&format={kind}" for by in ("registration", "seat") for kind in ("ndjson", "csv")
+    ]
+    platform.ask(organizer, *exports)
+    shown: dict[str, Any] = await platform.api(organizer, "GET", at)
+    if shown["status"] != "draft":
+        platform.ask("", at, f"{at}/seats")
+    for each in (await platform.api(organizer, "GET", f"{at}/registrations?limit=500"))["items"]:
+        about = ("", "/history", "/note", "/preferences")
+        platform.ask(organizer, *(f"/v1/registrations/{each['id']}{part}" for part in about))

@@ -1,0 +1,150 @@
+"""Organizers, their teams, and what concerns all their events."""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import html
+import io
+import json
+import re
+import secrets
+import struct
+
+import cbor2
+import httpx
+from cryptography.hazmat.primitives.asymmetric import ec
+from PIL import Image
+
+from tests.support.console.browsing import Browser
+from tests.support.filling.platform import Platform, send
+
+PICTURE = {"content_type": "image/png"}
+MAIL = "Dear {{ name }},\n\n{{ seats }}\n\n{{ link }}\n\n{% if has_unsubscribe %}{{ unsubscribe }}{% endif %}"
+RICH_MAIL = (
+    '<html><body><p>{{ name }}</p><table>{{ seats }}</table><a href="{{ link }}">open</a></body></html>'
+)
+
+
+async def organize(platform: Platform) -> list[str]:
+    """Two organizers with everything that concerns all events; the ids of the first one's webhooks."""
+    owner = await platform.member(
+        "acme", "owner", name="Ada Owner", email="ada.owner@example.org", role="owner"
+    )
+    await platform.member("beta", "beta-owner", name="Bo Beta", email="bo@example.org", role="owner")
+    await _keys(platform)
+    await _passkey(owner, platform.public_url)
+    await _linked_account(owner)
+    logo = await platform.api("acme", "POST", "/v1/images", content=picture("#0a7d5a"), **PICTURE)
+    pages = {name: f"https://www.example.org/{name}" for name in ("imprint", "privacy")}
+    look = {"name": "Acme e.V.", "colour": "#0a7d5a", "contact": "events@example.org", "logo": logo["id"]}
+    await platform.api("acme", "PUT", "/v1/branding", look | pages)
+    await platform.api("beta", "PUT", "/v1/branding", {"name": "Beta GmbH", "colour": "#883355"})
+    await owner.open("/console/events/new")
+    begun = {"title": "Begun, not created", "venue": "Somewhere", "later": "1"}
+    await send(owner, begun, "/console/drafts")
+    draft = {"title": "By a program", "fields": {"title": "By a program"}}
+    await platform.api("acme", "PUT", f"/v1/drafts/{secrets.token_hex(16)}", draft)
+    await _mail_texts(platform)
+    return await _webhooks(platform)
+
+
+def picture(colour: str) -> bytes:
+    """A logo."""
+    file = io.BytesIO()
+    Image.new("RGB", (600, 200), colour).save(file, "PNG")
+    return file.getvalue()
+
+
+async def _keys(platform: Platform) -> None:
+    """Keys with single permissions, and one that was revoked."""
+    for name, scopes in {"reader": ["read"], "checker": ["check-in"], "door": ["door"]}.items():
+        made = await platform.api("acme", "POST", "/v1/keys", {"scopes": scopes, "label": f"for a {name}"})
+        platform.keys[name] = made["secret"]
+    revoked = await platform.api("acme", "POST", "/v1/keys", {"scopes": ["read"], "label": "revoked"})
+    await platform.api("acme", "DELETE", f"/v1/keys/{revoked['key']['id']}")
+
+
+async def _passkey(browser: Browser, url: str) -> None:
+    """Adds a passkey on the account page, as an authenticator does."""
+
+    def packed(content: bytes) -> str:
+        return base64.urlsafe_b64encode(content).decode().rstrip("=")
+
+    await browser.open("/console/account")
+    options = (await browser.client.get("/console/account/passkey")).json()
+    key, credential = ec.generate_private_key(ec.SECP256R1()), secrets.token_bytes(16)
+    point = key.public_key().public_numbers()
+    x, y = (number.to_bytes(32, "big") for number in (point.x, point.y))
+    public = cbor2.dumps({1: 2, 3: -7, -1: 1, -2: x, -3: y})
+    site, flags = hashlib.sha256(b"localhost").digest(), b"\x45"
+    about = site + flags + struct.pack(">I", 1) + bytes(16) + struct.pack(">H", 16) + credential + public
+    client = {"type": "webauthn.create", "challenge": options["challenge"], "origin": url}
+    attestation = cbor2.dumps({"fmt": "none", "attStmt": {}, "authData": about})
+    answer = {
+        "id": packed(credential),
+        "rawId": packed(credential),
+        "type": "public-key",
+        "response": {
+            "clientDataJSON": packed(json.dumps(client).encode()),
+            "attestationObject": packed(attestation),
+        },
+        "clientExtensionResults": {},
+    }
+    text = await send(
+        browser, {"name": "Laptop", "credential": json.dumps(answer)}, "/console/account/passkey"
+    )
+    assert "Laptop" in text
+
+
+async def _linked_account(browser: Browser) -> None:
+    """Links an account at the identity provider."""
+    await browser.open("/console/account")
+    leading = await send(browser, {}, "/console/account/openid")
+    address = html.unescape(re.findall(r'href="(http[^"]+/authorize[^"]+)"', leading)[0])
+    async with httpx.AsyncClient(trust_env=False) as client:
+        back = httpx.URL((await client.get(address)).headers["location"])
+    assert "Example ID" in await browser.open(back.raw_path.decode())
+
+
+async def _mail_texts(platform: Platform) -> None:
+    texts = [("confirmed/en", "See you at {{ title }}"), ("reminder/de", "Morgen: {{ title }}")]
+    for name, subject in [*texts, ("confirmed/en", "See you soon at {{ title }}")]:
+        await platform.api("acme", "PUT", f"/v1/templates/{name}", {"subject": subject, "text": MAIL})
+    cancelled = {"subject": "Sadly cancelled", "text": "{{ name }} {{ link }}", "html": RICH_MAIL}
+    await platform.api("acme", "PUT", "/v1/templates/cancelled/en", cancelled)
+    for number, category in enumerate(("*", "reminder")):
+        silent = {"email": f"silent{number}@example.org", "category": category, "detail": "asked by phone"}
+        await platform.api("acme", "POST", "/v1/suppressions", silent)
+
+
+async def _webhooks(platform: Platform) -> list[str]:
+    """One that works, one with all options, and one whose receiver wants nothing."""
+    outside = platform.outside
+    some = ["registration.confirmed", "registration.cancelled"]
+    options = {"ordered": True, "on_unknown": "hold", "rate_per_s": 50, "scheme": "v2a", "kinds": some}
+    endpoints = [
+        {"url": f"{outside}/hooks", "description": "The CRM"},
+        {"url": f"{outside}/hooks", **options},
+        {"url": f"{outside}/gone", "kinds": ["event.opened"], "scheme": "v1a"},
+    ]
+    made = [
+        (await platform.api("acme", "POST", "/v1/endpoints", each))["endpoint"]["id"] for each in endpoints
+    ]
+    await platform.api("acme", "POST", f"/v1/endpoints/{made[0]}/secrets", {"overlap_s": 2_592_000})
+    await platform.api("acme", "POST", f"/v1/endpoints/{made[0]}/ping")
+    return made
+
+
+async def team(platform: Platform, event: str) -> None:
+    """A member with each role, some for a single event, and invitations that nobody accepted yet."""
+    for role, limited in (("manager", False), ("viewer", True), ("door", True)):
+        await platform.member("acme", role, **_profile(role, limited, event))
+    for role, limited in (("owner", False), ("manager", True)):
+        await platform.api("acme", "POST", "/v1/members", _profile(role, limited, event))
+
+
+def _profile(role: str, limited: bool, event: str) -> dict[str, object]:
+    name = f"{role.title()} {'Limited' if limited else 'Free'}"
+    email = f"{name.replace(' ', '.').lower()}@example.org"
+    return {"name": name, "role": role, "email": email, "events": [event] if limited else []}

@@ -1,0 +1,154 @@
+"""A platform in this process, on a data directory, to be filled or read."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import AsyncIterator, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from typing import Any
+from unittest.mock import patch
+
+import httpx
+
+from tests.support.filling.outside import outside
+from tests.support.filling.platform import Platform
+from veltrix.adapters.sql.access import SqlAccess
+from veltrix.adapters.sqlite import AccessFile
+from veltrix.adapters.system import SystemClock, SystemEntropy
+from veltrix.app.clocks import ClusterClock
+from veltrix.app.cluster import Running, run
+from veltrix.app.embedded import embedded
+from veltrix.app.engines import Kind
+from veltrix.config import Config, load
+from veltrix.ports.access import Scope
+from veltrix.registration.http.authentication import new_api_key
+from veltrix.registration.http.routing import Router
+
+URL = "http://localhost:8080"
+EVERYTHING = (Scope.ADMIN, Scope.WRITE, Scope.DOOR)
+
+
+@dataclass
+class Connect:
+    """Makes clients of one site that send certain headers."""
+
+    stack: AsyncExitStack
+    options: dict[str, Any]
+
+    def __call__(self, **headers: str) -> httpx.AsyncClient:
+        """A client, open until the site is closed."""
+        made = httpx.AsyncClient(headers=headers, **self.options)
+        self.stack.push_async_callback(made.aclose)
+        return made
+
+    @property
+    def router(self) -> Router:
+        """The site's routes, if it runs in this process."""
+        router: Router = self.options["transport"].app.paths
+        return router
+
+
+class MovedClock:
+    """The time of platforms in this process. It runs on, but can be set."""
+
+    ahead_ms = 0
+
+    def now_ms(self) -> int:
+        """Milliseconds since the epoch."""
+        return time.time_ns() // 1_000_000 + self.ahead_ms
+
+    def set(self, now_ms: int) -> None:
+        """Make it this time now."""
+        self.ahead_ms = now_ms - time.time_ns() // 1_000_000
+
+    async def later(self, seconds: float) -> None:
+        """Let time pass at once."""
+        self.ahead_ms += round(seconds * 1000)
+
+
+@asynccontextmanager
+async def moved_clock() -> AsyncIterator[MovedClock]:
+    """Platforms within the block have this clock."""
+    clock = MovedClock()
+    with (
+        patch.object(SystemClock, "now_ms", lambda _: clock.now_ms()),
+        patch.object(ClusterClock, "now_ms", lambda _: clock.now_ms()),
+    ):
+        yield clock
+
+
+def config_of(directory: Path, more: str = "") -> Config:
+    """The configuration of a platform with its data in `directory / "data"`."""
+    file = directory / "veltrix.toml"
+    file.write_text(f'[http]\npublic_url = "{URL}"\n[data]\ndirectory = "{directory / "data"}"\n{more}')
+    (directory / "data").mkdir(mode=0o700, exist_ok=True)
+    return load(file, environ={"HOME": str(directory)}).config
+
+
+async def new_key(config: Config, organizer: str, scopes: Sequence[Scope]) -> str:
+    """An API key of a platform that does not run yet."""
+    stored, key = new_api_key(organizer, scopes, SystemEntropy(), SystemClock())
+    access = SqlAccess(await AccessFile.open(config.data.directory / "access.db"))
+    await access.add(stored)
+    await access.close()
+    return key
+
+
+@asynccontextmanager
+async def clients(**options: Any) -> AsyncIterator[Connect]:
+    """Makes clients, and closes them at the end."""
+    async with AsyncExitStack() as stack:
+        yield Connect(stack, options)
+
+
+@asynccontextmanager
+async def served(config: Config, *, decides: bool = True) -> AsyncIterator[Connect]:
+    """The platform on a data directory. Unless it decides, nothing changes there."""
+    async with embedded(config, 8080) as platform:
+        service = platform if decides else platform.registration
+        await service.start()
+        transport = httpx.ASGITransport(platform.registration.app)
+        try:
+            async with clients(transport=transport, base_url=URL) as connect:
+                yield connect
+        finally:
+            await service.stop()
+
+
+@asynccontextmanager
+async def run_in_cluster(config: Config, *kinds: Kind) -> AsyncIterator[Connect]:
+    """Services of a cluster, each started when the one before it runs. Clients are those of the last one."""
+    tasks: list[asyncio.Task[None]] = []
+    try:
+        for kind in kinds:
+            ready: asyncio.Future[Running] = asyncio.get_running_loop().create_future()
+            tasks.append(asyncio.create_task(run(kind, config, ready=ready.set_result)))
+            await asyncio.wait([ready, tasks[-1]], return_when=asyncio.FIRST_COMPLETED)
+            if not ready.done():
+                await tasks[-1]
+        async with clients(base_url=ready.result().watch, timeout=30, trust_env=False) as connect:
+            yield connect
+    finally:
+        for task in reversed(tasks):
+            task.cancel()
+            await asyncio.gather(task, return_exceptions=True)
+
+
+def spooled(config: Config) -> dict[str, str]:
+    """The mails that were sent, by their notices."""
+    assert config.notification.spool_directory is not None
+    return {path.stem: path.read_text("utf-8") for path in config.notification.spool_directory.glob("*.eml")}
+
+
+@asynccontextmanager
+async def to_fill(directory: Path) -> AsyncIterator[tuple[Platform, MovedClock]]:
+    """An empty platform, whose clock can be moved."""
+    async with outside() as others, moved_clock() as clock:
+        config = config_of(directory, others.settings)
+        keys = {organizer: await new_key(config, organizer, EVERYTHING) for organizer in ("acme", "beta")}
+        async with served(config) as connect:
+            yield Platform(connect, URL, others.url, clock.later, partial(spooled, config), keys), clock

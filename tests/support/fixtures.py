@@ -1,0 +1,22 @@
+"""Fixtures that shorten the service's waits. A file asks for them with `pytest.mark.usefixtures`."""
+
+import pytest
+
+from veltrix.domain import limits
+from veltrix.registration.organizer import message_sending
+from veltrix.registration.pages import series_page
+
+
+@pytest.fixture
+def nothing_is_cached(monkeypatch):
+    """Pages may show what was true a second ago, and these tests do not wait for that."""
+    monkeypatch.setattr(limits, "BRANDING_FRESH_S", 0.0)
+    monkeypatch.setattr(series_page, "_FRESH_S", 0.0)
+
+
+@pytest.fixture
+def frequent_polls(monkeypatch):
+    """Look for work more often than a real platform."""
+    for name in ("JOB_POLL_S", "ACTION_POLL_S", "NOTICE_POLL_S"):
+        monkeypatch.setattr(limits, name, 0.01)
+    monkeypatch.setattr(message_sending, "_PAUSE_MS", 10)

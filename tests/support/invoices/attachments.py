@@ -1,0 +1,23 @@
+"""Invoices as attachments of mails."""
+
+from tests.support.payments.shop import eventually
+from veltrix.registration.invoices.mailed import MailedInvoices
+
+
+async def found(files, *notice):
+    """What a mail gets in the end."""
+    answers = []
+
+    async def ready():
+        answers.append(files.find(*notice))
+        return not isinstance(answers[-1], float)
+
+    await eventually(ready)
+    return answers[-1]
+
+
+async def files_of(house, isolation):
+    """The port, with the house's stores."""
+    core = house.service.core
+    ports = core.ports
+    return MailedInvoices(ports.vault, ports.documents, core.brandings, core.signer, ports.entropy, isolation)

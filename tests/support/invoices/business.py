@@ -1,0 +1,104 @@
+"""An organizer who issues invoices, and readers of the documents."""
+
+import io
+import zipfile
+from contextlib import asynccontextmanager
+from datetime import datetime
+from zoneinfo import ZoneInfo
+
+import pypdfium2
+from python_calamine import CalamineWorkbook
+
+from tests.support.house import a_house, person, strong_key
+from tests.support.payments.shop import eventually
+
+SELLER = {
+    "name": "Harbour Society",
+    "street": "Quay Street 1",
+    "postal_code": "20457",
+    "city": "Hamburg",
+    "country": "DE",
+    "vat_id": "DE123456788",
+    "note": "We are an association.",
+}
+TAXED = {
+    "slug": "party",
+    "payment": {"at_door": True},
+    "categories": [
+        {
+            "key": "std",
+            "title": "Standard",
+            "price": {"amount_minor": 11900, "currency": "EUR"},
+            "tax_percent": 19,
+        }
+    ],
+}
+BANK = {"account_holder": "Harbour Society", "iban": "DE02120300000000202051", "days": 14}
+COMPANY = {"name": "Example Engines Ltd", "city": "London", "country": "GB", "order": "PO 7781"}
+ADDRESS = COMPANY | {"street": "1 Example Road", "postal_code": "N1 1AA"}
+
+
+@asynccontextmanager
+async def a_business(details=SELLER, **changes):
+    """A house whose organizer writes invoices, and an event that costs 119 euros with 19 % VAT."""
+    async with a_house() as house:
+        await house.adopted()
+        if details:
+            answer = await house.organizer.put("/v1/invoice-details", json=details)
+            assert answer.status_code == 200, answer.text
+        yield house, await house.open_event(**(TAXED | changes))
+
+
+async def invoiced(house, ref, buyer=COMPANY, status=200):
+    """Somebody asks for an invoice; the answer."""
+    client = house.organizer if ref.startswith("reg_") else house.public
+    answer = await client.post(
+        f"/v1/registrations/{ref}/invoices",
+        json={"buyer": buyer},
+        headers={"idempotency-key": strong_key()},
+    )
+    assert answer.status_code == status, answer.text
+    return answer.json()
+
+
+async def registered(house, event, name="Ada", seats=1):
+    """The id and the link of a new registration."""
+    made = (await house.register(event, person(name, seats))).json()
+    return made["registration"]["id"], made["link"]
+
+
+async def paid(house, registration, amount_minor):
+    """Money arrives, or goes back."""
+    answer = await house.organizer.post(
+        f"/v1/registrations/{registration}/payments",
+        json={"amount_minor": amount_minor},
+        headers={"idempotency-key": strong_key()},
+    )
+    assert answer.status_code == 200, answer.text
+
+
+def words(pdf):
+    """The text of a PDF."""
+    pages = pypdfium2.PdfDocument(pdf)
+    return "\n".join(page.get_textpage().get_text_range() for page in pages).replace("\u00a0", " ")
+
+
+async def books(house, month):
+    """The archive of a month."""
+    started = await house.organizer.post("/v1/invoice-books", json={"month": month})
+    assert started.status_code == 201, started.text
+
+    async def written():
+        job = (await house.organizer.get(f"/v1/jobs/{started.json()['id']}")).json()
+        return job["status"] == "done" and job
+
+    await eventually(written)
+    return (await house.organizer.get(f"/v1/jobs/{started.json()['id']}/file")).content
+
+
+async def sheets_of_month(house, month=""):
+    """The rows of a month's workbook without the taxes: documents, money, sums and open invoices."""
+    month = month or datetime.now(ZoneInfo("Europe/Berlin")).strftime("%Y-%m")
+    with zipfile.ZipFile(io.BytesIO(await books(house, month))) as archive:
+        sheets = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))
+    return [sheets.get_sheet_by_index(at).to_python()[1:] for at in (0, 1, 3, 4)]

@@ -1,0 +1,69 @@
+"""Invoices with random content."""
+
+from msgspec import UNSET
+
+from veltrix.domain.registration import Invoice, InvoiceLine
+from veltrix.registration.invoices.content import Account, InvoiceTexts, Party
+
+RATES = [(0,), (1_900,), (700, 1_900), (0, 700, 1_900), (250, 810)]
+SELLER = Party("Harbour & Sons", "Quay Street 1", "20457", "Hamburg", "DE", vat_id="DE123456788")
+SMALL = Party("Small Club", "", "", "Hamburg", "DE", tax_number="22/815/08154")
+BUYERS = [
+    Party("Ada <Lovelace>", country="DE"),
+    Party("Example Engines Ltd", "1 Example Road", "N1 1AA", "London", "GB", order="PO 7781"),
+    Party("Example Widgets Inc.", "1 Example Street", "04101", "Portland", "US", vat_id="12-3456789"),
+    Party("王小明 🎉\u0007", city="Wien", country="AT", vat_id="ATU12345678"),
+]
+ACCOUNT = Account("Harbour", "DE02 1203 0000 0000 2020 51", "BYLADEM1001", "K7WMX-3FA9T")
+
+
+def any_line(random, number, rate):
+    """Some tickets at one price, perhaps free, perhaps what was kept of one that was given back."""
+    seats = tuple(range(number * 50, number * 50 + random.choice([1, 1, 2, 5, 50])))
+    price_minor = random.choice([0, 1, 333, 9_999, 14_900, random.randrange(10**7)])
+    return InvoiceLine(f"Ticket {number}", "std", seats, price_minor, rate, kept=random.choice([True, UNSET]))
+
+
+def any_invoice(random, currency=""):
+    """An invoice or a cancellation, paid or not, in any currency that has an electronic form."""
+    rates = random.choice(RATES)
+    lines = tuple(any_line(random, number, random.choice(rates)) for number in range(random.randint(1, 8)))
+    cancels, total_minor = random.random() < 0.3, sum(each.price_minor * len(each.seats) for each in lines)
+    invoice = Invoice(
+        random.randint(1, 10_000),
+        "HC27-",
+        "2027-02-28",
+        currency or random.choice(["EUR", "CHF", "JPY", "HUF"]),
+        lines,
+        "Conference",
+        "2027-05-20T09:00",
+        "2027-05-21T18:00",
+        random.choice(["en", "de", "fr"]),
+        1,
+        random.choice([0, total_minor // 2, total_minor, total_minor + 100]),
+        random.choice(["2027-03-14", UNSET]),
+        cancels or UNSET,
+        "HC27-0001" if cancels else UNSET,
+    )
+    texts = InvoiceTexts(
+        random.choice([SELLER, SMALL]),
+        random.choice(BUYERS),
+        exempt=random.choice(["", "No VAT under § 19 UStG"]),
+        note=random.choice(["", "Thank you"]),
+        names={0: "Ada"},
+        account=random.choice([None, ACCOUNT]),
+    )
+    return invoice, texts
+
+
+NAMES = {
+    "Chinese": "王小明",
+    "Japanese": "さくら商事",
+    "Korean": "한국전자",
+    "Arabic": "مريم",
+    "Hebrew": "שלום",
+    "Greek": "Αθηνά",
+    "Cyrillic": "Наташа",
+    "Hindi": "राम",
+    "Thai": "สมชาย",
+}

@@ -1,0 +1,30 @@
+"""Stored notices and a webhook endpoint."""
+
+from __future__ import annotations
+
+from veltrix.domain.identifiers import notice_id
+from veltrix.ports.notices import WEBHOOK, Notice
+
+EVENT = "evt_" + "0" * 32
+REGISTRATION = "reg_" + "1" * 32
+ENDPOINT = "ep_" + "2" * 32
+MS = 1_900_000_000_000
+
+
+def a_notice(seq: int, organizer: str = "acme", channel: str = WEBHOOK, **changes) -> Notice:
+    """The obligation to tell an endpoint (or somebody by mail) of a fact."""
+    recipient = ENDPOINT if channel == WEBHOOK else "hash-of-an-address"
+    return Notice(
+        id=notice_id(0, seq, recipient, channel),
+        organizer=organizer,
+        event=EVENT,
+        partition=0,
+        seq=seq,
+        kind=changes.pop("kind", "registration.confirmed"),
+        registration=REGISTRATION,
+        recipient=recipient,
+        channel=channel,
+        key_id="",
+        created_ms=MS + seq * 1000,
+        **changes,
+    )

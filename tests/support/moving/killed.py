@@ -1,0 +1,156 @@
+"""Runs `veltrix` in a process that dies as if by `kill -9` before a chosen change of a file.
+
+The processes are forks of one that has loaded everything, so hundreds of kills take seconds. `veltrix serve`
+stops once it has opened its files. `veltrix move` also dies before changes of the cluster.
+"""
+
+from __future__ import annotations
+
+import multiprocessing
+import os
+import sqlite3
+import sys
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Final
+
+KILLED: Final = -9
+_CHANGES: Final = frozenset(
+    {
+        "os.rename",
+        "os.remove",
+        "os.rmdir",
+        "os.mkdir",
+        "os.link",
+        "os.truncate",
+        "shutil.copyfile",
+        "shutil.rmtree",
+    }
+)
+_WRITES: Final = ("INSERT", "UPDATE", "DELETE", "CREATE", "ALTER", "DROP", "REPLACE")
+_connect, _sync = sqlite3.connect, os.fsync
+_forks = multiprocessing.get_context("forkserver")
+_forks.set_forkserver_preload(["tests.support.moving.preloaded"])
+
+
+@dataclass(frozen=True, slots=True)
+class Ended:
+    """How a command ended. `changes` counts those that it made, or would have made next."""
+
+    code: int
+    said: str
+    changes: int
+
+
+class _Countdown:
+    """Ends the process before the change with this number; 0 only counts."""
+
+    def __init__(self, at: int) -> None:
+        self.at, self.made = at, 0
+
+    def change(self) -> None:
+        self.made += 1
+        if self.made == self.at:
+            os._exit(137)
+
+    def watch(self, event: str, arguments: tuple[Any, ...]) -> None:
+        """An audit hook (PEP 578)."""
+        if event in _CHANGES or (event == "open" and _writes(arguments)):
+            self.change()
+
+    def connect(self, *arguments: Any, **options: Any) -> sqlite3.Connection:
+        """`sqlite3.connect`, whose commits are changes."""
+        connection = _connect(*arguments, **options)
+        connection.set_trace_callback(lambda statement: self._statement(connection, statement))
+        return connection
+
+    def sync(self, file: int) -> None:
+        """`os.fsync`."""
+        self.change()
+        _sync(file)
+
+    def before(self, owner: Any, name: str) -> None:
+        """Count calls of this function as changes."""
+        call = getattr(owner, name)
+
+        def counted(*arguments: Any, **options: Any) -> Any:
+            self.change()
+            return call(*arguments, **options)
+
+        setattr(owner, name, counted)
+
+    def watch_cluster(self) -> None:
+        """Count what `veltrix move` changes in Kafka, etcd and PostgreSQL."""
+        from asyncpg.transaction import Transaction
+
+        from veltrix.adapters.kafka.log_copy import LogCopy
+        from veltrix.ops import move
+
+        for owner, name in (
+            *((LogCopy, "begin"), (LogCopy, "append"), (LogCopy, "end")),
+            *((move, "adopt_log"), (Transaction, "__aexit__")),
+        ):
+            self.before(owner, name)
+
+    def _statement(self, connection: sqlite3.Connection, statement: str) -> None:
+        word = statement.lstrip()[:6].upper()
+        if word == "COMMIT" or (word.startswith(_WRITES) and not connection.in_transaction):
+            self.change()
+
+
+def _writes(arguments: tuple[Any, ...]) -> bool:
+    path, _, flags = arguments
+    return bool(flags & (os.O_WRONLY | os.O_RDWR)) and not str(path).startswith("/dev/")
+
+
+def _stop_when_open() -> None:
+    """Let `veltrix serve` only open, upgrade and close its files: the rest takes seconds."""
+    from veltrix.app import serving
+    from veltrix.app.embedded import embedded
+
+    async def serve(config: Any, **_: Any) -> None:
+        serving.DataDirectory.of(config).refuse_incomplete()
+        with serving.DataDirectoryLock(config.data.directory):
+            async with embedded(config, 0):
+                pass
+
+    serving.serve = serve
+
+
+def _child(arguments: tuple[str, ...], home: str, at: int, output: str) -> None:
+    from tests.support.moving import preloaded
+    from veltrix.cli import app
+
+    for name in [name for name in os.environ if name.startswith(("VELTRIX_", "XDG_"))]:
+        del os.environ[name]
+    os.environ["HOME"] = home
+    descriptor = os.open(output, os.O_CREAT | os.O_WRONLY | os.O_TRUNC, 0o600)
+    os.dup2(descriptor, 1)
+    os.dup2(descriptor, 2)
+    sys.argv = ["veltrix", *arguments]
+    countdown = _Countdown(at)
+    os.fsync, sqlite3.connect = countdown.sync, countdown.connect
+    sys.addaudithook(countdown.watch)
+    if arguments[0] == "serve":
+        _stop_when_open()
+    elif arguments[0] == "move":
+        countdown.watch_cluster()
+    app.app = preloaded.COMMAND
+    code = app.run()
+    sys.stdout.flush()
+    sys.stderr.flush()
+    os.write(descriptor, f"\nchanges {countdown.made}".encode())
+    os._exit(code)
+
+
+def veltrix(home: Path, *arguments: str | Path, die_at: int = 0) -> Ended:
+    """Run `veltrix ARGUMENTS`; it dies before the change with that number."""
+    output = home / "said"
+    process = _forks.Process(target=_child, args=(tuple(map(str, arguments)), str(home), die_at, str(output)))
+    process.start()
+    process.join()
+    said, _, changes = output.read_text("utf-8").rpartition("\nchanges ")
+    assert process.exitcode is not None
+    if process.exitcode == 137:
+        return Ended(KILLED, said, die_at)
+    return Ended(process.exitcode, said, int(changes))

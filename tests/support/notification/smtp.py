@@ -1,0 +1,12 @@
+"""A plain mail and its accepted attempt."""
+
+from __future__ import annotations
+
+from veltrix.ports.channel import Attempt, Mail, Sent
+
+ACCEPTED = Attempt(Sent.ACCEPTED, code=250)
+
+
+def plain(content: bytes = b"Subject: x\r\n\r\nbody\r\n", recipient: str = "ada@example.org") -> Mail:
+    """A small mail."""
+    return Mail("ntc_" + "a" * 32, "no-reply@tickets.example", recipient, content)

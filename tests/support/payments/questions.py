@@ -1,0 +1,49 @@
+"""Bank transfers that the organizer must assign."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Any
+
+from tests.support.house import person
+
+CSV = {"content-type": "text/csv"}
+
+
+@dataclass
+class Desk:
+    """An organizer's event, and what they do with payments."""
+
+    house: Any
+    event: str
+
+    async def send(self, *rows: str, query: str = "") -> dict[str, Any]:
+        """Send a bank's file with these rows of text and amount."""
+        text = "Buchungstag;Verwendungszweck;Betrag;Währung\n" + "".join(
+            f"04.01.2031;{row};EUR\n" for row in rows
+        )
+        path = f"/v1/events/{self.event}/payments{query}"
+        answer = await self.house.organizer.post(path, content=text.encode(), headers=CSV)
+        assert answer.status_code == 200, answer.text
+        return answer.json()
+
+    async def registered(self, name: str) -> dict[str, Any]:
+        """A new registration under a name that is no address, held until it is paid."""
+        body = person("guest", payment="transfer")
+        body["contact"] = {"name": name, "email": f"{len(name)}@example.org"}
+        return (await self.house.register(self.event, body)).json()["registration"]
+
+    async def questions(self) -> list[dict[str, Any]]:
+        """What waits for a decision."""
+        answer = await self.house.organizer.get(f"/v1/events/{self.event}/payment-questions")
+        return answer.json()["items"]
+
+    async def answer(self, question: dict[str, Any], action: str = "record", **body: Any) -> Any:
+        """Decide about a payment."""
+        path = f"/v1/events/{self.event}/payment-questions/{question['id']}/{action}"
+        return await self.house.organizer.post(path, json=body)
+
+    async def balance(self, made: dict[str, Any]) -> tuple[str, int, int]:
+        """Status, what was paid and what is due."""
+        found = (await self.house.organizer.get(f"/v1/registrations/{made['id']}")).json()["registration"]
+        return found["status"], found["payment"]["paid_minor"], found["payment"]["due_minor"]

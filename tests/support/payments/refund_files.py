@@ -1,0 +1,59 @@
+"""An organizer who refunds by bank file."""
+
+from __future__ import annotations
+
+from tests.support.payments.transfers import paid_by_transfer
+
+IBAN, OTHER = "DE89370400440532013000", "FR1420041010050500013M02606"
+STATEMENT = """Date,Amount,Payer,Payer IBAN,Purpose
+2031-01-02,25.00,Ada Löwe,{iban},{reference}
+"""
+
+
+class Office:
+    """An event with somebody who has paid by transfer, and what its organizer does."""
+
+    def __init__(self, house, event):
+        self.house = house
+        self.event = event
+        self.path = f"/v1/events/{event}"
+
+    async def paid(self, name, iban="", amount=2500):
+        """Somebody who has paid, by a bank's file if it names their account."""
+        made = await paid_by_transfer(self.house, self.event, name)
+        if iban:
+            text = STATEMENT.format(iban=iban, reference=made["payment"]["reference"])
+            answer = await self.house.organizer.post(
+                f"{self.path}/payments", content=text.encode(), headers={"content-type": "text/csv"}
+            )
+            assert answer.json()["summary"]["recorded"] == 1, answer.text
+        else:
+            await self.pay(made, amount)
+        return made
+
+    async def pay(self, made, amount):
+        """Record a payment by hand."""
+        path = f"/v1/registrations/{made['id']}/payments"
+        assert (await self.house.organizer.post(path, json={"amount_minor": amount})).is_success
+
+    async def cancel(self, *made):
+        """Cancel registrations, so that money is owed."""
+        for each in made:
+            assert (await self.house.organizer.post(f"/v1/registrations/{each['id']}/cancel")).is_success
+
+    async def owed(self):
+        """Name, amount, account and file of everybody who is owed money."""
+        items = (await self.house.organizer.get(f"{self.path}/transfer-refunds")).json()["items"]
+        return [
+            (each["name"], each["amount_minor"], (each["account"] or {}).get("iban"), each["file"])
+            for each in items
+        ]
+
+    async def make(self):
+        """A new file."""
+        return (await self.house.organizer.post(f"{self.path}/refund-files")).json()
+
+    async def due(self, made):
+        """What somebody owes."""
+        found = (await self.house.organizer.get(f"/v1/registrations/{made['id']}")).json()
+        return found["registration"]["payment"]["due_minor"]

@@ -1,0 +1,58 @@
+"""Online payments and their refunds."""
+
+from tests.support.house import strong_key
+from tests.support.payments.shop import (
+    begun,
+    bought,
+    came,
+    eventually,
+    noticed,
+)
+
+STEPS = {"refund_steps": [{"hours": 24, "percent": 50}]}
+
+
+async def paid(house, provider, event, *who):
+    """Somebody's registration after they paid: its id and link, and the payment."""
+    registration, link = await bought(house, event, *who)
+    payment = await begun(house, link)
+    provider.pay(payment["id"])
+    await noticed(house, payment["id"])
+    await came(house, registration, "confirmed")
+    return registration, link, payment["id"]
+
+
+async def gone_back(provider, payment, minor):
+    """Wait until the provider has refunded this amount."""
+
+    async def has():
+        return (
+            sum(each.refunded_minor for each in provider.pages.values() if each.opening.id == payment)
+            == minor
+        )
+
+    await eventually(has)
+
+
+async def give_back(house, link, seat=None):
+    """An attendee's request."""
+    return await house.public.post(
+        f"/v1/registrations/{link}/cancel",
+        json={} if seat is None else {"seat": seat},
+        headers={"idempotency-key": strong_key()},
+    )
+
+
+async def failed(house, provider, event, payment):
+    """The first refund of a payment fails. Returns the payment as the list of problems has it."""
+    provider.fail_refund(f"{payment}-1")
+    await noticed(house, payment)
+
+    async def listed():
+        return (await house.organizer.get(f"/v1/events/{event}/online-payment-problems")).json()["items"]
+
+    (problem,) = await eventually(listed)
+    return problem
+
+
+BO = {"contact": {"name": "Bo", "email": "bo@example.org"}}

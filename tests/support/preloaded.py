@@ -1,0 +1,20 @@
+"""What `processes.py` loads before it forks: the modules, and what a platform prepares at its start."""
+
+import rich.console  # noqa: F401 - that it is loaded is all
+from typer.testing import CliRunner
+
+import veltrix.app.cluster
+import veltrix.app.embedded
+import veltrix.app.serving
+import veltrix.cli.app
+import veltrix.cli.serve
+import veltrix.console.service
+import veltrix.registration.service  # noqa: F401 - that they are loaded is all
+from veltrix.cli.app import app
+from veltrix.notification.mail.built_in_texts import built_in_texts
+from veltrix.qr_codes import prepare_ticket_qr_codes
+
+built_in_texts().load()
+prepare_ticket_qr_codes("http://127.0.0.1:40000")
+# Typer loads what it reads options with only when it meets one. This command is refused.
+CliRunner().invoke(app, ["serve", "--port", "none"])

@@ -1,0 +1,122 @@
+"""Processes of `veltrix` that need not load its code, because they are forked from one that has.
+
+Loading takes most of the time of a command, and of a platform's start. Below another program, or with another
+PYTHONPATH, a process starts as people start it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import multiprocessing
+import os
+import signal
+import sys
+from collections.abc import Mapping, Sequence
+from multiprocessing.connection import Connection
+
+_FORKS = multiprocessing.get_context("forkserver")
+_FORKS.set_forkserver_preload(["__main__", "tests.support.preloaded"])
+
+
+class Forked:
+    """A forked process, with the members of `asyncio.subprocess.Process` that tests use."""
+
+    def __init__(self, stdout: asyncio.StreamReader, stderr: asyncio.StreamReader | None) -> None:
+        self.stdout = stdout
+        self.stderr = stderr
+        self.returncode: int | None = None
+        self.pid = 0
+        self._ended = asyncio.Event()
+
+    def begun(self, process: multiprocessing.process.BaseProcess) -> None:
+        """Learn of its end, once it has begun."""
+        loop = asyncio.get_running_loop()
+        assert process.pid is not None
+        self.pid = process.pid
+
+        def end() -> None:
+            loop.remove_reader(process.sentinel)
+            process.join()
+            self.returncode = process.exitcode
+            process.close()
+            self._ended.set()
+
+        loop.add_reader(process.sentinel, end)
+
+    async def wait(self) -> int:
+        """Return its exit code; that of a signal is negative."""
+        await self._ended.wait()
+        assert self.returncode is not None
+        return self.returncode
+
+    def send_signal(self, number: signal.Signals) -> None:
+        """Send a signal, unless it has ended."""
+        if self.returncode is None:
+            os.kill(self.pid, number)
+
+    def terminate(self) -> None:
+        """SIGTERM."""
+        self.send_signal(signal.SIGTERM)
+
+    async def communicate(self) -> tuple[bytes, bytes]:
+        """Return what it prints, once it has ended."""
+        errors = self.stderr.read() if self.stderr is not None else asyncio.sleep(0, b"")
+        out, err = await asyncio.gather(self.stdout.read(), errors)
+        await self.wait()
+        return out, err
+
+
+Process = Forked | asyncio.subprocess.Process
+
+
+async def veltrix(
+    *arguments: str, env: Mapping[str, str], one_output: bool = False, below: Sequence[str] = ()
+) -> Process:
+    """Start `veltrix ARGUMENTS`, below another program if one is given.
+
+    With `one_output`, errors go to standard output too.
+    """
+    if not below and env.get("PYTHONPATH") == os.environ.get("PYTHONPATH"):
+        return await _forked(arguments, env, one_output)
+    return await asyncio.create_subprocess_exec(
+        *below, sys.executable, "-m", "veltrix", *arguments,
+        env=env,
+        stdin=asyncio.subprocess.DEVNULL,
+        stdout=asyncio.subprocess.PIPE,
+        stderr=asyncio.subprocess.STDOUT if one_output else asyncio.subprocess.PIPE,
+    )  # fmt: skip
+
+
+async def _forked(arguments: Sequence[str], env: Mapping[str, str], one_output: bool) -> Forked:
+    out, its_out = _FORKS.Pipe(duplex=False)
+    err, its_err = (None, its_out) if one_output else _FORKS.Pipe(duplex=False)
+    # "daemon": one that a failed test leaves behind ends with the tests.
+    process = _FORKS.Process(target=_run, args=(arguments, dict(env), its_out, its_err), daemon=True)
+    started = Forked(await _reading(out), await _reading(err) if err is not None else None)
+    process.start()
+    for end in {its_out, its_err}:
+        end.close()
+    started.begun(process)
+    return started
+
+
+async def _reading(pipe: Connection) -> asyncio.StreamReader:
+    reader = asyncio.StreamReader()
+    file = os.fdopen(os.dup(pipe.fileno()), "rb", 0)
+    pipe.close()
+    await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), file)
+    return reader
+
+
+def _run(arguments: Sequence[str], env: dict[str, str], out: Connection, err: Connection) -> None:
+    for name, end, number in (("stdout", out, 1), ("stderr", err, 2)):
+        os.dup2(end.fileno(), number)
+        setattr(sys, name, open(number, "w", encoding="utf-8", closefd=False))  # noqa: SIM115 - until it ends
+    for end in {out, err}:
+        end.close()
+    os.environ.clear()
+    os.environ.update(env)
+    sys.argv = ["veltrix", *arguments]
+    from veltrix.cli import main
+
+    main()

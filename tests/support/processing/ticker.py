@@ -1,0 +1,19 @@
+"""Steps for tests of the ticker."""
+
+from __future__ import annotations
+
+from tests.support.processing.bench import Bench
+from veltrix.domain.registration import RegistrationStatus
+
+
+async def decide(bench: Bench, upto: int) -> None:
+    """Decide the log up to an offset."""
+    processor = await bench.processor(f"partition/{upto}")
+    await bench.run_until_decided(processor, upto)
+
+
+async def status(bench: Bench, registration: str) -> RegistrationStatus:
+    """How a registration stands in the ledger."""
+    found = await bench.ledger.registration(registration)
+    assert found is not None
+    return found.status

@@ -1,0 +1,160 @@
+"""What Veltrix offers to those who use it, as lines of text: one for each thing that somebody may rely on.
+
+A line begins with what it is: an operation of the API, a parameter, a field, a command … `python -m
+tests.support.released.offered` prints them all.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import re
+import sys
+from collections.abc import Iterator, Mapping
+from enum import Enum
+from typing import Any
+
+import yaml
+from typer.main import get_command
+
+from tests.support.console.browsing import a_console
+from tests.support.docs import pages
+from veltrix.adapters.openid import OpenIdProvider
+from veltrix.adapters.system import SystemClock
+from veltrix.cli.app import app
+from veltrix.config.model import FILE_VARIABLE, SETTINGS
+from veltrix.domain.notices import TEMPLATED
+from veltrix.notification.mail.custom_text_language import FILTERS
+from veltrix.notification.mail.custom_texts import VARIABLES
+from veltrix.observability.catalogue import CATALOGUE
+
+Schema = Mapping[str, Any]
+NEWEST_BY_DEFAULT = "processing.rules_version"
+"""The setting whose default changes with each new rule."""
+
+
+def offered() -> list[str]:
+    """Everything, in order and once."""
+    description, shown = asyncio.run(_served())
+    found = {
+        *_api(description),
+        *shown,
+        *_webhooks(yaml.safe_load((pages.DOCS / "asyncapi.yaml").read_text(encoding="utf-8"))),
+        *_commands("veltrix", get_command(app)),
+        *_settings(),
+        *_metrics(),
+        *_mails(),
+    }
+    return sorted(found)
+
+
+async def _served() -> tuple[Any, list[str]]:
+    """The API's description, and the pages that people may have links to."""
+    provider = OpenIdProvider("http://127.0.0.1:9", "veltrix", "secret", "Example", SystemClock())
+    async with a_console(provider=provider) as (house, _, _browser):
+        description = (await house.public.get("/openapi.json")).json()
+        return description, [
+            f"page {endpoint.path}"
+            for endpoint in house.service.app.paths.endpoints
+            if endpoint.path not in description["paths"] and "GET" in endpoint.operations
+        ]
+
+
+def fields(schema: Schema, schemas: Schema, at: str = "", within: tuple[str, ...] = ()) -> Iterator[str]:
+    """The fields of a value, as `rows[].name`, and the values of enumerations, as `rows[].kind = "x"`."""
+    if "$ref" in schema:
+        name = schema["$ref"].rpartition("/")[2]
+        if name not in within:
+            yield from fields(schemas[name], schemas, at, (*within, name))
+        return
+    values = [*schema.get("enum", ()), *([schema["const"]] if "const" in schema else ())]
+    yield from (f"{at} = {json.dumps(value)}" for value in values)
+    for choice in (each for kind in ("anyOf", "oneOf", "allOf") for each in schema.get(kind, ())):
+        yield from fields(choice, schemas, at, within)
+    for name, inner in schema.get("properties", {}).items():
+        below = f"{at}.{name}".lstrip(".")
+        yield below
+        yield from fields(inner, schemas, below, within)
+    if "items" in schema:
+        yield from fields(schema["items"], schemas, f"{at}[]", within)
+    if isinstance(schema.get("additionalProperties"), dict):
+        yield from fields(schema["additionalProperties"], schemas, f"{at}.*".lstrip("."), within)
+
+
+def _api(description: Schema) -> Iterator[str]:
+    schemas = description["components"]["schemas"]
+    for path, methods in description["paths"].items():
+        for method, operation in methods.items():
+            name = f"{method.upper()} {path}"
+            yield f"operation {name}"
+            for parameter in operation.get("parameters", ()):
+                yield f"parameter {name} {parameter['in']} {parameter['name']}"
+                for value in fields(parameter["schema"], schemas, parameter["name"]):
+                    yield f"parameter {name} {parameter['in']} {value}"
+            for media_type, content in operation.get("requestBody", {}).get("content", {}).items():
+                yield f"request {name} {media_type}"
+                yield from (f"request {name} {each}" for each in fields(content.get("schema", {}), schemas))
+            for status, response in operation["responses"].items():
+                yield from _response(f"{name} {status}", response, schemas)
+
+
+def _response(name: str, response: Schema, schemas: Schema) -> Iterator[str]:
+    for media_type, content in response.get("content", {}).items():
+        if media_type == "application/problem+json":
+            yield from (f"problem {each['value']['type']}" for each in content.get("examples", {}).values())
+            yield from (f"problem field {each}" for each in fields(content.get("schema", {}), schemas))
+        else:
+            yield f"response {name} {media_type}"
+            yield from (f"response {name} {each}" for each in fields(content.get("schema", {}), schemas))
+
+
+def _webhooks(description: Schema) -> Iterator[str]:
+    parts = description["components"]
+    for name, message in parts["messages"].items():
+        yield f"webhook {name}"
+        for part in ("payload", "headers"):
+            shape = message[part]
+            yield from (f"webhook {part} {each}" for each in fields(shape, parts["schemas"]))
+
+
+def _commands(name: str, command: Any) -> Iterator[str]:
+    yield f"command {name}"
+    for parameter in command.params:
+        names = [*parameter.opts, *parameter.secondary_opts]
+        yield from (f"command {name} {each}" for each in names)
+        annotation = parameter.type_descriptor.annotation
+        if isinstance(annotation, type) and issubclass(annotation, Enum):
+            yield from (f"command {name} {names[0]} = {each.value}" for each in annotation)
+        if parameter.envvar:
+            yield f"variable {parameter.envvar}"
+    for below, inner in getattr(command, "commands", {}).items():
+        yield from _commands(f"{name} {below}", inner)
+
+
+def _settings() -> Iterator[str]:
+    yield f"variable {FILE_VARIABLE}"
+    for setting in SETTINGS.values():
+        yield f"setting {setting.key}"
+        yield f"variable {setting.variable}"
+        if setting.default is not None and setting.key != NEWEST_BY_DEFAULT:
+            yield f"setting {setting.key} is {json.dumps(setting.kind.show(setting.default))} by default"
+        if re.fullmatch(r'"[^"]+"( or "[^"]+")+', setting.kind.description):
+            yield from (
+                f"setting {setting.key} = {value}" for value in setting.kind.description.split(" or ")
+            )
+
+
+def _metrics() -> Iterator[str]:
+    for metric in CATALOGUE:
+        yield f"metric {metric.exposed} ({metric.type.value})"
+        yield from (f"metric {metric.exposed} label {label}" for label in metric.labels)
+
+
+def _mails() -> Iterator[str]:
+    yield from (f"mail template {kind.value}" for kind in TEMPLATED)
+    yield from (f"mail variable {variable.name}" for variable in VARIABLES)
+    yield from (f"mail filter {name}" for name in FILTERS)
+
+
+if __name__ == "__main__":
+    sys.stdout.write("\n".join([*offered(), ""]))

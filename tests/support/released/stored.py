@@ -1,0 +1,227 @@
+"""What a release stored, and how what it answered differs from the answers of today."""
+
+from __future__ import annotations
+
+import csv
+import io
+import json
+import lzma
+import re
+import tarfile
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import httpx
+
+from tests.support.filling.platform import Question
+from tests.support.filling.served import Connect
+from tests.support.paths import RELEASED
+from veltrix.ports.log import LogRecord
+
+ORGANIZER = "acme"
+DATABASES = {"platform": "database", "vault": "vault_database"}
+"""A cluster's databases, and the settings that name them."""
+
+
+class Asked(NamedTuple):
+    """What somebody may read, by path. `who` is the name of a user, or empty for the public."""
+
+    who: str
+    path: str
+
+
+Answers = dict[Asked, Any]
+
+
+@dataclass(frozen=True)
+class Release:
+    """The folder of a release."""
+
+    folder: Path
+
+    def unpack_embedded(self, directory: Path) -> None:
+        """Write the data directory of `veltrix serve`, as the release left it."""
+        with tarfile.open(self.folder / "embedded.tar.xz") as archive:
+            for member in archive:
+                if member.isfile():
+                    file = directory / Path(member.name).name
+                    file.write_bytes(archive.extractfile(member).read())
+                    file.chmod(0o600)
+
+    def answers(self, of: str) -> Answers:
+        """What the release answered on "embedded" or "cluster"."""
+        return {Asked(line["who"], line["path"]): line["answer"] for line in self._lines(f"{of}-answers")}
+
+    def users(self, of: str) -> dict[str, dict[str, str]]:
+        """The headers with which users of "embedded" or "cluster" are known, by their names."""
+        users: dict[str, dict[str, str]] = self._about(of)["users"]
+        return users
+
+    def time_ms(self, of: str) -> int:
+        """When the release gave its answers."""
+        return int(self._about(of)["time_ms"])
+
+    def _about(self, of: str) -> Any:
+        return json.loads((self.folder / f"{of}.json").read_text("utf-8"))
+
+    def commands(self) -> dict[int, list[LogRecord]]:
+        """The log of the cluster, by partition."""
+        log: dict[int, list[LogRecord]] = {}
+        for line in self._lines("cluster-commands"):
+            record = LogRecord(
+                line["offset"], line["append_ms"], line["value"].encode(), line["trace"], line["reply_to"]
+            )
+            log.setdefault(line["partition"], []).append(record)
+        return log
+
+    def sql(self, database: str) -> str:
+        """The statements that restore a database of the cluster: "platform" or "vault"."""
+        return lzma.decompress((self.folder / f"{database}.sql.xz").read_bytes()).decode()
+
+    def _lines(self, name: str) -> Iterator[Any]:
+        with lzma.open(self.folder / f"{name}.jsonl.xz", "rt", encoding="utf-8") as lines:
+            yield from map(json.loads, lines)
+
+
+RELEASES = [Release(path.parent) for path in sorted(RELEASED.glob("*/embedded.tar.xz"))]
+
+
+async def answers_to(
+    connect: Connect, users: Mapping[str, Mapping[str, str]], questions: Iterable[Question]
+) -> Answers:
+    """What these questions get for an answer now."""
+    clients = {"": connect()} | {name: connect(**headers) for name, headers in users.items()}
+    return {Asked(each.who, each.path): await _answer(clients[each.who], each) for each in questions}
+
+
+async def _answer(client: httpx.AsyncClient, question: Question) -> Any:
+    """JSON, the rows of a table, or those of the texts that are on the page."""
+    answer = await client.get(question.path)
+    if not answer.is_success:
+        return {"status": answer.status_code}
+    match answer.headers.get("content-type", "").partition(";")[0]:
+        case "application/json":
+            return answer.json()
+        case "application/x-ndjson":
+            return [json.loads(line) for line in answer.text.splitlines()]
+        case "text/csv":
+            return list(csv.DictReader(io.StringIO(answer.text.lstrip("\ufeff"), newline="")))
+        case "text/html":
+            return [text for text in question.has if text in answer.text]
+    raise AssertionError(f"{question.path} is {answer.headers}")
+
+
+@dataclass(frozen=True)
+class Difference:
+    """A value that is another today. Fields that are new are no difference."""
+
+    path: str
+    field: str
+    """As `items[].seats[].status`; empty for the whole answer."""
+    about: str
+    """The ids of the things that contain it."""
+    before: Any
+    today: Any
+
+    def __str__(self) -> str:
+        where = " ".join(filter(None, (self.path, self.field or "the answer", self.about)))
+        return f"{where}: was {self.before!r} and is {self.today!r}"
+
+
+OPAQUE = ("after", "as_of", "exported_at", "next_cursor", "seen_at")
+"""Fields that only say how far something was read, or when."""
+
+
+def differences(before: Answers, today: Answers) -> Iterator[Difference]:
+    """Every value that is not the same now."""
+    for asked, was in before.items():
+        yield from _changes(asked.path, "", (), was, today.get(asked))
+
+
+def _changes(path: str, field: str, about: tuple[str, ...], was: Any, now: Any) -> Iterator[Difference]:
+    if isinstance(was, dict) and isinstance(now, dict):
+        for name, value in was.items():
+            if name in OPAQUE:
+                continue
+            yield from _changes(path, f"{field}.{name}".lstrip("."), about, value, now.get(name))
+    elif isinstance(was, list) and isinstance(now, list):
+        old, new = _named(was), _named(now)
+        for name in old | new:
+            yield from _changes(path, f"{field}[]", (*about, name), old.get(name), new.get(name))
+    elif was != now:
+        yield Difference(path, field, " ".join(about), was, now)
+
+
+def _named(items: Sequence[Any]) -> dict[str, Any]:
+    """The items by what they are known by, or else by their place."""
+    named: dict[str, Any] = {}
+    for place, item in enumerate(items):
+        known = item if isinstance(item, dict) else {}
+        parts = [known[name] for name in ("id", "registration", "number") if known.get(name)]
+        parts = parts or [
+            known[name] for name in ("time", "kind", "notice", "seat", "name") if known.get(name)
+        ]
+        parts = parts or ([item] if isinstance(item, str) else [])
+        name = "/".join(map(str, parts)) or str(place)
+        named[name if name not in named else f"{name} {place}"] = item
+    return named
+
+
+@dataclass(frozen=True)
+class Corrected:
+    """A wrong result that was corrected since a release, and which differences that explains.
+
+    `path` and `field` are regular expressions of the whole path and field of a `Difference`. `before` and
+    `today` are values, or functions that know them; left out, they match everything.
+    """
+
+    why: str
+    path: str = ".*"
+    field: str = ".*"
+    before: Any = ...
+    today: Any = ...
+
+    def explains(self, found: Difference) -> bool:
+        """Whether this difference is one of them."""
+        return (
+            re.fullmatch(self.path, found.path) is not None
+            and re.fullmatch(self.field, found.field) is not None
+            and _fits(self.before, found.before)
+            and _fits(self.today, found.today)
+        )
+
+
+def _fits(wanted: Any, value: Any) -> bool:
+    return wanted is ... or (bool(wanted(value)) if callable(wanted) else wanted == value)
+
+
+CORRECTED = [
+    Corrected(
+        "seats of a cancelled registration were exported as active",
+        field=r".*\bstatus",
+        before="active",
+        today="cancelled",
+    ),
+    Corrected(
+        "the history announced a reminder to pay to people who had paid or cancelled",
+        path=".*/history",
+        field=r"items\[\]",
+        before=lambda item: item is not None and item.get("notice") == "payment_due",
+        today=None,
+    ),
+    Corrected("mails are in more languages", path="/v1/templates", field=r"variables\[\]\.meaning"),
+    Corrected("there are more kinds of mails, which know more", path="/v1/templates", before=None),
+]
+"""A line for each corrected result, in the order of the API's topics."""
+
+
+def unexplained(before: Answers, today: Answers) -> str:
+    """The differences that no correction explains, one a line."""
+    found = [
+        str(each)
+        for each in differences(before, today)
+        if not any(correction.explains(each) for correction in CORRECTED)
+    ]
+    return "\n".join(found)

@@ -1,0 +1,37 @@
+"""Bookings of several dates."""
+
+from tests.support.house import EVENT, strong_key
+from tests.support.payments.shop import TERMS
+
+FREE = {"categories": [{"key": "std", "title": "Course", "price": {"amount_minor": 0, "currency": "EUR"}}]}
+
+
+async def open_dates(house, capacities, slug="date", **changes):
+    """Open an event for each capacity."""
+    return [
+        await house.open_event(
+            slug=f"{slug}-{number}", pools=[{"key": "main", "capacity": capacity}], **(FREE | changes)
+        )
+        for number, capacity in enumerate(capacities)
+    ]
+
+
+def booking(events, name="Ada", **more):
+    """The body of a booking."""
+    contact = {"name": name, "email": f"{name.lower()}@example.org"}
+    return {
+        "contact": contact,
+        "dates": [{"event": event, "seats": [{"category": "std"}]} for event in events],
+        **more,
+    }
+
+
+async def book(house, body, key=""):
+    """The answer to a booking."""
+    headers = {"idempotency-key": key or strong_key()}
+    return await house.public.post("/v1/bookings", json=body, headers=headers)
+
+
+async def paid_dates(house, capacities):
+    """Open an event that is paid online for each capacity."""
+    return await open_dates(house, capacities, **(TERMS | {"categories": EVENT["categories"]}))

@@ -1,0 +1,47 @@
+"""Creates series and lists their dates."""
+
+from __future__ import annotations
+
+import asyncio
+
+from tests.support.house import POLL_S
+from veltrix.domain.event import instant_ms
+
+TUESDAYS = "FREQ=WEEKLY;BYDAY=TU;COUNT=6"
+
+
+async def a_series(house, **changes):
+    """A new series of six Tuesdays in 2031, with its events; its id."""
+    event = changes.pop("event", None) or await house.open_event(
+        slug="pottery", starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00",
+        windows=[{"opens_at": None, "closes_at": "2031-03-18T17:00:00+01:00"}],
+    )  # fmt: skip
+    made = await house.organizer.post("/v1/series", json={"event": event, "rule": TUESDAYS} | changes)
+    assert made.status_code == 201, made.text
+    await settled(house, made.json()["id"])
+    return made.json()["id"]
+
+
+async def settled(house, series):
+    """Wait until all dates of a series have an event and its jobs have ended."""
+    async with asyncio.timeout(30):
+        while True:
+            found = (await house.organizer.get(f"/v1/series/{series}")).json()
+            jobs = (await house.organizer.get("/v1/jobs")).json()["items"]
+            if not found["unmade"] and all(each["ended_at"] for each in jobs):
+                return found
+            await asyncio.sleep(POLL_S)
+
+
+async def dates(house, series, **query):
+    """The dates of a series."""
+    answer = await house.organizer.get(f"/v1/series/{series}/dates", params=query)
+    assert answer.status_code == 200, answer.text
+    return answer.json()["items"]
+
+
+def jump(house, local):
+    """Let it be that time."""
+    now_ms = house.clock.now_ms
+    ahead_ms = instant_ms(local, "Europe/Berlin") - now_ms()
+    house.clock.now_ms = lambda: now_ms() + ahead_ms

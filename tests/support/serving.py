@@ -1,0 +1,43 @@
+"""Serves an application on a loopback port."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
+from typing import Any
+
+import uvicorn
+
+from tests.support.house import House
+
+
+@asynccontextmanager
+async def served(house: House) -> AsyncIterator[str]:
+    """The house's address for a browser."""
+    async with served_app(house.service.app) as url:
+        yield url
+
+
+@asynccontextmanager
+async def served_app(app: Any, **tls: str) -> AsyncIterator[str]:
+    """The address of an ASGI application. `tls` are Uvicorn's options for a certificate."""
+    listener = socket.create_server(("127.0.0.1", 0))  # takes connections before the server runs
+    config = uvicorn.Config(
+        app,
+        log_config=None,
+        access_log=False,
+        lifespan="off",
+        timeout_graceful_shutdown=1,
+        ws="none",
+        **tls,
+    )
+    server = uvicorn.Server(config)
+    serving = asyncio.create_task(server.serve([listener]))
+    try:
+        yield f"{'https' if tls else 'http'}://127.0.0.1:{listener.getsockname()[1]}"
+    finally:
+        server.should_exit = True
+        with suppress(asyncio.CancelledError):
+            await serving

@@ -1,0 +1,248 @@
+"""Engines that the tests of a run share: a Kafka broker and an etcd member for all processes that test, and a
+PostgreSQL server for each of them, because tests change its settings and make its commits wait.
+
+The main process starts them in a thread, each when it is first asked for by a line in a pipe. The answer is a
+file, written as soon as the engine's process runs; a test that needs the engine waits until it is ready. What
+the collected tests need is asked for at once, so that it starts while other tests run.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import shlex
+import signal
+import subprocess
+import threading
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from tests.support.engines import (
+    START_S,
+    PostgresServer,
+    answers_http,
+    directory_for,
+    free_port,
+    listens,
+    running,
+    unavailable,
+)
+from veltrix.lab.cluster import etcd, kafka, postgres
+from veltrix.lab.cluster.tools import EngineMissing, Tools, unprivileged
+
+HOST = "127.0.0.1"
+POSTGRES = f"postgres-{os.environ.get('PYTEST_XDIST_WORKER', 'main')}"
+FIXTURES = {"kafka_broker": "kafka", "postgres_server": POSTGRES, "etcd_server": "etcd"}
+_END = "end"
+
+
+def _kafka(tools: Tools, directory: Path, stack: ExitStack) -> int:
+    node = kafka.KafkaNode(1, HOST, free_port(), free_port(), directory)
+    configuration = kafka.write_properties(node, [node])
+    with configuration.open("a", encoding="utf-8") as more:  # so that a test can restrict its clients
+        more.write("authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n")
+        more.write("allow.everyone.if.no.acl.found=true\n")
+    make = kafka.format_command(tools, configuration, "VeltrixTestsAAAAAAAAAA")
+    start = kafka.start_command(tools, configuration, heap_mib=256)
+    stack.enter_context(running(_made_first(directory, make, start), directory / "log"))
+    return node.port
+
+
+def _postgres(tools: Tools, directory: Path, stack: ExitStack) -> int:
+    node = postgres.PostgresNode("postgres", HOST, free_port(), directory)
+    account = unprivileged()
+    account.own(directory)
+    make = [*postgres.init_command(tools, node), "--no-sync"]
+    # A test's data need not outlive a power cut.
+    unsafe = {"fsync": "off", "synchronous_commit": "off", "full_page_writes": "off"}
+    start = postgres.start_command(tools, node, unsafe)
+    command = _made_first(directory, make, start)
+    stack.enter_context(running(command, directory / "log", signal.SIGQUIT, account))
+    return node.port
+
+
+def _etcd(tools: Tools, directory: Path, stack: ExitStack) -> int:
+    member = etcd.EtcdMember("etcd", HOST, free_port(), free_port(), directory)
+    start = etcd.start_command(tools, member, [member], "veltrix-tests")
+    stack.enter_context(running(start, directory / "log"))
+    return member.port
+
+
+STARTERS: dict[str, Callable[[Tools, Path, ExitStack], int]] = {
+    "kafka": _kafka,
+    "postgres": _postgres,
+    "etcd": _etcd,
+}
+
+
+def _made_first(directory: Path, make: Sequence[str], start: Sequence[str]) -> list[str]:
+    """A command that makes the data and then becomes the engine."""
+    script = f"cd {shlex.quote(str(directory))} && {shlex.join(make)} && exec {shlex.join(start)}"
+    return ["sh", "-c", script]
+
+
+@dataclass(frozen=True)
+class Engines:
+    """The engines, as a test process asks for them. `directory` is all that it must know."""
+
+    directory: Path
+
+    def ask(self, name: str) -> None:
+        """Have an engine started, and do not wait for it."""
+        with (self.directory / "asked").open("w") as pipe:
+            pipe.write(f"{name}\n")
+
+    def wait(self, name: str, ready: Callable[[int], bool]) -> int:
+        """The port of an engine, once it is ready."""
+        self.ask(name)
+        answer, deadline_s = self.directory / f"{name}.json", time.monotonic() + START_S
+        while time.monotonic() < deadline_s:
+            told: dict[str, Any] = json.loads(answer.read_text()) if answer.exists() else {}
+            if "missing" in told:
+                unavailable(told["missing"])
+            if "port" in told and ready(told["port"]):
+                return int(told["port"])
+            time.sleep(0.02)  # another process's readiness sends no signal
+        log = self.directory / name / "log"
+        tail = log.read_text(errors="replace").splitlines()[-15:] if log.exists() else ["It was not started."]
+        return pytest.fail("\n".join([f"{name} is not ready after {START_S} s:", *tail]), pytrace=False)
+
+    def kafka(self) -> str:
+        """The broker, as "host:port"."""
+        return f"{HOST}:{self.wait('kafka', _kafka_ready)}"
+
+    def postgres(self) -> PostgresServer:
+        """This process's server."""
+        return PostgresServer(HOST, self.wait(POSTGRES, _postgres_ready), postgres.SUPERUSER)
+
+    def etcd(self) -> str:
+        """The member, as "host:port"."""
+        return f"{HOST}:{self.wait('etcd', lambda port: answers_http(f'http://{HOST}:{port}/health'))}"
+
+
+def _kafka_ready(port: int) -> bool:
+    from confluent_kafka import KafkaException
+    from confluent_kafka.admin import AdminClient
+
+    if not listens(HOST, port):
+        return False
+    try:
+        return bool(AdminClient({"bootstrap.servers": f"{HOST}:{port}"}).list_topics(timeout=2).brokers)
+    except KafkaException:
+        return False
+
+
+def _postgres_ready(port: int) -> bool:
+    probe = [str(Tools.here().postgres("pg_isready")), "--quiet", "--host", HOST, "--port", str(port)]
+    return subprocess.run([*probe, "-U", "postgres", "-d", "postgres"], check=False).returncode == 0
+
+
+@contextmanager
+def hosting() -> Iterator[Engines]:
+    """Starts what is asked for within the block, and ends it all with the block."""
+    with directory_for("engines") as directory:
+        os.mkfifo(directory / "asked")
+        # Open for writing too, so that it does not end when a test process closes it.
+        asked = os.open(directory / "asked", os.O_RDWR)
+        # An engine ends with the thread that started it (see `running`), so one thread starts them all.
+        thread = threading.Thread(target=_host, args=(directory, asked), name="engines", daemon=True)
+        thread.start()
+        engines = Engines(directory)
+        try:
+            yield engines
+        finally:
+            engines.ask(_END)
+            thread.join()
+
+
+def _host(directory: Path, asked: int) -> None:
+    started = set()
+    with os.fdopen(asked) as lines, ExitStack() as stack:
+        while (name := lines.readline().strip()) != _END:
+            if name not in started:
+                started.add(name)
+                _start(name, directory, stack)
+
+
+def _start(name: str, directory: Path, stack: ExitStack) -> None:
+    own = directory / name
+    own.mkdir()
+    answer: dict[str, Any]
+    try:
+        answer = {"port": STARTERS[name.partition("-")[0]](Tools.here(), own, stack)}
+    except EngineMissing as missing:
+        answer = {"missing": str(missing)}
+    except Exception as error:
+        (own / "log").write_text(repr(error))
+        return
+    unfinished = directory / f"{name}.unfinished"
+    unfinished.write_text(json.dumps(answer))
+    unfinished.rename(directory / f"{name}.json")
+
+
+_KEY = pytest.StashKey[Engines]()
+_STACK = pytest.StashKey[ExitStack]()
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    """The main process hosts the engines; the workers of pytest-xdist are told where."""
+    told = getattr(config, "workerinput", {}).get("engines")
+    config.stash[_STACK] = ExitStack()
+    config.stash[_KEY] = Engines(Path(told)) if told else config.stash[_STACK].enter_context(hosting())
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_configure_node(node: Any) -> None:
+    """Tells a worker of pytest-xdist where the engines are."""
+    node.workerinput["engines"] = str(node.config.stash[_KEY].directory)
+
+
+def pytest_unconfigure(config: pytest.Config) -> None:
+    """Ends the engines, in the main process."""
+    config.stash[_STACK].close()
+
+
+def pytest_collection_finish(session: pytest.Session) -> None:
+    """Asks for the engines that the collected tests need."""
+    if session.config.option.collectonly:
+        return
+    for name in sorted({name for item in session.items for name in _needed(item)}):
+        session.config.stash[_KEY].ask(name)
+
+
+def _needed(item: pytest.Item) -> Iterator[str]:
+    """The engines that a test names, by itself or by an adapter that is its parameter."""
+    names = set(getattr(item, "fixturenames", ()))
+    parameters = getattr(getattr(item, "callspec", None), "params", {})
+    names |= {getattr(value, "engine", "") for value in parameters.values()}
+    yield from (FIXTURES[name] for name in names & FIXTURES.keys())
+
+
+@pytest.fixture(scope="session")
+def engines(pytestconfig: pytest.Config) -> Engines:
+    """The engines that all tests of a run share."""
+    return pytestconfig.stash[_KEY]
+
+
+@pytest.fixture(scope="session")
+def kafka_broker(engines: Engines) -> str:
+    """One Kafka broker, as "host:port"; each test has topics of its own."""
+    return engines.kafka()
+
+
+@pytest.fixture(scope="session")
+def postgres_server(engines: Engines) -> PostgresServer:
+    """A PostgreSQL server."""
+    return engines.postgres()
+
+
+@pytest.fixture(scope="session")
+def etcd_server(engines: Engines) -> str:
+    """One etcd member, as "host:port"; each test has keys of its own."""
+    return engines.etcd()

@@ -1,0 +1,114 @@
+"""Bugs of notification: who is told, and how often."""
+
+from tests.support.simulator.mutants.planting import Mutant, Patch
+
+_DISPATCHER = "veltrix.notification.dispatcher"
+_PLANNER = "veltrix.notification.planner"
+_NOTICES = "veltrix.adapters.memory.notices"
+_ROWS = "veltrix.adapters.memory.notice_rows"
+_CLAIM = "        claimed = await self.notices.claim(now_ms, most, round(lease_s * 1000), allowed)\n"
+_LATE = '        if buggify("dispatcher.late_answer"):\n            await asyncio.sleep(LATE_S)\n'
+_CLOCK = "veltrix.notification.shared_clock"
+_CAS = '        if at != after_seq:\n            raise Fenced(f"the inbox of partition'
+
+MUTANTS = (
+    Mutant(
+        "mark sent before sending",
+        "a notice that is accepted was delivered",
+        (
+            Patch(
+                _DISPATCHER,
+                "            attempt = await message.send()\n",
+                "            await self.notices.finish(\n"
+                '                [ended(claimed, NoticeStatus.ACCEPTED, "", self.clock.now_ms())])\n'
+                "            attempt = await message.send()\n",
+            ),
+        ),
+    ),
+    Mutant(
+        "lease deadline from the answer's time",
+        "who has claimed a notice stops before another one may claim it",
+        (
+            Patch(_DISPATCHER, "        claimed_s = self.clock.monotonic_s()\n", ""),
+            Patch(
+                _DISPATCHER, _CLAIM + _LATE, _CLAIM + _LATE + "        claimed_s = self.clock.monotonic_s()\n"
+            ),
+        ),
+        rare=True,
+    ),
+    Mutant(
+        "leases by each machine's own clock",
+        "nobody takes a notice as lost from whoever has it in hand",
+        (
+            Patch(
+                _CLOCK,
+                "            self._offset_ms = offset_ms\n",
+                "            self._offset_ms = self.own.now_ms() - self._monotonic_ms()\n",
+            ),
+        ),
+        seeds=200,
+        rare=True,
+    ),
+    Mutant(
+        "gap in facts ignored",
+        "one notice of every fact",
+        (
+            Patch(_PLANNER, "            if seq > at + len(run) + 1:\n", "            if False:\n"),
+            Patch(
+                _PLANNER,
+                "            if seq == at + len(run) + 1:\n                run.append(fact)\n",
+                "            if seq > at + len(run):\n                run.append(fact)\n",
+            ),
+            Patch(
+                _PLANNER,
+                "        at = part[0].seq - 1\n",
+                "        at = self.positions.get(partition, part[0].seq - 1)\n",
+            ),
+        ),
+    ),
+    Mutant(
+        "inbox without compare-and-swap",
+        "the inbox only moves on",
+        (Patch(_NOTICES, _CAS, _CAS.replace("at != after_seq", "False")),),
+        seeds=40,
+        rare=True,
+    ),
+    Mutant(
+        "notices recorded twice",
+        "one notice a fact, recipient and channel",
+        (
+            Patch(_NOTICES, _CAS, _CAS.replace("at != after_seq", "False")),
+            Patch(
+                _ROWS,
+                "        if notice.id in self._entries or key in self._keys:\n            return\n",
+                "",
+            ),
+        ),
+    ),
+    Mutant(
+        "results of lost claims count",
+        "a notice that is over stays over",
+        (
+            Patch(
+                _NOTICES,
+                "entry is None or entry.fence != result.fence or entry.status not in OPEN",
+                "entry is None",
+            ),
+        ),
+        seeds=100,
+        faults=("relay_slow",),
+    ),
+    Mutant(
+        "an unknown delivery taken for none",
+        "a delivery whose outcome is unknown is tried again under the same id",
+        (
+            Patch(
+                _DISPATCHER,
+                'attempt = Attempt(Sent.UNKNOWN, "the channel did not answer within the lease")\n',
+                "attempt = Attempt(Sent.ACCEPTED)\n",
+            ),
+        ),
+        seeds=60,
+        rare=True,
+    ),
+)

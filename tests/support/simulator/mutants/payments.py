@@ -1,0 +1,85 @@
+"""Bugs of online payment: money without a ticket, and tickets without money."""
+
+from tests.support.simulator.mutants.planting import Mutant, Patch
+
+_PAYMENTS = "veltrix.registration.online_payment.payments"
+
+MUTANTS = (
+    Mutant(
+        "money for a lost ticket kept",
+        "nobody pays without a ticket or their money back",
+        (
+            Patch(
+                "veltrix.registration.online_payment.refunds",
+                "        if amount_minor <= 0:\n",
+                "        if True:\n",
+            ),
+        ),
+        seeds=60,
+        features=("online",),
+    ),
+    Mutant(
+        "an open payment taken for a paid one",
+        "nobody gets a paid ticket without paying",
+        (
+            Patch(
+                _PAYMENTS,
+                "        if found.state is ProviderPaymentState.PAID:\n",
+                "        if found.state is not ProviderPaymentState.CLOSED:\n",
+            ),
+            Patch(
+                "veltrix.registration.online_payment.purchases",
+                "                amount_minor = paid_minor - sum(dates.values()) + amount_minor\n",
+                "                amount_minor = record.value.amount_minor\n",
+            ),
+        ),
+        seeds=60,
+        features=("online",),
+    ),
+    Mutant(
+        "a promised refund kept",
+        "people get back what was promised",
+        (
+            Patch(
+                "veltrix.registration.online_payment.refunds",
+                "        return seat.kept_minor\n",
+                "        return seat.price_minor\n",
+            ),
+        ),
+        seeds=60,
+        features=("online",),
+    ),
+    Mutant(
+        "nothing comes back for a ticket",
+        "people get back what was promised",
+        (
+            Patch(
+                "veltrix.domain.refunds",
+                "back_minor = refund_minor(seat.price_minor, percent, seat.currency)",
+                "back_minor = 0",
+            ),
+        ),
+        seeds=60,
+        features=("online",),
+    ),
+    Mutant(
+        "a visit kept without a seat",
+        "a card pays only for seats",
+        (
+            Patch(
+                "veltrix.registration.cards.visits",
+                "        command = ReturnVisit(value.card, record.id)\n",
+                '        command = ReturnVisit(value.card, "vis_none")\n',
+            ),
+        ),
+        seeds=20,
+        features=("cards",),
+    ),
+    Mutant(
+        "a card without an end",
+        "nobody uses more visits than they bought",
+        (Patch("veltrix.domain.rules.cards", "    if not visits_left(spec, found):\n", "    if False:\n"),),
+        seeds=20,
+        features=("cards",),
+    ),
+)

@@ -1,0 +1,142 @@
+"""Bugs of registration: what people are told."""
+
+from tests.support.simulator.mutants.planting import Mutant, Patch
+
+_DESK = "veltrix.registration.commands.gateway"
+_ERASURES = "veltrix.registration.organizer.erasures"
+_CORE = "veltrix.registration.commands.core"
+_DECISIONS = "veltrix.registration.commands.decisions"
+
+MUTANTS = (
+    Mutant(
+        "acknowledged before it is appended",
+        "an acknowledged command is durable",
+        (
+            Patch(
+                _DESK,
+                "                appended: Appended | Problem = await self._log.append(partition, record)\n",
+                "                self._task = asyncio.create_task(self._log.append(partition, record))\n"
+                "                self._task.add_done_callback(lambda done: done.exception())\n"
+                "                appended = Appended(partition, progress.end_offset, 0)\n",
+            ),
+        ),
+    ),
+    Mutant(
+        "an unknown append taken for done",
+        "an acknowledged command is durable",
+        (
+            Patch(
+                _DESK,
+                "                appended = self._not_appended(envelope, progress, error)\n",
+                "                appended = Appended(partition, progress.end_offset, 0)\n"
+                "                if not isinstance(error, OutcomeUnknown):\n"
+                "                    appended = self._not_appended(envelope, progress, error)\n",
+            ),
+        ),
+    ),
+    Mutant(
+        "shed request still appended",
+        "what was turned away was not appended",
+        (
+            Patch(
+                _DESK,
+                "        self.admit(partition, envelope.event, newcomer=type(envelope.body) is Register)\n",
+                "        try:\n"
+                "            self.admit(partition, envelope.event, type(envelope.body) is Register)\n"
+                "        except Problem:\n"
+                "            record = Record(encode_command(envelope), trace, self._replies.address)\n"
+                "            await self._log.append(partition, record)\n"
+                "            raise\n",
+            ),
+            Patch(
+                "veltrix.registration.registrations.register",
+                "        core.gateway.admit(entry.partition, event, newcomer=True)",
+                "        _ = core",
+            ),
+        ),
+    ),
+    Mutant(
+        "ids not unique across restarts",
+        "two requests without a key are two requests",
+        (
+            Patch(
+                _CORE,
+                "            key, made = "
+                "base64.urlsafe_b64encode(self.random_bytes.token(18)).decode(), True\n",
+                '            self.made_keys = getattr(self, "made_keys", 0) + 1\n'
+                '            key, made = f"made by this process {self.made_keys:09d}", True\n',
+            ),
+        ),
+    ),
+    Mutant(
+        "a scan sent again taken for another scan",
+        "same request twice, same answer, no second effect",
+        (
+            Patch(
+                "veltrix.registration.registrations.checkin",
+                'event.id, "scan", body.scan_id))',
+                'event.id, "scan", body.scan_id, str(core.ports.clock.now_ms())))',
+            ),
+        ),
+    ),
+    Mutant(
+        "seats told as of another command",
+        "seats left are said with the offset that they are as of",
+        (
+            Patch(
+                "veltrix.registration.bodies.events",
+                "        AsOf(view.partition, view.next_offset),\n",
+                "        AsOf(view.partition, max(0, view.next_offset - 1)),\n",
+            ),
+        ),
+    ),
+    Mutant(
+        "a reply handed to whoever uses the key",
+        "a used key is good for the same request and for no other",
+        (
+            Patch(
+                _DESK,
+                "            found = waiters.pop(decision.command + decision.fingerprint, None)\n",
+                "            found = next((waiters.pop(key) for key in list(waiters) "
+                "if key.startswith(decision.command)), None)\n",
+            ),
+        ),
+        seeds=40,
+        rare=True,
+        features=("holders",),
+    ),
+    Mutant(
+        "a guest stays readable after their erasure",
+        "an erasure covers the person, and nobody else",
+        (
+            Patch(
+                _ERASURES,
+                " or any(each is not None and self._same(each.email) for each in data.attendees)",
+                "",
+            ),
+        ),
+        seeds=60,
+        rare=True,
+        features=("guests",),
+    ),
+    Mutant(
+        "the contact is erased with a guest",
+        "an erasure covers the person, and nobody else",
+        (Patch(_ERASURES, "_Named(key_id, envelope.id, whole)", "_Named(key_id, envelope.id, True)"),),
+        seeds=60,
+        features=("guests",),
+    ),
+    Mutant(
+        "a guest's own data stays readable after their erasure",
+        "an erasure covers the person, and nobody else",
+        (
+            Patch(
+                _ERASURES,
+                "            if guest is not None and guest.person == self._usual:\n",
+                "            if False:\n",
+            ),
+        ),
+        seeds=60,
+        features=("guests",),
+    ),
+)

@@ -1,0 +1,338 @@
+"""Bugs of the rules. Replay repeats them, so the audit alone would not see one of them."""
+
+from tests.support.simulator.mutants.planting import Mutant, Patch
+
+_DECIDER = "veltrix.domain.decider"
+_STATE = "veltrix.domain.state"
+_SEATING = "veltrix.domain.seating"
+_COMMON = "veltrix.domain.rules.common"
+_UNTIL_3 = "veltrix.domain.rules.until_3"
+_SINCE_4 = "veltrix.domain.rules.since_4"
+_DOOR = "veltrix.domain.rules.door"
+_PAYMENTS = "veltrix.domain.rules.payments"
+_SETTLING = "veltrix.domain.rules.settling"
+_PASSING_ON = "veltrix.domain.rules.passing_on"
+_ADMISSION = "veltrix.domain.rules.admission"
+_TABLES = "veltrix.adapters.memory.tables"
+_EXPIRE = """        found is None
+        or found.status is not RegistrationStatus.HELD
+        or found.hold_number != body.hold_number
+        or found.hold_deadline_ms is None
+    ):
+        return accepted()
+    deadline_ms = hold_end_ms(context.event, found.hold_deadline_ms, context.state.rules_version)
+    if context.now_ms < deadline_ms:
+"""
+
+MUTANTS = (
+    Mutant(
+        "duplicate inside a batch",
+        "same request twice, same answer, no second effect",
+        (
+            Patch(
+                _DECIDER,
+                "    state.decided[envelope.id] = decision\n    _advance(state, offset, now_ms)\n    more",
+                "    _advance(state, offset, now_ms)\n    more",
+            ),
+        ),
+    ),
+    Mutant(
+        "another body under a used key taken for the same",
+        "a used key is good for the same request and for no other",
+        (Patch(_DECIDER, "    same = before.fingerprint == envelope.fingerprint\n", "    same = True\n"),),
+    ),
+    Mutant(
+        "log time runs backward",
+        "log time never runs backward",
+        (
+            Patch(
+                _DECIDER,
+                "    return max(previous_ms, min(append_ms, stamp_ms + limits.STAMP_AHEAD_MS))\n",
+                "    return min(append_ms, stamp_ms + limits.STAMP_AHEAD_MS)\n",
+            ),
+        ),
+        seeds=40,
+    ),
+    Mutant(
+        "a ticket lets two people in",
+        "a ticket is good for one",
+        (
+            Patch(
+                _DOOR,
+                "    if before is not None and times and before.times >= times:\n",
+                "    if before is not None and times and before.times >= times * 2:\n",
+            ),
+        ),
+    ),
+    Mutant(
+        "waitlist promoted twice",
+        "who waits is promoted once",
+        (
+            Patch(
+                _STATE,
+                "    else:\n        event.waiting.remove(registration.id, registration.arrival)\n",
+                "    elif registration.arrival % 2:\n"
+                "        event.waiting.remove(registration.id, registration.arrival)\n",
+            ),
+        ),
+    ),
+    Mutant(
+        "hold expiry against confirm",
+        "a hold ends once: by confirm or by expiry, as the log has it",
+        (
+            Patch(
+                _UNTIL_3,
+                _EXPIRE,
+                """        found is None
+        or found.status not in SEATED
+        or found.hold_number != body.hold_number
+    ):
+        return accepted()
+    deadline_ms = found.hold_deadline_ms or 0
+    if context.now_ms < deadline_ms:
+""",
+            ),
+            Patch(
+                _SETTLING,
+                "    if found.status is RegistrationStatus.CONFIRMED:\n        return _exp",
+                "    if False:\n        return _exp",
+            ),
+        ),
+        rare=True,
+    ),
+    Mutant(
+        "hold expires early",
+        "a hold stands until its deadline in log time",
+        (
+            Patch(
+                _UNTIL_3,
+                "    if context.now_ms < deadline_ms:\n",
+                "    if context.now_ms < deadline_ms - 60_000:\n",
+            ),
+        ),
+        seeds=60,
+        rare=True,
+    ),
+    Mutant(
+        "oversold by one, refused by the ledger",
+        "no pool above its ceiling",
+        (
+            Patch(
+                _SEATING,
+                "        if has.capacity - has.taken < count:",
+                "        if has.capacity - has.taken < count - 1:",
+            ),
+        ),
+    ),
+    Mutant(
+        "oversold by one, and the ledger does not mind",
+        "no pool above its ceiling",
+        (
+            Patch(
+                _SEATING,
+                "        if has.capacity - has.taken < count:",
+                "        if has.capacity - has.taken < count - 1:",
+            ),
+            Patch(
+                _TABLES,
+                "            if row.capacity < 0 or not 0 <= row.taken <= ceiling:\n",
+                "            if row.capacity < 0:\n",
+            ),
+        ),
+    ),
+    Mutant(
+        "newcomers overtake the waitlist",
+        "who came first is served first",
+        (
+            Patch(
+                _SEATING,
+                "        return event.waiting.waits_for(need)\n    return any_waiting_fits(event)\n",
+                "        return False\n    return False\n",
+            ),
+            Patch(
+                _SEATING,
+                "    if not event.waiting.parties or not event.waiting.waits_for(need):\n"
+                "        return False\n",
+                "    if True:\n        return False\n",
+            ),
+        ),
+    ),
+    Mutant(
+        "the last in line is promoted first",
+        "who came first is served first",
+        (
+            Patch(
+                _SEATING,
+                "        (arrival, chosen), need = min(offered)\n",
+                "        (arrival, chosen), need = max(offered)\n",
+            ),
+            Patch(
+                _SEATING,
+                "    lines = {need: iter(line) for need, line in event.waiting.lines()}\n",
+                "    lines = {need: reversed(line) for need, line in event.waiting.lines()}\n",
+            ),
+        ),
+    ),
+    Mutant(
+        "a freed seat is offered to nobody",
+        "nobody waits for seats that are free",
+        (Patch(_DECIDER, "        FactKind.REGISTRATION_CANCELLED,\n", ""),),
+    ),
+    Mutant(
+        "what a seat that moves leaves free is offered to nobody",
+        "nobody waits for seats that are free",
+        (Patch(_DECIDER, "        FactKind.REGISTRATION_MOVED,\n", ""),),
+        features=("holders",),
+    ),
+    Mutant(
+        "who handed a registration on still decides",
+        "a link counts for its present holder alone",
+        (
+            Patch(
+                _COMMON,
+                "    if (context.by_registrant or proved is not None) and proved != holder:\n",
+                "    if context.by_registrant and proved is None:\n",
+            ),
+        ),
+        features=("holders",),
+    ),
+    Mutant(
+        "a full workshop closes the conference",
+        "people wait only for what is short",
+        (
+            Patch(
+                _SEATING,
+                "    if strict and any(_short(other, pools, free) for other in alike):\n",
+                "    if strict and alike:\n",
+            ),
+        ),
+        seeds=80,
+        features=("conference",),
+    ),
+    Mutant(
+        "a workshop outlives its ticket",
+        "add-ons belong to a ticket",
+        (
+            Patch(
+                _SINCE_4,
+                "        going = [seat, *addon_seats(found, seat.number)]\n",
+                "        going = [seat]\n",
+            ),
+        ),
+        seeds=80,
+        features=("conference",),
+    ),
+    Mutant(
+        "who gives a ticket away keeps the seat",
+        "a ticket that is passed on changes hands",
+        (
+            Patch(
+                _SINCE_4,
+                "replace(seat, active=False, passed_on=True) if seat.number in numbers else seat\n",
+                "replace(seat, passed_on=True) if seat.number in numbers else seat\n",
+            ),
+        ),
+        seeds=40,
+        features=("conference",),
+    ),
+    Mutant(
+        "a code is used by more people than it is for",
+        "a code counts for as many tickets as it says",
+        (Patch(_ADMISSION, "    if left < max(1, len(needing)):\n", "    if left < 0:\n"),),
+        seeds=40,
+        features=("conference",),
+    ),
+    Mutant(
+        "people confirm tickets that they have not paid",
+        "what is paid by bank transfer is held until then",
+        (
+            Patch(
+                _PAYMENTS,
+                "        spec.payment is not None\n        or found.payment",
+                "        False and found.payment",
+            ),
+        ),
+        seeds=40,
+        features=("conference",),
+    ),
+    Mutant(
+        "tickets are confirmed before they are paid",
+        "what is paid by bank transfer is held until then",
+        (
+            Patch(
+                _SEATING,
+                "    return None if is_paid else ttl_s",
+                "    return None if is_paid or True else ttl_s",
+            ),
+        ),
+        features=("conference",),
+    ),
+    Mutant(
+        "add-ons of people who were promoted are forgotten",
+        "nobody waits for seats that are free",
+        (
+            Patch(
+                _DECIDER,
+                "        if state.rules_version < TICKETING or len(promoted) == most:\n"
+                "            event.settled = False\n",
+                "        if True:\n            event.settled = True\n",
+            ),
+        ),
+        seeds=80,
+        features=("conference",),
+    ),
+    Mutant(
+        "money for a ticket that was passed on counts for its giver too",
+        "money is neither lost nor counted twice",
+        (
+            Patch(
+                _SETTLING,
+                "    own_minor = body.amount_minor - others_minor\n",
+                "    own_minor = body.amount_minor\n",
+            ),
+        ),
+        seeds=40,
+        features=("conference",),
+    ),
+    Mutant(
+        "an unpaid ticket that was passed on stays its giver's",
+        "a ticket that was passed on has one owner",
+        (Patch(_PASSING_ON, "splits_while=SEATED", "splits_while=ticketing.CONFIRMED_ONLY"),),
+        seeds=40,
+        features=("conference",),
+    ),
+    Mutant(
+        "the clock takes a seat that is almost paid",
+        "whoever paid keeps the seat",
+        (Patch(_SETTLING, "    if until_ms <= context.now_ms:\n", "    if until_ms >= 0:\n"),),
+        seeds=400,
+        rare=True,
+        features=("conference",),
+    ),
+    Mutant(
+        "invoice numbers go back",
+        "invoices have numbers without gaps, and never change",
+        (
+            Patch(
+                "veltrix.domain.state",
+                "= max(event.invoices, new.invoices[-1].number)\n",
+                "= new.invoices[-1].number\n",
+            ),
+        ),
+        features=("invoices",),
+    ),
+    Mutant(
+        "money that goes back is a sale",
+        "there are invoices only for what was sold",
+        (
+            Patch(
+                "veltrix.domain.invoicing",
+                "    if invoice is None or found.payment is UNSET:\n        return {}\n",
+                "    if found.payment is UNSET:\n        return {}\n"
+                "    if invoice is None:\n"
+                "        return {each.number: found.payment.paid_minor for each in lost[:1]}\n",
+            ),
+        ),
+        seeds=40,
+    ),
+)

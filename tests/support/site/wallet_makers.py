@@ -1,0 +1,118 @@
+"""Doubles of the servers that Apple and Google have for wallets, on this machine."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import ssl
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from pathlib import Path
+from typing import Any
+from urllib.parse import parse_qs
+
+from h2.config import H2Configuration
+from h2.connection import H2Connection
+from h2.events import DataReceived, RequestReceived, StreamEnded
+from joserfc import jwt
+from joserfc.jwk import RSAKey
+
+from tests.support.serving import served_app
+
+
+class Apple(asyncio.Protocol):
+    """Apple's push service for one connection: HTTP/2, and phones that `gone` names do not exist."""
+
+    def __init__(self, told: list[tuple[str, str, bytes]], gone: set[str]) -> None:
+        self._told, self._gone = told, gone
+        self._connection = H2Connection(H2Configuration(client_side=False))
+        self._asked: dict[int, list[Any]] = {}
+
+    def connection_made(self, transport: Any) -> None:
+        """Begin to speak HTTP/2."""
+        self._transport = transport
+        self._connection.initiate_connection()
+        transport.write(self._connection.data_to_send())
+
+    def data_received(self, data: bytes) -> None:
+        """Answer requests that are complete."""
+        for event in self._connection.receive_data(data):
+            if isinstance(event, RequestReceived):
+                headers = {name.decode(): value.decode() for name, value in event.headers}
+                self._asked[event.stream_id] = [headers, b""]
+            elif isinstance(event, DataReceived):
+                self._asked[event.stream_id][1] += event.data
+            elif isinstance(event, StreamEnded):
+                self._answer(event.stream_id, *self._asked.pop(event.stream_id))
+        self._transport.write(self._connection.data_to_send())
+
+    def _answer(self, stream: int, headers: dict[str, str], body: bytes) -> None:
+        phone = headers[":path"].removeprefix("/3/device/")
+        self._told.append((phone, headers["apns-topic"], body))
+        status, reason = ("410", b'{"reason": "Unregistered"}') if phone in self._gone else ("200", b"")
+        self._connection.send_headers(stream, [(":status", status)], end_stream=not reason)
+        if reason:
+            self._connection.send_data(stream, reason, end_stream=True)
+
+
+@asynccontextmanager
+async def apple(certificates: Path, key: Path, authority: Path, gone: set[str]) -> AsyncIterator[Any]:
+    """The push service's URL, and whom it was asked to tell. It takes only clients with a certificate."""
+    told: list[tuple[str, str, bytes]] = []
+    tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=str(authority))
+    tls.verify_mode = ssl.CERT_REQUIRED
+    tls.load_cert_chain(certificates, key)
+    tls.set_alpn_protocols(["h2"])
+    loop = asyncio.get_running_loop()
+    server = await loop.create_server(lambda: Apple(told, gone), "127.0.0.1", 0, ssl=tls)
+    try:
+        yield f"https://127.0.0.1:{server.sockets[0].getsockname()[1]}", told
+    finally:
+        server.close()
+
+
+class Google:
+    """Google's sign-in and its API for wallets, for the account with this key. `kept` are its objects."""
+
+    def __init__(self, key: bytes) -> None:
+        self._key = RSAKey.import_key(key)
+        self.kept: dict[str, dict[str, Any]] = {}
+        self.away = False
+
+    async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
+        """Answer a request."""
+        body = b""
+        while True:
+            message = await receive()
+            body += message.get("body", b"")
+            if not message.get("more_body"):
+                break
+        status, answer = self._answered(scope["method"], scope["path"], dict(scope["headers"]), body)
+        await send({"type": "http.response.start", "status": status, "headers": []})
+        await send({"type": "http.response.body", "body": json.dumps(answer).encode()})
+
+    def _answered(self, method: str, path: str, headers: Any, body: bytes) -> tuple[int, dict[str, Any]]:
+        if self.away:
+            return 503, {}
+        if path == "/token":
+            claims = jwt.decode(parse_qs(body.decode())["assertion"][0], self._key).claims
+            assert claims["scope"].endswith("wallet_object.issuer")
+            return 200, {"access_token": "let-me-in", "expires_in": 3600}
+        if headers.get(b"authorization") != b"Bearer let-me-in":
+            return 401, {}
+        sent = json.loads(body)
+        if method == "POST":
+            if sent["id"] in self.kept:
+                return 409, {}
+        elif path.rpartition("/")[2] not in self.kept:
+            return 404, {}
+        self.kept[sent["id"]] = sent
+        return 200, sent
+
+
+@asynccontextmanager
+async def google(key: bytes) -> AsyncIterator[tuple[str, Google]]:
+    """Its URL, and what it keeps."""
+    made = Google(key)
+    async with served_app(made) as url:
+        yield url, made
