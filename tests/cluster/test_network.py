@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.engines import unavailable
 from veltrix.lab.cluster.local import LocalCluster
 from veltrix.lab.cluster.network import (
     NAMESPACES,
@@ -21,8 +22,7 @@ from veltrix.lab.cluster.network import (
 from veltrix.lab.cluster.plan import Profile, make_plan
 from veltrix.lab.cluster.tools import Tools
 
-WHY_NOT = unavailable_reason()
-needs_hosts = pytest.mark.skipif(bool(WHY_NOT), reason=f"no test hosts: {WHY_NOT}")
+needs_hosts = pytest.mark.usefixtures("_hosts_are_possible")
 HEAR = """
 import socket
 ear = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
@@ -52,6 +52,12 @@ for _ in range(5):  # the first may be lost while addresses are looked up
     mouth.sendto(b"hello", (sys.argv[1], 7007))
     time.sleep(0.1)
 """
+
+
+@pytest.fixture
+def _hosts_are_possible():
+    if reason := unavailable_reason():
+        unavailable(f"test hosts: {reason}")
 
 
 @pytest.fixture(scope="module")

@@ -10,6 +10,7 @@ import pytest
 
 from tests.support.cluster.running import Cluster, open_event, sound
 from tests.support.e2e.running import key_of, person, until
+from tests.support.engines import unavailable
 from tests.support.paths import ROOT
 
 RELEASES = {
@@ -30,7 +31,7 @@ def released(tmp_path, request):
         ["git", "archive", "--format=zip", commit, "src"], cwd=ROOT, capture_output=True, check=False
     )
     if done.returncode:
-        pytest.skip(f"the upgrade from {commit} needs a checkout with history: git fetch --unshallow")
+        unavailable(f"the upgrade from {commit} needs a checkout with history: git fetch --unshallow")
     with zipfile.ZipFile(io.BytesIO(done.stdout)) as archive:
         archive.extractall(tmp_path / "released")
     return {"PYTHONPATH": str(tmp_path / "released" / "src")}

@@ -6,7 +6,6 @@ import json
 
 import pytest
 
-from tests.support.browser import needs_browser
 from tests.support.console.in_browser import a_site, look
 from tests.support.house import person
 from veltrix.texts import texts
@@ -28,7 +27,6 @@ WAIT = "new Promise((go) => { const look = () => (DONE ? go(1) : setTimeout(look
 TABS_MAX = 60
 
 
-@needs_browser
 @pytest.mark.alike
 @pytest.mark.parametrize(
     ("width", "dark", "language", "title", "name", "half"),
@@ -95,7 +93,6 @@ async def test_an_event_from_the_first_draft_to_a_cancelled_ticket(
         await look(tab)
 
 
-@needs_browser
 async def test_a_new_event_ends_when_somebody_said(tab):
     """Also if they typed the end before the start, and chose a kind of event afterwards."""
     async with a_site() as (_, url, link):
@@ -245,7 +242,6 @@ async def tab_to(tab, name):
     raise AssertionError(f"{name} cannot be reached")
 
 
-@needs_browser
 async def test_the_keyboard_is_enough(tab):
     """Sign in, find somebody, record a payment and a refund, and cancel: with Tab, Enter and Space."""
     t = texts("en", "console")
@@ -288,7 +284,6 @@ async def test_the_keyboard_is_enough(tab):
         assert tab.errors == []
 
 
-@needs_browser
 async def test_figures_follow_registrations(tab):
     """On the live view, which also says how fast tickets go, and on the overview."""
     async with a_site() as (house, url, link):

@@ -8,7 +8,7 @@ import pytest
 import zxingcpp
 from PIL import Image
 
-from tests.support.browser import browser, needs_browser
+from tests.support.browser import browser
 from tests.support.console.browsing import a_console
 from tests.support.console.door import a_phone
 from tests.support.console.door_page import registered, result_of, scan, seen
@@ -204,7 +204,6 @@ async def searched(tab, name):
     await seen(tab, f"document.querySelector('[data-part=found]').innerText.includes('{name}')")
 
 
-@needs_browser
 async def test_a_helper_takes_cash_with_one_tap(tab):
     """Also without a network. Whoever had only reserved a ticket comes in at once."""
     async with a_console() as (house, _, _b), served(house) as url:
@@ -241,7 +240,6 @@ async def test_a_helper_takes_cash_with_one_tap(tab):
         assert all(row["seats"][0]["checked_in_at"] for row in rows)
 
 
-@needs_browser
 async def test_a_guest_pays_for_a_whole_course_with_one_tap(tab):
     """Also without a network; and it can be taken back."""
     async with a_console() as (house, _, _b), served(house) as url:
@@ -281,7 +279,6 @@ async def test_a_guest_pays_for_a_whole_course_with_one_tap(tab):
                 assert found == ("confirmed", paid, 2500 - paid)
 
 
-@needs_browser
 async def test_paid_does_not_look_like_welcome(tab):
     """Somebody who is found by name and pays is not in yet. Cash is taken back later, after a question."""
     async with a_console() as (house, _, _b), served(house) as url:
@@ -310,7 +307,6 @@ async def test_paid_does_not_look_like_welcome(tab):
         assert await payment_of(house, registration) == ("confirmed", 0, 5000)
 
 
-@needs_browser
 async def test_a_helper_undoes_what_was_tapped_by_mistake(tab):
     """A sale, and cash that let somebody in: nobody is there, and no money was taken."""
     async with a_console() as (house, _, _b), served(house) as url:
@@ -348,7 +344,6 @@ async def test_a_helper_undoes_what_was_tapped_by_mistake(tab):
         assert sum(row["payment"]["paid_minor"] for row in rows) == 0
 
 
-@needs_browser
 async def test_nobody_is_sold_a_ticket_that_the_door_then_refuses(tab):
     """The list of the day has its tickets, and those of other days are not offered."""
     monday = {"key": "monday", "title": "Monday", "categories": ["std"]}
@@ -361,7 +356,6 @@ async def test_nobody_is_sold_a_ticket_that_the_door_then_refuses(tab):
         assert ("Standard" in offered, "VIP" in offered) == (True, False)
 
 
-@needs_browser
 async def test_a_ticket_of_another_event_names_nobody(tab):
     """Its number may be that of somebody else's ticket here."""
     async with a_console() as (house, _, _b), served(house) as url:
@@ -375,7 +369,6 @@ async def test_a_ticket_of_another_event_names_nobody(tab):
         assert ("Elsewhere" in said, "Ada" in said) == (True, False)
 
 
-@needs_browser
 async def test_a_helper_reads_for_how_many_tickets_a_sum_is(tab):
     """One ticket is scanned, and the money is for two."""
     async with a_console() as (house, _, _b), served(house) as url:
@@ -392,7 +385,6 @@ async def test_a_helper_reads_for_how_many_tickets_a_sum_is(tab):
         assert await tab.off_screen() == []
 
 
-@needs_browser
 async def test_the_longest_names_stay_on_the_screen(tab):
     """Of 320 px, in every state of the page; axe finds nothing wrong with them."""
     long, title = "W" * limits.NAME_MAX_CHARS, "W" * limits.TEXT_MAX_CHARS
@@ -430,7 +422,6 @@ async def test_the_longest_names_stay_on_the_screen(tab):
         await look(tab)
 
 
-@needs_browser
 async def test_practice_uses_up_no_ticket(tab):
     """Everything answers as it would in earnest, and nothing is sent, also after the page is loaded again."""
     async with a_console() as (house, _, _b), served(house) as url:
@@ -454,7 +445,6 @@ async def test_practice_uses_up_no_ticket(tab):
         assert (row["seats"][0]["checked_in_at"], row["payment"]["paid_minor"]) == (None, 0)
 
 
-@needs_browser
 async def test_people_with_the_same_name_are_told_apart(tab):
     """By parts of their addresses, which the phone does not keep."""
     async with a_console() as (house, _, _b), served(house) as url:
@@ -477,7 +467,6 @@ async def test_people_with_the_same_name_are_told_apart(tab):
         await seen(tab, f"{shown}.includes('Mia Schmidt')")
 
 
-@needs_browser
 async def test_an_answer_that_breaks_off_is_none(tab):
     """The phone then decides alone, as without a network."""
     async with a_console() as (house, _, _b), served(house) as url:
@@ -497,7 +486,6 @@ async def test_an_answer_that_breaks_off_is_none(tab):
         assert (kind, "Ada" in said) == ("yes", True)
 
 
-@needs_browser
 async def test_a_tap_allows_sound(tab):
     """iPhones play nothing before one, and stop after a call: then the next tap allows it again."""
     async with a_console() as (house, _, _b), served(house) as url:
@@ -517,7 +505,6 @@ async def test_a_tap_allows_sound(tab):
         await seen(tab, "window.heard.state === 'running'")
 
 
-@needs_browser
 async def test_the_camera_has_a_light_another_lens_and_an_end(tab):
     """The light is offered where there is one, and the chosen camera is used again."""
     video = "document.querySelector('video').srcObject"

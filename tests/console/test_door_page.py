@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 import pytest
 import segno
 
-from tests.support.browser import browser, needs_browser
+from tests.support.browser import browser
 from tests.support.console.browsing import a_console
 from tests.support.console.camera import film
 from tests.support.console.door import a_phone
@@ -86,7 +86,6 @@ async def lock_out(tab, house, url, event, link):
     tab.errors.clear()
 
 
-@needs_browser
 @pytest.mark.parametrize(("width", "dark", "language"), [(390, False, "en"), (1280, True, "de")])
 @pytest.mark.alike
 async def test_a_helper_checks_people_in_also_without_a_network(tab, width, dark, language):
@@ -136,7 +135,6 @@ async def test_a_helper_checks_people_in_also_without_a_network(tab, width, dark
         await lock_out(tab, house, url, event, made["id"])
 
 
-@needs_browser
 async def test_a_phone_alone_decides_as_the_server_does(tab):
     """For every kind of list and ticket, again and again, the phone would have said the same."""
     lists = [
@@ -179,7 +177,6 @@ NAMED = """(async () => {
 })()"""
 
 
-@needs_browser
 async def test_a_phone_shows_amounts_as_the_server_does(tab):
     """With the decimals of the server. Browsers know others for some currencies."""
     async with a_console() as (house, _, browser_), served(house) as url:
@@ -195,7 +192,6 @@ async def test_a_phone_shows_amounts_as_the_server_does(tab):
             assert re.sub(r"[^\d.,]", "", shown) == re.sub(r"[^\d.,]", "", amount(1234500, currency, "en"))
 
 
-@needs_browser
 async def test_a_phone_compares_names_as_the_server_does(tab):
     """With the same examples."""
     async with a_console() as (house, _, _), served(house) as url:
@@ -203,7 +199,6 @@ async def test_a_phone_compares_names_as_the_server_does(tab):
         assert await tab.run(NAMED.replace("EXAMPLES", json.dumps(EXAMPLES))) == [[], [], []]
 
 
-@needs_browser
 async def test_tickets_before_the_camera_are_checked_in(tmp_path):
     """Each is read from the phone's camera, with a network and then without one. In the end all are there."""
     async with a_console() as (house, _, _browser), served(house) as url:

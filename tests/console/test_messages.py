@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 
-from tests.support.browser import needs_browser
 from tests.support.console.browsing import a_console
 from tests.support.console.in_browser import a_site, look
 from tests.support.house import person
@@ -54,7 +53,6 @@ async def test_a_message_is_written_planned_and_changed():
         assert "No messages yet" in member.page.text
 
 
-@needs_browser
 async def test_the_preview_follows_the_text(tab):
     """What is typed appears beside it, as the chosen person gets it. No page has a mistake."""
     t = texts("en", "console")

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from tests.support.browser import browser, needs_browser
+from tests.support.browser import browser
 from tests.support.console.browsing import Browser, a_console
 from tests.support.house import quick
 from tests.support.serving import served
@@ -32,7 +32,6 @@ async def send(house, credential):
     return thief.page
 
 
-@needs_browser
 async def test_a_passkey_is_added_named_used_and_removed(tmp_path):
     """Its answer works once, and only as the browser gave it."""
     with browser(tmp_path) as tab:

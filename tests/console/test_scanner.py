@@ -12,7 +12,7 @@ import segno
 import zxingcpp
 from PIL import Image
 
-from tests.support.browser import browser, needs_browser
+from tests.support.browser import browser
 from tests.support.console.browsing import a_console
 from tests.support.console.camera import film
 from tests.support.console.photos import SIZE, drawn, photo
@@ -84,7 +84,6 @@ def png(picture):
     return made.getvalue()
 
 
-@needs_browser
 @pytest.mark.slow
 async def test_photos_are_read_as_well_as_by_zxing(tab):
     """Of many bad photos, our decoder reads as many as zxing-cpp, and none wrongly."""
@@ -108,7 +107,6 @@ async def test_photos_are_read_as_well_as_by_zxing(tab):
     assert none == [None, None]
 
 
-@needs_browser
 async def test_every_kind_of_code_is_read(tab):
     """All masks, levels and sizes up to version 15, all ways of writing text, and large photos."""
     made = [
@@ -136,7 +134,6 @@ async def test_every_kind_of_code_is_read(tab):
         assert await read_by_browser(tab, [*pictures, png(large)]) == [*texts, texts[0]]
 
 
-@needs_browser
 async def test_the_camera_tells_each_ticket_once(tmp_path):
     """Two tickets come into the picture again and again: each is one scan, and stopping ends the camera.
 
@@ -158,7 +155,6 @@ async def test_the_camera_tells_each_ticket_once(tmp_path):
     assert source is None
 
 
-@needs_browser
 @pytest.mark.parametrize(("host", "reason"), [("127.0.0.1", "missing"), ("door.test", "insecure")])
 async def test_without_a_camera_the_reason_is_known(tab, host, reason):
     """No camera and no HTTPS have their own words on the page."""
@@ -168,7 +164,6 @@ async def test_without_a_camera_the_reason_is_known(tab, host, reason):
     assert reason in texts("en", "console")["doors"]["no_camera"]
 
 
-@needs_browser
 async def test_a_refused_camera_is_explained(tmp_path):
     """Who said no when the browser asked reads where to change that."""
     async with a_console() as (house, *_), served(house) as url:

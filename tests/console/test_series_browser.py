@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.browser import needs_browser
 from tests.support.console.in_browser import a_site, look
 from tests.support.house import EVENT, strong_key
 from tests.support.payments.transfers import TERMS
@@ -22,7 +21,6 @@ async def seen(browser, url, name):
     await look(browser)
 
 
-@needs_browser
 @pytest.mark.alike
 @pytest.mark.parametrize("language", ["de", "en", "fr"])
 async def test_a_course_on_a_phone(tab, language):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 
-from tests.support.browser import browser, needs_browser
+from tests.support.browser import browser
 from tests.support.console.browsing import a_console
 from tests.support.console.in_browser import a_site, look
 from tests.support.organizers.images import image
@@ -142,7 +142,6 @@ async def test_a_new_event_is_continued_on_another_device():
         assert (await house.organizer.get("/v1/drafts")).json() == {"items": []}
 
 
-@needs_browser
 async def test_the_pages_in_a_browser(tmp_path):
     """Axe finds nothing on any page, also on a phone by night. The preview takes the colour at once, and a
     new event is saved while one types."""

@@ -10,6 +10,7 @@ import pytest
 from tests.support.docs import pages
 from tests.support.docs.server.commands import commands
 from tests.support.docs.server.machine import build_wheel, needs_root, run_as_root
+from tests.support.engines import unavailable
 from tests.support.paths import ROOT
 from tests.support.released.stored import RELEASES, Asked, unexplained
 
@@ -28,7 +29,7 @@ def released(folder):
     command = ["git", "archive", "--format=zip", RELEASE]
     done = subprocess.run(command, cwd=ROOT, capture_output=True, check=False)
     if done.returncode:
-        pytest.skip(f"the update from {RELEASE} needs a checkout with history: git fetch --unshallow")
+        unavailable(f"the update from {RELEASE} needs a checkout with history: git fetch --unshallow")
     with zipfile.ZipFile(io.BytesIO(done.stdout)) as archive:
         archive.extractall(folder)
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.browser import browser, needs_browser
+from tests.support.browser import browser
 from tests.support.e2e.running import Platform
 from veltrix.formats import LANGUAGES, amount
 from veltrix.texts import texts
@@ -21,7 +21,6 @@ FILL_IN = """for (const [id, value] of [["name", "Ada Lovelace"], ["email", "ada
   document.getElementById(id).value = value;"""
 
 
-@needs_browser
 @pytest.mark.alike
 @pytest.mark.parametrize("language", LANGUAGES)
 async def test_somebody_buys_a_ticket(shared_platform: Platform, tmp_path, language):

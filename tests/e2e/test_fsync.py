@@ -11,12 +11,14 @@ import pytest
 
 from tests.support.e2e.running import Platform, key_of, person
 from tests.support.e2e.syscalls import STRACE, unsynced_acknowledgements
+from tests.support.engines import unavailable
 from tests.support.paths import SUPPORT
 
-pytestmark = pytest.mark.skipif(
-    shutil.which("strace") is None,
-    reason="strace is not installed: fsync before acknowledgement is NOT TESTED",
-)
+
+@pytest.fixture(autouse=True)
+def _strace():
+    if shutil.which("strace") is None:
+        unavailable("fsync before acknowledgement: strace is not installed")
 
 
 async def _appends(directory: Path, synchronous: str) -> tuple[int, int]:

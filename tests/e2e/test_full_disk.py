@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.e2e.running import Platform
+from tests.support.engines import unavailable
 
 SIZE_MIB = 24
 
@@ -32,7 +33,7 @@ def small(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Path]:
     for command in commands:
         done = subprocess.run(command, capture_output=True, text=True, check=False)
         if done.returncode:
-            pytest.skip(f"needs the right to mount file systems: {done.stderr.strip()}")
+            unavailable(f"a full disk needs the right to mount file systems: {done.stderr.strip()}")
     try:
         yield mounted
     finally:

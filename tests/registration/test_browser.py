@@ -7,7 +7,7 @@ import re
 from typing import Any
 from urllib.parse import parse_qsl
 
-from tests.support.browser import Browser, browser, needs_browser
+from tests.support.browser import Browser, browser
 from tests.support.house import House, a_house, person
 from tests.support.invoices.business import TAXED, a_business
 from tests.support.serving import served
@@ -76,7 +76,6 @@ async def pages_of(house: House) -> list[str]:
     ]  # fmt: skip
 
 
-@needs_browser
 async def test_axe_finds_nothing(tmp_path, full):
     """On no page, wide or narrow, by day or by night. Without --full each is looked at in one way."""
     async with a_house() as house:
@@ -98,7 +97,6 @@ TYPED = """JSON.stringify(Object.fromEntries([...new FormData(document.getElemen
   .filter(([name]) => name !== "terms")))"""
 
 
-@needs_browser
 async def test_nothing_typed_is_lost(tmp_path):
     """Tickets come and go without the server, answers are copied with one tap, and a reload changes nothing.
     Two tickets about which nothing is asked fit on one screen of a phone."""
@@ -140,7 +138,6 @@ def lengthened(value: Any, name: str = "") -> Any:
     return "W" * longest[name] if name in longest else value
 
 
-@needs_browser
 async def test_nothing_lies_off_the_screen(tmp_path):
     """From 320 px on, with the longest texts that the limits allow, and in parts that open later."""
     long = "W" * limits.NAME_MAX_CHARS
@@ -173,7 +170,6 @@ async def test_nothing_lies_off_the_screen(tmp_path):
                     assert (await tab.run("location.pathname")) == path.partition("?")[0]
 
 
-@needs_browser
 async def test_the_total_is_the_server_s_in_every_currency(tmp_path):
     """Browsers know other numbers of decimals for some."""
     shown = "document.getElementById('total').textContent"
@@ -195,7 +191,6 @@ async def filled_in(tab: Browser, url: str) -> tuple[dict[str, str], str]:
     return dict(parse_qsl(found["sent"], keep_blank_values=True)), found["total"]
 
 
-@needs_browser
 async def test_the_script_sends_what_the_form_sends(tmp_path):
     """Both are the same request: sent by the script and then by the form, it registers once. The total that
     the script shows is the server's."""
@@ -220,7 +215,6 @@ async def test_the_script_sends_what_the_form_sends(tmp_path):
         assert (row["payment"]["method"], row["payment"]["total_minor"]) == ("at_door", 17500)
 
 
-@needs_browser
 async def test_only_an_invoice_over_a_large_sum_needs_the_address(tmp_path):
     """The form asks for it as soon as the server would refuse the order."""
     vip = TAXED["categories"][0] | {"key": "vip", "price": {"amount_minor": 25001, "currency": "EUR"}}

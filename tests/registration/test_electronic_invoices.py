@@ -6,14 +6,13 @@ from pathlib import Path
 from random import Random
 from xml.etree import ElementTree
 
+import facturx
 import pytest
+import saxonche
 
 from tests.support.invoices.random_invoices import any_invoice
 from veltrix.domain.registration import InvoiceLine
 from veltrix.registration.invoices.sheet import electronic_of
-
-facturx = pytest.importorskip("facturx", reason="its package is not installed")
-saxonche = pytest.importorskip("saxonche", reason="its package is not installed")
 
 PROFILE = Path(facturx.__file__).parent / "xsd_and_schematron" / "facturx-en16931"
 

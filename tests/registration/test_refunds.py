@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from tests.support.browser import browser, needs_browser
+from tests.support.browser import browser
 from tests.support.house import a_house, person, strong_key
 from tests.support.payments.refund_files import Office
 from tests.support.payments.refunds import STEPS, failed, give_back, gone_back, paid
@@ -91,7 +91,6 @@ async def test_the_total_says_what_is_kept_of_a_ticket():
         ]
 
 
-@needs_browser
 async def test_amounts_stay_on_one_line(tmp_path):
     """Also beside long words on a narrow phone."""
     async with a_shop(**STEPS) as (house, provider, event), served(house) as url:

@@ -7,7 +7,7 @@ import json
 import re
 import time
 
-from tests.support.browser import browser, needs_browser
+from tests.support.browser import browser
 from tests.support.house import a_house, person, quick, strong_key, until
 from tests.support.serving import served
 from veltrix.domain import limits
@@ -157,7 +157,6 @@ async def shown(tab, script, text):
     return found
 
 
-@needs_browser
 async def test_people_in_line_see_their_place_and_are_offered_what_is_free_again(tmp_path):
     """The place and whether tickets will be left, also on a small phone, and after a reload. Who got none is
     told when there is one. The button never leads to the waitlist by surprise."""

@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager, suppress
 
 import uvicorn
 
-from tests.support.browser import OPTIONS, PROGRAM, needs_browser
+from tests.support.browser import OPTIONS, chromium
 from tests.support.engines import free_port, running
 from tests.support.house import a_house, quick
 
@@ -104,7 +104,7 @@ async def visited(site, path, directory):
     server = uvicorn.Server(config)
     serving = asyncio.create_task(server.serve())
     command = [
-        str(PROGRAM),
+        chromium(),
         *OPTIONS,
         f"--user-data-dir={directory / 'browser'}",
         "--remote-debugging-port=0",
@@ -118,7 +118,6 @@ async def visited(site, path, directory):
             await serving
 
 
-@needs_browser
 async def test_a_decision_is_shown_without_a_stream(tmp_path):
     """Who stands in line is led to the registration though no stream is to be had, and registers once."""
     async with a_house() as house:
@@ -136,7 +135,6 @@ async def test_a_decision_is_shown_without_a_stream(tmp_path):
         assert len(rows) == 1
 
 
-@needs_browser
 async def test_a_form_sent_again_after_going_back_counts_once(tmp_path):
     """The back button brings back the form that was sent; sent again, it leads to the same registration."""
     async with a_house() as house:
@@ -150,7 +148,6 @@ async def test_a_form_sent_again_after_going_back_counts_once(tmp_path):
         assert len(rows) == 1
 
 
-@needs_browser
 async def test_seats_left_are_watched_after_a_refusal(tmp_path):
     """A page whose stream was refused shows what is left all the same, some seconds later."""
     async with a_house() as house:
@@ -162,7 +159,6 @@ async def test_seats_left_are_watched_after_a_refusal(tmp_path):
             await site.sees("GET /told 2%20left")
 
 
-@needs_browser
 async def test_a_registration_is_watched_after_a_refusal(tmp_path):
     """A registration's page whose stream was refused is shown anew all the same when it changes."""
     async with a_house() as house:

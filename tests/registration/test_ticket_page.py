@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from tests.support.browser import browser, needs_browser
+from tests.support.browser import browser
 from tests.support.house import a_house, person, quick
 from tests.support.serving import served
 
@@ -100,7 +100,6 @@ async def test_a_phone_is_offered_its_own_wallet():
             assert found == f"/r/{two}/tickets?lang=en"
 
 
-@needs_browser
 async def test_tickets_open_without_a_network(tmp_path):
     """Also if only the registration was opened before, days ago. They go when the link ends."""
     async with a_house() as house, served(house) as url:
@@ -124,7 +123,6 @@ async def test_tickets_open_without_a_network(tmp_path):
             await seen(tab, FORGOTTEN)
 
 
-@needs_browser
 async def test_a_group_turns_from_ticket_to_ticket(tmp_path):
     """By arrows and keys, and by itself when somebody is in."""
     async with a_house() as house, served(house) as url:
@@ -182,7 +180,6 @@ async def test_a_ticket_has_its_own_day():
         assert (day, words.startswith("Monday, 9 June 2031, 09:00 –")) == ("", True)
 
 
-@needs_browser
 async def test_today_is_the_day_of_the_reader_too(tmp_path):
     """Where it is another day than at the event, the ticket has its date. The longest title leaves the code
     on the smallest screen, which is 568 px high."""

@@ -7,7 +7,7 @@ import pytest
 
 from tests.payment_doubles.double import Fault
 from tests.payment_doubles.stripe import KEY, StripeDouble
-from tests.support.browser import browser, needs_browser
+from tests.support.browser import browser
 from tests.support.house import a_house
 from tests.support.organizers.websites import a_website
 from tests.support.serving import served
@@ -47,7 +47,6 @@ def in_frame(tab, script, tries=3):
     return answer["result"].get("value")
 
 
-@needs_browser
 @pytest.mark.alike
 @pytest.mark.parametrize("language", LANGUAGES)
 async def test_a_form_on_another_website_leads_to_the_provider(tmp_path, language):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import icalendar
 import pytest
 
-from tests.support.browser import browser, needs_browser
+from tests.support.browser import browser
 from tests.support.house import a_house, person, quick
 from tests.support.organizers.websites import a_website
 from tests.support.serving import served
@@ -112,7 +112,6 @@ LINK = """new Promise((resolve) => {
 """The link that stands where the form was."""
 
 
-@needs_browser
 async def test_one_line_embeds_the_form_on_listed_websites_only(tmp_path):
     """The frame is as tall as the form. On another website the browser shows nothing."""
     async with a_house() as house, served(house) as url:
@@ -133,7 +132,6 @@ async def test_one_line_embeds_the_form_on_listed_websites_only(tmp_path):
                 assert "frame-ancestors" in tab.errors[0]
 
 
-@needs_browser
 async def test_who_registers_in_a_frame_gets_the_page_in_a_new_tab(tmp_path):
     """The form is replaced by a link to it, and axe finds nothing wrong with what frames show."""
     async with a_house() as house, served(house) as url:

@@ -17,13 +17,9 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
-import pytest
-
 from tests.support.engines import directory_for, unavailable
 from veltrix.lab.cluster.tools import CHECKOUT
 
-PROGRAM = next(filter(None, map(shutil.which, ("chromium", "chromium-browser", "google-chrome"))), None)
-needs_browser = pytest.mark.skipif(PROGRAM is None, reason="NOT TESTED: no Chromium for the pages' scripts")
 OPTIONS = (
     "--headless=new",
     "--no-sandbox",
@@ -324,11 +320,18 @@ class Browser:
         return message
 
 
+def chromium() -> str:
+    """The browser's path. Without a browser the test is skipped, or fails where engines are required."""
+    program = next(filter(None, map(shutil.which, ("chromium", "chromium-browser", "google-chrome"))), None)
+    return program or unavailable("the pages in a browser: Chromium is not installed")
+
+
 @contextmanager
 def _started(directory: Path, *options: str) -> Iterator[Running]:
+    program = chromium()
     theirs, send = os.pipe()
     receive, ours = os.pipe()
-    start = [sys.executable, "-c", _START, str(theirs), str(ours), str(PROGRAM), *OPTIONS]
+    start = [sys.executable, "-c", _START, str(theirs), str(ours), program, *OPTIONS]
     command = [
         *start,
         *options,

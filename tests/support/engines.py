@@ -1,12 +1,14 @@
 """What tests need to run real engines. Those that all tests share are in shared_engines.py.
 
-Where an engine cannot be had, the tests that need it are skipped, and one loud line at the end names it. With
-VELTRIX_REQUIRE_ENGINES=1 they fail instead. `make engines` gets the engines.
+If an engine, a browser or another tool is missing, the tests that need it are skipped, and a line at the end
+names it. With VELTRIX_REQUIRE_ENGINES=1, as in CI, they fail instead. `make engines` installs the engines.
 """
 
 from __future__ import annotations
 
+import atexit
 import os
+import random
 import shutil
 import signal
 import socket
@@ -30,11 +32,14 @@ from veltrix.lab.cluster.tools import Account, EngineMissing, Tools
 if "VELTRIX_REQUIRE_ENGINES" in os.environ:
     os.environ["TESTS_REQUIRE_ENGINES"] = os.environ.pop("VELTRIX_REQUIRE_ENGINES")
 REQUIRED = os.environ.get("TESTS_REQUIRE_ENGINES", "") not in ("", "0")
-START_S = 60.0
+START_S = 90.0
+PORTS = range(10_000, 20_000)
+"""Below the ports of local clusters, and those that the system gives to outgoing connections."""
 SCRATCH_BYTES = 4 << 30
 
 _NOT_TESTED = "NOT TESTED: "
 _missing: set[str] = set()
+_reserved_ports: list[socket.socket] = []
 
 
 class PostgresServer(NamedTuple):
@@ -52,24 +57,49 @@ class Running:
     process: subprocess.Popen[bytes]
     log: Path
 
-    def wait_until(self, ready: Callable[[], bool], what: str) -> None:
-        """Until it answers; fails with the end of its log when it does not."""
+    def start_failure(self, ready: Callable[[], bool]) -> str | None:
+        """Wait until the process is ready. If it ends or takes too long, say so with the end of its log."""
         deadline_s = time.monotonic() + START_S
         while not ready():
-            ended = self.process.poll()
-            if ended is not None or time.monotonic() > deadline_s:
+            exit_code = self.process.poll()
+            if exit_code is not None or time.monotonic() > deadline_s:
                 tail = "\n".join(self.log.read_text(errors="replace").splitlines()[-15:])
-                state = "runs" if ended is None else f"ended with {ended}"
-                pytest.fail(f"{what} does not answer; it {state}:\n{tail}", pytrace=False)
+                state = (
+                    f"is not ready after {START_S:.0f} s" if exit_code is None else f"exited with {exit_code}"
+                )
+                return f"{state}:\n{tail}"
             time.sleep(0.05)
+        return None
+
+    def wait_until(self, ready: Callable[[], bool], what: str) -> None:
+        """Wait until the process is ready, or fail the test."""
+        if failure := self.start_failure(ready):
+            pytest.fail(f"{what} {failure}", pytrace=False)
 
 
 def free_port() -> int:
-    """A port that nothing listens on."""
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        port: int = probe.getsockname()[1]
-        return port
+    """A TCP port that stays free until this process uses it, however late that is.
+
+    A UDP socket with the same number reserves the port against the other test processes.
+    """
+    for port in random.SystemRandom().sample(PORTS, 100):
+        reservation = socket.socket(type=socket.SOCK_DGRAM)
+        try:
+            reservation.bind(("127.0.0.1", port))
+            with socket.socket() as probe:
+                probe.bind(("127.0.0.1", port))
+        except OSError:
+            reservation.close()
+        else:
+            _reserved_ports.append(reservation)
+            return port
+    raise OSError(f"no free port in {PORTS}")
+
+
+@atexit.register
+def _release_ports() -> None:
+    for reservation in _reserved_ports:
+        reservation.close()
 
 
 @contextmanager

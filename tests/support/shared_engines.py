@@ -1,9 +1,9 @@
 """Engines that the tests of a run share: a Kafka broker and an etcd member for all processes that test, and a
 PostgreSQL server for each of them, because tests change its settings and make its commits wait.
 
-The main process starts them in a thread, each when it is first asked for by a line in a pipe. The answer is a
-file, written as soon as the engine's process runs; a test that needs the engine waits until it is ready. What
-the collected tests need is asked for at once, so that it starts while other tests run.
+The main process starts each engine when a test process first asks for it by a line in a pipe, and answers
+with a file once the engine is ready. A start that fails is retried, and reported at the end of the run. The
+engines that the collected tests need are requested at once, so that they start while other tests run.
 """
 
 from __future__ import annotations
@@ -19,13 +19,13 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import pytest
 
 from tests.support.engines import (
-    START_S,
     PostgresServer,
+    Running,
     answers_http,
     directory_for,
     free_port,
@@ -39,10 +39,13 @@ from veltrix.lab.cluster.tools import EngineMissing, Tools, unprivileged
 HOST = "127.0.0.1"
 POSTGRES = f"postgres-{os.environ.get('PYTEST_XDIST_WORKER', 'main')}"
 FIXTURES = {"kafka_broker": "kafka", "postgres_server": POSTGRES, "etcd_server": "etcd"}
+ATTEMPTS = 3
 _END = "end"
 
+failed_starts: list[str] = []
 
-def _kafka(tools: Tools, directory: Path, stack: ExitStack) -> int:
+
+def _kafka(tools: Tools, directory: Path, stack: ExitStack) -> tuple[Running, int]:
     node = kafka.KafkaNode(1, HOST, free_port(), free_port(), directory)
     configuration = kafka.write_properties(node, [node])
     with configuration.open("a", encoding="utf-8") as more:  # so that a test can restrict its clients
@@ -50,11 +53,10 @@ def _kafka(tools: Tools, directory: Path, stack: ExitStack) -> int:
         more.write("allow.everyone.if.no.acl.found=true\n")
     make = kafka.format_command(tools, configuration, "VeltrixTestsAAAAAAAAAA")
     start = kafka.start_command(tools, configuration, heap_mib=256)
-    stack.enter_context(running(_made_first(directory, make, start), directory / "log"))
-    return node.port
+    return stack.enter_context(running(_made_first(directory, make, start), directory / "log")), node.port
 
 
-def _postgres(tools: Tools, directory: Path, stack: ExitStack) -> int:
+def _postgres(tools: Tools, directory: Path, stack: ExitStack) -> tuple[Running, int]:
     node = postgres.PostgresNode("postgres", HOST, free_port(), directory)
     account = unprivileged()
     account.own(directory)
@@ -63,22 +65,13 @@ def _postgres(tools: Tools, directory: Path, stack: ExitStack) -> int:
     unsafe = {"fsync": "off", "synchronous_commit": "off", "full_page_writes": "off"}
     start = postgres.start_command(tools, node, unsafe)
     command = _made_first(directory, make, start)
-    stack.enter_context(running(command, directory / "log", signal.SIGQUIT, account))
-    return node.port
+    return stack.enter_context(running(command, directory / "log", signal.SIGQUIT, account)), node.port
 
 
-def _etcd(tools: Tools, directory: Path, stack: ExitStack) -> int:
+def _etcd(tools: Tools, directory: Path, stack: ExitStack) -> tuple[Running, int]:
     member = etcd.EtcdMember("etcd", HOST, free_port(), free_port(), directory)
     start = etcd.start_command(tools, member, [member], "veltrix-tests")
-    stack.enter_context(running(start, directory / "log"))
-    return member.port
-
-
-STARTERS: dict[str, Callable[[Tools, Path, ExitStack], int]] = {
-    "kafka": _kafka,
-    "postgres": _postgres,
-    "etcd": _etcd,
-}
+    return stack.enter_context(running(start, directory / "log")), member.port
 
 
 def _made_first(directory: Path, make: Sequence[str], start: Sequence[str]) -> list[str]:
@@ -98,32 +91,30 @@ class Engines:
         with (self.directory / "asked").open("w") as pipe:
             pipe.write(f"{name}\n")
 
-    def wait(self, name: str, ready: Callable[[int], bool]) -> int:
-        """The port of an engine, once it is ready."""
+    def port(self, name: str) -> int:
+        """Wait until an engine is ready. The host answers in any case, at the latest when it gives up."""
         self.ask(name)
-        answer, deadline_s = self.directory / f"{name}.json", time.monotonic() + START_S
-        while time.monotonic() < deadline_s:
-            told: dict[str, Any] = json.loads(answer.read_text()) if answer.exists() else {}
-            if "missing" in told:
-                unavailable(told["missing"])
-            if "port" in told and ready(told["port"]):
-                return int(told["port"])
-            time.sleep(0.02)  # another process's readiness sends no signal
-        log = self.directory / name / "log"
-        tail = log.read_text(errors="replace").splitlines()[-15:] if log.exists() else ["It was not started."]
-        return pytest.fail("\n".join([f"{name} is not ready after {START_S} s:", *tail]), pytrace=False)
+        file = self.directory / f"{name}.json"
+        while not file.exists():
+            time.sleep(0.02)
+        answer = json.loads(file.read_text())
+        if "missing" in answer:
+            unavailable(answer["missing"])
+        if "failure" in answer:
+            pytest.fail(f"{name} {answer['failure']}", pytrace=False)
+        return int(answer["port"])
 
     def kafka(self) -> str:
         """The broker, as "host:port"."""
-        return f"{HOST}:{self.wait('kafka', _kafka_ready)}"
+        return f"{HOST}:{self.port('kafka')}"
 
     def postgres(self) -> PostgresServer:
         """This process's server."""
-        return PostgresServer(HOST, self.wait(POSTGRES, _postgres_ready), postgres.SUPERUSER)
+        return PostgresServer(HOST, self.port(POSTGRES), postgres.SUPERUSER)
 
     def etcd(self) -> str:
         """The member, as "host:port"."""
-        return f"{HOST}:{self.wait('etcd', lambda port: answers_http(f'http://{HOST}:{port}/health'))}"
+        return f"{HOST}:{self.port('etcd')}"
 
 
 def _kafka_ready(port: int) -> bool:
@@ -143,15 +134,32 @@ def _postgres_ready(port: int) -> bool:
     return subprocess.run([*probe, "-U", "postgres", "-d", "postgres"], check=False).returncode == 0
 
 
+def _etcd_ready(port: int) -> bool:
+    return answers_http(f"http://{HOST}:{port}/health")
+
+
+class Engine(NamedTuple):
+    """`start` runs the engine in a directory until the stack is closed, and returns its process and port."""
+
+    start: Callable[[Tools, Path, ExitStack], tuple[Running, int]]
+    ready: Callable[[int], bool]
+
+
+ENGINES = {
+    "kafka": Engine(_kafka, _kafka_ready),
+    "postgres": Engine(_postgres, _postgres_ready),
+    "etcd": Engine(_etcd, _etcd_ready),
+}
+
+
 @contextmanager
 def hosting() -> Iterator[Engines]:
     """Starts what is asked for within the block, and ends it all with the block."""
     with directory_for("engines") as directory:
         os.mkfifo(directory / "asked")
         # Open for writing too, so that it does not end when a test process closes it.
-        asked = os.open(directory / "asked", os.O_RDWR)
-        # An engine ends with the thread that started it (see `running`), so one thread starts them all.
-        thread = threading.Thread(target=_host, args=(directory, asked), name="engines", daemon=True)
+        requests = os.open(directory / "asked", os.O_RDWR)
+        thread = threading.Thread(target=_host, args=(directory, requests), name="engines", daemon=True)
         thread.start()
         engines = Engines(directory)
         try:
@@ -161,29 +169,47 @@ def hosting() -> Iterator[Engines]:
             thread.join()
 
 
-def _host(directory: Path, asked: int) -> None:
-    started = set()
-    with os.fdopen(asked) as lines, ExitStack() as stack:
+def _host(directory: Path, requests: int) -> None:
+    # An engine ends with the thread that started it (see `running`), so each has a thread until the end.
+    threads: dict[str, threading.Thread] = {}
+    finished = threading.Event()
+    with os.fdopen(requests) as lines:
         while (name := lines.readline().strip()) != _END:
-            if name not in started:
-                started.add(name)
-                _start(name, directory, stack)
+            if name not in threads:
+                threads[name] = threading.Thread(target=_run, args=(name, directory, finished), daemon=True)
+                threads[name].start()
+    finished.set()
+    for thread in threads.values():
+        thread.join()
 
 
-def _start(name: str, directory: Path, stack: ExitStack) -> None:
-    own = directory / name
-    own.mkdir()
-    answer: dict[str, Any]
-    try:
-        answer = {"port": STARTERS[name.partition("-")[0]](Tools.here(), own, stack)}
-    except EngineMissing as missing:
-        answer = {"missing": str(missing)}
-    except Exception as error:
-        (own / "log").write_text(repr(error))
-        return
-    unfinished = directory / f"{name}.unfinished"
-    unfinished.write_text(json.dumps(answer))
-    unfinished.rename(directory / f"{name}.json")
+def _run(name: str, directory: Path, finished: threading.Event) -> None:
+    with ExitStack() as stack:
+        answer: dict[str, Any]
+        try:
+            answer = _start(name, directory, stack, finished)
+        except EngineMissing as missing:
+            answer = {"missing": str(missing)}
+        except Exception as error:
+            answer = {"failure": f"cannot be started: {error!r}"}
+        unfinished = directory / f"{name}.unfinished"
+        unfinished.write_text(json.dumps(answer))
+        unfinished.rename(directory / f"{name}.json")
+        finished.wait()
+
+
+def _start(name: str, directory: Path, stack: ExitStack, finished: threading.Event) -> dict[str, Any]:
+    engine = ENGINES[name.partition("-")[0]]
+    for attempt in range(1, ATTEMPTS + 1):
+        data = directory / f"{name}-{attempt}"
+        data.mkdir()
+        process, port = engine.start(Tools.here(), data, stack)
+        failure = process.start_failure(lambda port=port: finished.is_set() or engine.ready(port))
+        if failure is None:
+            return {"port": port}
+        stack.close()
+        failed_starts.append(f"{name}, attempt {attempt} of {ATTEMPTS}, {failure}")
+    return {"failure": failure}
 
 
 _KEY = pytest.StashKey[Engines]()
@@ -208,15 +234,21 @@ def pytest_unconfigure(config: pytest.Config) -> None:
     config.stash[_STACK].close()
 
 
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
+    """Reports every start that failed, also if a retry succeeded."""
+    for report in failed_starts:
+        terminalreporter.write_line(f"!!! FAILED START: {report}", yellow=True)
+
+
 def pytest_collection_finish(session: pytest.Session) -> None:
     """Asks for the engines that the collected tests need."""
     if session.config.option.collectonly:
         return
-    for name in sorted({name for item in session.items for name in _needed(item)}):
+    for name in sorted({name for item in session.items for name in engines_of(item)}):
         session.config.stash[_KEY].ask(name)
 
 
-def _needed(item: pytest.Item) -> Iterator[str]:
+def engines_of(item: pytest.Item) -> Iterator[str]:
     """The engines that a test names, by itself or by an adapter that is its parameter."""
     names = set(getattr(item, "fixturenames", ()))
     parameters = getattr(getattr(item, "callspec", None), "params", {})
