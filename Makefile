@@ -6,7 +6,7 @@ SHELL := /bin/sh
 .NOTPARALLEL:
 .PHONY: help setup engines clients release-tools tools package release demo run test check bench bench-cluster bench-notify bench-simulate rehearse simulate mutants released pictures provisioning format lock clean \
 	lint lint-format lint-code lint-types lint-imports \
-	test-full test-rules test-unit test-conformance test-api test-clients test-cluster test-monitoring test-e2e
+	test-fast test-system test-full test-rules test-unit test-conformance test-api test-clients test-cluster test-monitoring test-e2e
 
 BIN := .venv/bin
 RUNTIME := .venv/.installed-runtime
@@ -19,10 +19,7 @@ TYPED := $(wildcard src benchmarks)
 ALONGSIDE = -n $(or $(JOBS),3) --dist loadfile --no-loadscope-reorder
 # Tests start hundreds of Python processes. Without bytecode, each would compile everything anew.
 PYTEST := PYTHONDONTWRITEBYTECODE= $(BIN)/pytest
-# A new checkout has no bytecode. One process compiles all tests beside the linters, which need one core; later three
-# would compile the same.
-COMPILING = $(if $(wildcard tests/__pycache__),,$(PYTEST) tests --collect-only -qq >/dev/null 2>&1 &)
-suite = $(if $(wildcard $(1)),$(PYTEST) $(1),@echo "$(1) does not exist yet")
+SYSTEM_TESTS = $(PYTEST) tests/system $(ALONGSIDE) --durations=10 -m "not slow"
 
 # After the checkout was moved or its Python removed, the stamps below are no longer valid.
 ifneq ($(shell .venv/bin/python -c 'print("runs")' 2>/dev/null) $(shell cat .venv/.home 2>/dev/null),runs $(shell pwd -P))
@@ -88,37 +85,45 @@ lint-types: $(DEV)
 lint-imports: $(DEV)
 	$(BIN)/lint-imports --no-logo
 
-test: $(DEV) ## check, then all tests but slow ones in three processes, parts of long searches (JOBS=1: one process)
+# A new machine installs the tools of the system suite while the fast suite runs.
+test: $(DEV) ## both suites, as in continuous integration (JOBS=1: in one process instead of three)
 	@$(MAKE) --no-print-directory tools SOME=--quick & tools=$$!; \
-		$(COMPILING) $(MAKE) --no-print-directory lint; found=$$?; wait $$tools || found=$$?; wait; exit $$found
-	$(PYTEST) tests $(ALONGSIDE) --durations=10 -m "not slow"
+		$(MAKE) --no-print-directory test-fast; status=$$?; wait $$tools || status=$$?; exit $$status
+	$(SYSTEM_TESTS)
+
+test-fast: lint ## lint, types and all tests that need no browser, engine or other process
+	$(PYTEST) tests/fast $(ALONGSIDE) --durations=10 -m "not slow"
+
+test-system: $(DEV) ## the tests that need a browser, an engine or another process; installs the engines
+	@$(MAKE) --no-print-directory tools SOME=--quick
+	$(SYSTEM_TESTS)
 
 test-full: tools ## all tests, slow ones too, with every planted bug and fault and more examples (about an hour)
 	$(PYTEST) tests $(ALONGSIDE) --durations=10 --full
 
 test-rules: $(DEV) ## only the project rules
-	$(PYTEST) tests/project
+	$(PYTEST) tests/fast/project
 
-test-unit: $(DEV) ## unit and property tests (HYPOTHESIS_PROFILE=thorough: more examples)
-	$(PYTEST) tests $(ALONGSIDE) --ignore=tests/conformance --ignore=tests/api --ignore=tests/clients --ignore=tests/cluster --ignore=tests/e2e
+test-unit: $(DEV) ## the fast suite without lint (HYPOTHESIS_PROFILE=thorough: more examples)
+	$(PYTEST) tests/fast $(ALONGSIDE) -m "not slow"
 
 test-conformance: engines ## one suite for each port, run on every adapter
-	$(call suite,tests/conformance)
+	$(PYTEST) tests/fast/conformance tests/system/conformance
 
 test-api: $(DEV) ## the HTTP API against its OpenAPI description
-	$(call suite,tests/api)
+	$(PYTEST) tests/fast/api
 
 test-clients: clients ## clients generated from the API's description
-	$(call suite,tests/clients)
+	$(PYTEST) tests/system/clients
 
 test-cluster: engines ## a cluster of real engines on this machine
-	$(call suite,tests/cluster)
+	$(PYTEST) tests/system/cluster
 
 test-monitoring: engines ## every dashboard query on a cluster of three of each (PROFILE=small: one of each)
-	$(PYTEST) tests/cluster/test_monitoring.py --cluster-profile $(or $(PROFILE),ha)
+	$(PYTEST) tests/system/cluster/test_monitoring.py --cluster-profile $(or $(PROFILE),ha)
 
 test-e2e: $(DEV) ## real processes that are killed
-	$(call suite,tests/e2e)
+	$(PYTEST) tests/system/e2e
 
 bench: $(DEV) ## all benchmarks in one table
 	@$(BIN)/python -m benchmarks

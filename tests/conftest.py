@@ -42,23 +42,20 @@ TESTS = Path(__file__).parent
 
 said: list[str] = []
 """What tests had to say beside that they passed (`record_property`), for the last lines of the output."""
-seconds_by_suite: dict[str, float] = defaultdict(float)
-tests_by_suite: dict[str, int] = defaultdict(int)
+seconds_by_folder: dict[str, float] = defaultdict(float)
+tests_by_folder: dict[str, int] = defaultdict(int)
 
 
-def suite_of(path: Path) -> str:
-    """The folder below tests/ that a test is in; "tests" for one that stands there itself."""
-    below = path.relative_to(TESTS).parts if path.is_relative_to(TESTS) else ()
-    return below[0] if len(below) > 1 else TESTS.name
+def folder_of(path: Path) -> str:
+    """The suite and its subfolder, such as "fast/domain"."""
+    return "/".join(path.parent.relative_to(TESTS).parts[:2]) if path.is_relative_to(TESTS) else ""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     """Adds the options of these tests."""
     parser.addoption("--full", action="store_true", help="run long searches in full, not samples of them")
     parser.addoption("--regenerate", action="store_true", help="write golden files anew, then read the diff")
-    parser.addoption(
-        "--cluster-profile", default="small", help="cluster for tests/cluster/test_monitoring.py"
-    )
+    parser.addoption("--cluster-profile", default="small", help="cluster for test_monitoring.py")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -98,6 +95,7 @@ def full(pytestconfig: pytest.Config) -> bool:
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Leaves out cases that are like another one. Files whose tests may take long come first, so that no
     process is left with one of them at the end."""
+    items[:] = [item for item in items if _belongs_to_its_suite(item)]
     if not config.getoption("--full"):
         left_out = set(_left_out(items))
         config.hook.pytest_deselected(items=[*left_out])
@@ -110,6 +108,17 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     if PROFILE == "thorough":
         for item in items:
             item.add_marker(pytest.mark.timeout(0))  # who hunts takes the time that it takes
+
+
+def _belongs_to_its_suite(item: pytest.Function) -> bool:
+    """Both suites import the conformance tests of tests/support. Each case runs in only one of them: in the
+    system suite if its adapter needs an engine."""
+    if not item.function.__module__.startswith("tests.support."):
+        return True
+    from tests.support.shared_engines import engines_of  # a plugin, which pytest must import first
+
+    needs_engine = any(engines_of(item))
+    return needs_engine == item.path.is_relative_to(TESTS / "system")
 
 
 def _left_out(items: list[pytest.Item]) -> Iterator[pytest.Item]:
@@ -132,18 +141,18 @@ def pytest_collection_finish() -> None:
 
 
 def pytest_runtest_logreport(report: pytest.TestReport) -> None:
-    """Adds up how long each suite takes, fixtures included, and keeps what tests say."""
-    suite = suite_of(TESTS.parent / report.location[0])
-    seconds_by_suite[suite] += report.duration
+    """Adds up how long each folder takes, fixtures included, and keeps what tests say."""
+    folder = folder_of(TESTS.parent / report.fspath)
+    seconds_by_folder[folder] += report.duration
     if report.when == "call":
-        tests_by_suite[suite] += 1
+        tests_by_folder[folder] += 1
         said.extend(f"{name}: {value}" for name, value in report.user_properties)
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    """Prints the time by suite and what tests said, just above pytest's own last line."""
-    terminalreporter.section("time by suite")
-    for suite, seconds in sorted(seconds_by_suite.items(), key=lambda entry: -entry[1]):
-        terminalreporter.write_line(f"{suite:<14} {tests_by_suite[suite]:>5} tests {seconds:>8.1f} s")
+    """Prints the time by folder and what tests said, just above pytest's own last line."""
+    terminalreporter.section("time by folder")
+    for folder, seconds in sorted(seconds_by_folder.items(), key=lambda entry: -entry[1]):
+        terminalreporter.write_line(f"{folder:<24} {tests_by_folder[folder]:>5} tests {seconds:>8.1f} s")
     for line in said:
         terminalreporter.write_line(line)

@@ -249,10 +249,11 @@ def pytest_collection_finish(session: pytest.Session) -> None:
 
 
 def engines_of(item: pytest.Item) -> Iterator[str]:
-    """The engines that a test names, by itself or by an adapter that is its parameter."""
+    """The engines that a test needs: as a fixture, or for the adapter that its parameter is or names."""
     names = set(getattr(item, "fixturenames", ()))
     parameters = getattr(getattr(item, "callspec", None), "params", {})
-    names |= {getattr(value, "engine", "") for value in parameters.values()}
+    for value in parameters.values():
+        names.add("postgres_server" if value == "postgres" else getattr(value, "engine", ""))
     yield from (FIXTURES[name] for name in names & FIXTURES.keys())
 
 

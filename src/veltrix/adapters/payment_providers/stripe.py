@@ -27,7 +27,7 @@ from veltrix.ports.payment_provider import (
 )
 
 VERSION: Final = "2026-08-26.dahlia"
-"""The version of the API that is spoken here. `tests/conformance/test_stripe_mock.py` has its description."""
+"""The API version that this adapter uses; the tests check requests against Stripe's mock of it."""
 
 _URL: Final = "https://api.stripe.com"
 _DIGITS: Final = {"ISK": 2, "UGX": 2, "MGA": 0}

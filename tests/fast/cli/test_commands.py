@@ -1,0 +1,196 @@
+"""The commands as processes: help, exit codes, JSON, and that no error shows a traceback."""
+
+import json
+import re
+
+import pytest
+from typer.main import get_command
+from typer.testing import CliRunner
+
+from veltrix import __version__
+from veltrix.cli.app import app
+from veltrix.cli.exit_codes import MEANINGS
+from veltrix.config import load
+
+COMMANDS = [
+    "serve",
+    "demo",
+    "load",
+    "audit",
+    "key",
+    "key create",
+    "key list",
+    "key revoke",
+    "endpoint",
+    *(f"endpoint {name}" for name in ("create", "list", "show", "change", "delete")),
+    *(f"endpoint {name}" for name in ("rotate", "ping", "enable")),
+    "notice",
+    *(f"notice {name}" for name in ("list", "show", "replay", "release")),
+    "config",
+    "config show",
+    "config check",
+    "config reference",
+    "cluster",
+    *(f"cluster {name}" for name in ("up", "down", "status", "kill", "pause", "resume", "restart")),
+    *(f"cluster {name}" for name in ("cut", "delay", "heal")),
+    "bounce",
+    "suppression",
+    *(f"suppression {name}" for name in ("add", "list", "remove")),
+    "person",
+    *(f"person {name}" for name in ("export", "erase")),
+    "version",
+]
+
+
+def test_help_lists_commands_and_exit_codes(here):
+    """`veltrix --help` names every command and every exit code."""
+    ended = here("--help")
+    assert ended.returncode == 0
+    for command in COMMANDS:
+        assert f"\n  {command.split()[0]} " in ended.stdout
+    for code, meaning in MEANINGS.items():
+        assert f"{code:>5}  {meaning}" in ended.stdout
+    assert here("-h").stdout == ended.stdout
+
+
+@pytest.mark.parametrize("command", COMMANDS)
+def test_every_command_explains_itself(command):
+    """Each command has a help of its own that says what it does."""
+    ended = CliRunner().invoke(app, [*command.split(), "--help"], prog_name="veltrix")
+    assert ended.exit_code == 0, ended.output
+    assert len(ended.stdout.splitlines()[2].strip()) > 10
+
+
+def variables(command):
+    """The environment variables that a command and those below it read for their options."""
+    own = [variable for option in command.params for variable in [option.envvar] if variable]
+    return {*own, *(one for below in getattr(command, "commands", {}).values() for one in variables(below))}
+
+
+def test_variables_of_one_command_disturb_no_other():
+    """Whoever exports what an option reads may go on using the commands that read the configuration."""
+    known = variables(get_command(app))
+    assert "VELTRIX_CLUSTER_DIRECTORY" in known
+    named = {*known, "VELTRIX_ENGINES", "VELTRIX_ENGINES_SYSTEM", "VELTRIX_REQUIRE_ENGINES"}
+    load(environ={"HOME": "/home/someone"} | dict.fromkeys(named, "x"))
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        [],
+        ["nonsense"],
+        ["serve", "--prot", "1"],
+        ["serve", "extra"],
+        ["key", "create"],
+        ["key", "create", "--organizer", "acme", "--scope", "everything"],
+        ["key", "create", "--organizer", "Acme Inc."],
+        ["key", "create", "--organizer", "acme", "--label", "two\nlines"],
+        ["key", "revoke"],
+        ["load"],
+        ["load", "http://127.0.0.1:1", "--registrants", "0"],
+        ["load", "http://127.0.0.1:1", "--mix", "nonsense=1"],
+        ["load", "http://127.0.0.1:1", "--mix", "cancels=much"],
+        ["load", "http://127.0.0.1:1", "--mix", "cancels=2"],
+        ["load", "http://127.0.0.1:1", "--mix", "cancels=0.1", "--singles-only"],
+        ["load", "http://127.0.0.1:1", "--rate", "-1"],
+        ["load", "http://127.0.0.1:1", "--api-key-file", "/nowhere"],
+        ["serve", "--port", "http"],
+        ["serve", "--config", "/nowhere.toml"],
+        ["serve", "--host", ""],
+        ["audit"],
+        ["audit", "--data", "/nowhere"],
+    ],
+    ids=" ".join,
+)
+def test_wrong_usage_ends_with_2(here, arguments):
+    """Wrong arguments and wrong configuration say what is wrong and end with exit code 2."""
+    ended = here(*arguments)
+    assert ended.returncode == 2, ended.stderr
+    assert "Traceback" not in ended.stderr
+    assert ended.stderr.strip() or not arguments
+
+
+def test_the_version_is_told(here):
+    """As a command, as an option, and as JSON."""
+    said = here("version").stdout
+    assert re.fullmatch(rf"veltrix {re.escape(__version__)} \([0-9a-f]{{8}}\)\n", said)
+    assert here("--version").stdout == said
+    assert json.loads(here("version", "--json").stdout)["version"] == __version__
+
+
+def test_config_show_tells_value_and_origin(here, tmp_path):
+    """Each effective value with where it came from; as a table and as JSON; secrets as stars."""
+    file = tmp_path / "veltrix.toml"
+    file.write_text("[http]\nport = 9000\n[smtp]\nusername = 'me'\n", encoding="utf-8")
+    variables = {"VELTRIX_SMTP_PASSWORD": "hunter2", "VELTRIX_CONFIG": str(file)}
+    table = here("config", "show", **variables)
+    assert table.returncode == 0
+    assert f"File: {file}\n" in table.stdout
+    (line,) = [line for line in table.stdout.splitlines() if line.startswith("http.port")]
+    assert line.split() == ["http.port", "9000", f"{file}:2"]
+    shown = json.loads(here("config", "show", "--json", **variables).stdout)
+    settings = {setting["key"]: setting for setting in shown["settings"]}
+    assert settings["smtp.password"] == {
+        "key": "smtp.password",
+        "value": "********",
+        "source": "environment",
+        "where": "VELTRIX_SMTP_PASSWORD",
+    }
+    assert settings["http.port"] == {
+        "key": "http.port",
+        "value": 9000,
+        "source": "file",
+        "where": f"{file}:2",
+    }
+    assert settings["http.wait_default"]["value"] == "10 s"
+    assert settings["http.public_url"]["value"] is None
+    assert "hunter2" not in table.stdout + json.dumps(shown)
+
+
+def test_config_check_says_yes_or_what_is_wrong(here):
+    """Exit code 0 for a configuration that can be used, 1 with every problem for one that cannot."""
+    good = here("config", "check", VELTRIX_SMTP_HOST="mail.example.org")
+    assert good.returncode == 0
+    assert "Note: smtp.host is set, but notification.channel is spool" in good.stderr
+    wrong = {"VELTRIX_HTTP_PORT": "x", "VELTRIX_HTTP_PROT": "1"}
+    bad = here("config", "check", **wrong)
+    assert bad.returncode == 1
+    assert "2 problems" in bad.stderr
+    assert "did you mean VELTRIX_HTTP_PORT?" in bad.stderr
+    as_json = here("config", "check", "--json", **wrong)
+    assert as_json.returncode == 1
+    problems = json.loads(as_json.stdout)["problems"]
+    assert [problem["key"] for problem in problems] == ["http.port", "VELTRIX_HTTP_PROT"]
+    assert set(problems[0]) == {"key", "value", "where", "message", "remedy"}
+    assert json.loads(here("config", "check", "--json").stdout)["ok"] is True
+
+
+def test_a_wrong_configuration_stops_every_command(here):
+    """Commands that need the configuration end with 2 and the problems, not with a traceback."""
+    for command in (["serve"], ["audit"], ["key", "list"], ["config", "show"]):
+        ended = here(*command, VELTRIX_HTTP_PORT="x")
+        assert ended.returncode == 2
+        assert 'VELTRIX_HTTP_PORT: http.port = "x" is not a whole number' in ended.stderr
+
+
+def test_production_is_judged_with_what_why_and_what_to_do(here):
+    """`config check --production` shows each finding in full, and ends with 1 where it is not fit."""
+    ended = here("config", "check", "--production", "--json")
+    assert ended.returncode == 1
+    answer = json.loads(ended.stdout)
+    assert answer["ok"] is False
+    found = {finding["code"]: finding for finding in answer["findings"]}
+    assert found["public_url"]["level"] == "danger"
+    assert found["single_machine"]["level"] == "advice"
+    assert all(found[code][part] for code in found for part in ("what", "value", "why", "remedy"))
+    table = here("config", "check", "--production").stdout
+    assert all(finding["remedy"] in table for finding in found.values())
+    assert "not fit for production" in table
+
+
+def test_production_is_judged_only_of_a_configuration_that_can_be_used(here):
+    """A configuration that no process starts with is told as ever, also to programs."""
+    ended = here("config", "check", "--production", "--json", VELTRIX_HTTP_PORT="x")
+    assert ended.returncode == 1
+    assert json.loads(ended.stdout)["problems"]

@@ -1,0 +1,71 @@
+"""Behaviour of PostgreSQL only: stuck owners, COMMITs without an answer, and the search for the primary."""
+
+from __future__ import annotations
+
+import asyncpg
+import pytest
+
+from veltrix.adapters.postgres import Postgres, PostgresSettings
+from veltrix.adapters.postgres.errors import is_lost, port_error
+from veltrix.ports.errors import Fenced, Mismatch, OutcomeUnknown, PortError, Rejected, Unavailable
+
+
+@pytest.mark.parametrize(
+    ("host", "address"),
+    [
+        ("db-1:5433", ("db-1", 5433)),
+        ("db-1", ("db-1", 5432)),
+        ("[::1]:5433", ("::1", 5433)),
+        ("[::1]", ("::1", 5432)),
+        ("::1", ("::1", 5432)),
+    ],
+)
+def test_hosts_are_read(host: str, address: tuple[str, int]):
+    """Name or number, with a port or PostgreSQL's own."""
+    assert PostgresSettings((host,)).addresses() == [address]
+
+
+async def test_settings_keep_their_secret():
+    """The password shows nowhere; a host that is none is rejected."""
+    settings = PostgresSettings(("db-1:x",), password="open sesame")
+    assert "sesame" not in repr(settings)
+    with pytest.raises(Rejected, match="db-1:x"):
+        await Postgres.open(settings)
+
+
+@pytest.mark.parametrize(
+    ("state", "writing", "reading"),
+    [
+        ("VX001", Fenced, Fenced),
+        ("VX002", Rejected, Rejected),
+        ("VX003", Mismatch, Mismatch),
+        ("22021", Rejected, Rejected),
+        ("23505", Rejected, Rejected),
+        ("40P01", Unavailable, Unavailable),
+        ("42501", Mismatch, Mismatch),
+        ("42P01", Mismatch, Mismatch),
+        ("53300", Unavailable, Unavailable),
+        ("55P03", Unavailable, Unavailable),
+        ("25006", Unavailable, Unavailable),
+        ("57014", OutcomeUnknown, Unavailable),
+        ("57P01", OutcomeUnknown, Unavailable),
+        ("08006", OutcomeUnknown, Unavailable),
+    ],
+)
+def test_errors_are_the_ports(state: str, writing: type[PortError], reading: type[PortError]):
+    """What the server answered did not happen; what it cut short may have, for whoever was writing."""
+    error = asyncpg.PostgresError.new({"C": state, "M": "said the server"})
+    assert type(port_error(error, writing=True)) is writing
+    assert type(port_error(error, writing=False)) is reading
+
+
+@pytest.mark.parametrize(
+    "error",
+    [ConnectionResetError(), TimeoutError(), asyncpg.InterfaceError("x"), asyncpg.InternalClientError("x")],
+)
+def test_lost_connections_may_have_committed(error: Exception):
+    """Whatever ends a connection leaves a write unknown and a read undone; defects are nobody's error."""
+    assert is_lost(error)
+    assert type(port_error(error, writing=True)) is OutcomeUnknown
+    assert type(port_error(error, writing=False)) is Unavailable
+    assert port_error(KeyError("a defect"), writing=True) is None

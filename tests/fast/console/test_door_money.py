@@ -1,0 +1,164 @@
+"""Money at the door: cash with one tap, a QR code for phones, and what a phone does without a network."""
+
+from __future__ import annotations
+
+import re
+
+import zxingcpp
+from PIL import Image
+
+from tests.support.console.browsing import a_console
+from tests.support.console.door import a_phone
+from tests.support.console.door_payments import MANY, payment_of
+from tests.support.house import person, strong_key
+from tests.support.site.conference import ACCOUNT
+from veltrix.lab.simulator.payment_provider import SimulatedProvider
+
+NOW = "2026-01-01T10:00:00Z"
+
+
+async def test_cash_is_recorded_once():
+    """However often the phone sends it. It confirms tickets that were only held, and can be taken back."""
+    async with a_console() as (house, _, browser_):
+        event = await house.open_event(payment={"transfer": ACCOUNT}, **MANY)
+        made = (await house.register(event)).json()["registration"]
+        phone, _ = await a_phone(house, browser_, event)
+
+        async def paid(number, **more):
+            cash = {"scan_id": str(number), "scanned_at": NOW, "registration": made["id"], "cash_minor": 2500}
+            answer = await phone.post(f"/door/{event}/scans", json={"scans": [cash | more]})
+            return answer.json()["results"][0]["result"]
+
+        assert await payment_of(house, made["id"]) == ("held", 0, 2500)
+        assert [await paid(1), await paid(1)] == ["paid", "paid"]
+        assert await payment_of(house, made["id"]) == ("confirmed", 2500, 0)
+        assert await paid(2) == "no_payment", "nothing is owed"
+        assert await paid(3, undo=True) == "unpaid"
+        assert await payment_of(house, made["id"]) == ("confirmed", 0, 2500)
+        assert await paid(3, undo=True) == "unpaid", "the phone had no answer"
+        assert await paid(30, undo=True) == "no_cash", "another helper was faster"
+        # What was taken without a network is in the cash box, whatever happened meanwhile.
+        assert [await paid(4), await paid(4, offline=True)] == ["paid", "paid"], "the phone had no answer"
+        assert await payment_of(house, made["id"]) == ("confirmed", 2500, 0)
+        assert await paid(5, offline=True) == "paid"
+        assert await payment_of(house, made["id"]) == ("confirmed", 5000, -2500)
+
+
+async def test_cash_of_the_wrong_person_is_taken_back_later():
+    """The organizer does it on their page, after a question. They read that they owe the money, and what came
+    after the cash keeps its way back."""
+    async with a_console() as (house, _, browser_):
+        event = await house.open_event(payment={"transfer": ACCOUNT}, **MANY)
+        made = (await house.register(event, person("Mia"))).json()
+        registration = made["registration"]["id"]
+        phone, _ = await a_phone(house, browser_, event)
+
+        async def scanned(number, **more):
+            cash = {
+                "scan_id": str(number),
+                "scanned_at": NOW,
+                "registration": registration,
+                "cash_minor": 2500,
+            }
+            answer = await phone.post(f"/door/{event}/scans", json={"scans": [cash | more]})
+            return answer.json()["results"][0]["result"]
+
+        assert await scanned(1) == "paid"
+        owner, page = await browser_(), f"/console/events/{event}/people/{registration}"
+        assert "€25.00 were recorded by mistake" in await owner.open(page)
+        text = await owner.send({"action": "take_back", "amount": "25.00"}, page)
+        assert owner.asked.startswith(
+            "Take back the €25.00 that were recorded for Mia? 1 person gets a mail."
+        )
+        assert "recorded by mistake" not in text
+        assert await payment_of(house, registration) == ("confirmed", 0, 2500)
+        page = (await house.public.get(f"/r/{made['link']}?lang=en")).text
+        assert "Please transfer €25.00" in page and "Sent back" not in page
+        assert await scanned(2) == "paid"
+        paid = {"amount_minor": 2500, "source": "transfer"}
+        await house.organizer.post(f"/v1/registrations/{registration}/payments", json=paid)
+        assert await scanned(3, undo=True) == "no_cash"
+
+
+async def test_an_organizer_can_switch_cash_off():
+    """On the page of settings. Then nobody records any, and tickets are not sold for it."""
+    async with a_console() as (house, _, browser_):
+        event = await house.open_event(payment={"at_door": True}, **MANY)
+        made = (await house.register(event)).json()["registration"]
+        owner = await browser_()
+        await owner.open(f"/console/events/{event}/settings")
+        assert re.search(r'name="cash_at_door"[^>]*checked', owner.page.text)
+        fields = dict(re.findall(r'<input id="[^"]+" name="([^"]+)"[^>]*value="([^"]*)"', owner.page.text))
+        text = await owner.send(fields | {"at_door": "1"})
+        assert not re.search(r'name="cash_at_door"[^>]*checked', text), text
+        phone, _ = await a_phone(house, browser_, event)
+        assert (await phone.get(f"/door/{event}/settings")).json()["cash"] is False
+        cash = {"scan_id": "1", "scanned_at": NOW, "registration": made["id"], "cash_minor": 2500}
+        answer = await phone.post(f"/door/{event}/scans", json={"scans": [cash]})
+        assert answer.json()["results"][0]["result"] == "no_payment"
+        sale = {"scan_id": "2", "category": "std", "paid": True}
+        assert (await phone.post(f"/door/{event}/sales", json=sale)).json()["result"] == "no_payment"
+
+
+async def test_a_guest_pays_by_phone_at_the_door():
+    """The code on the helper's phone leads to a page that shows what is owed, and nobody's name or link."""
+    provider = SimulatedProvider()
+    async with a_console(payment_providers={"stripe": provider}) as (house, _, browser_):
+        await house.adopted()
+        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
+        event = await house.open_event(payment={"online": {}, "at_door": True}, **MANY)
+        made = (await house.register(event, person("Adalind", payment="at_door"))).json()
+        registration = made["registration"]["id"]
+        phone, _ = await a_phone(house, browser_, event)
+        picture = await phone.get(f"/door/{event}/payers/{registration}")
+        assert picture.headers["content-type"] == "image/svg+xml"
+        path = _read(picture.text).removeprefix("http://house")
+        guest = house.client()
+        page = (await guest.get(path)).text
+        assert "Pay €25.00 now" in page
+        sent = await guest.post(path, data={"key": strong_key()})
+        assert "https://" in sent.text, sent.text
+        (opened,) = provider.pages.values()
+        assert opened.opening.email == ""
+        back = opened.opening.success_url.removeprefix("http://house")
+        assert back == f"{path}/paid?lang=en"
+        provider.pay(opened.opening.id)
+        answer = await guest.get(back, follow_redirects=True)
+        assert "Show this at the entrance" in answer.text
+        assert await payment_of(house, registration) == ("confirmed", 2500, 0)
+        for text in (page, sent.text, answer.text):
+            assert "adalind" not in text.lower()
+            assert made["link"] not in text
+        assert (await guest.get(path[:-1] + ("a" if path[-1] != "a" else "b"))).status_code == 404
+
+
+async def test_nobody_is_sent_to_pay_for_a_real_ticket_in_practice():
+    """While the organizer only tries the sale out, the door takes cash, and pages offer no payment that would
+    be refused."""
+    async with a_console() as (house, _, browser_):
+        await house.adopted()
+        await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
+        event = await house.open_event(payment={"online": {}, "at_door": True}, **MANY)
+        link = (await house.register(event, person(payment="at_door"))).json()["link"]
+        phone, _ = await a_phone(house, browser_, event)
+        settings = (await phone.get(f"/door/{event}/settings")).json()
+        assert (settings["cash"], settings["online"]) == (True, False)
+        for path in (f"/r/{link}", f"/r/{link}/tickets"):
+            page = (await house.public.get(path)).text
+            assert ("€25.00" in page, "Pay now" in page, f"/r/{link}/pay" in page) == (True, False, False)
+
+
+def _read(svg):
+    """The text of a QR code drawn as SVG."""
+    side = int(re.search(r'viewBox="0 0 (\d+)', svg)[1])
+    picture = Image.new("L", (side, side), 255)
+    x = y = 0.0
+    for command, first, second in re.findall(r"([Mmh])(-?[\d.]+)(?:[ ,]?(-?[\d.]+))?", svg.split(' d="')[-1]):
+        if command == "h":
+            for at in range(int(first)):
+                picture.putpixel((int(x) + at, int(y)), 0)
+            x += float(first)
+        else:
+            x, y = (x, y) if command == "m" else (0.0, 0.0)
+            x, y = x + float(first), y + float(second)
+    return zxingcpp.read_barcodes(picture.resize((side * 8, side * 8), Image.Resampling.NEAREST))[0].text

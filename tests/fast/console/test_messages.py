@@ -1,0 +1,76 @@
+"""The console's pages of messages: writing one, planning it, and following it."""
+
+from __future__ import annotations
+
+import re
+
+from tests.support.console.browsing import a_console
+from tests.support.house import person
+from veltrix.ports.members import Role
+
+TEXT = {"subject.en": "News: {{ title }}", "text.en": "Hello {{ name }}", "guests": "1"}
+
+
+async def test_a_message_is_written_planned_and_changed():
+    """The form asks before anything is sent, shows mistakes at their fields, and loses nothing."""
+    async with a_console() as (house, _, browser):
+        event = await house.open_event()
+        await house.register(event, person("Ada"))
+        await house.register(event, person("Bob"))
+        member, pages = await browser(Role.MANAGER), f"/console/events/{event}/messages"
+        await member.open(f"{pages}/new?status=confirmed&q=ada")
+        fields = TEXT | {"status": "confirmed", "q": "ada", "when": "before_start"}
+        wrong = await member.send(fields | {"before_start.days": "two", "action": "sure"})
+        assert member.page.status_code == 422
+        assert re.search(r'name="before_start.days" value="two"[^>]*aria-invalid="true"', wrong)
+        assert "News: {{ title }}" in wrong
+        fields["before_start.days"] = "2"
+        asked = await member.send(fields | {"action": "send"})
+        assert "it would go to 1 registrations" in asked
+        assert "Hello Alex Sample" in asked
+        assert (await house.organizer.get(f"/v1/events/{event}/messages")).json()["items"] == []
+        planned = await member.send(fields | {"action": "sure"})
+        assert "The message is planned" in planned
+        assert "Planned" in await member.open(pages)
+        (made,) = (await house.organizer.get(f"/v1/events/{event}/messages")).json()["items"]
+        assert made["to"] == {"status": "confirmed", "q": "ada"}
+        assert made["sends_at"] == "2031-04-29T08:00:00.000Z"
+        one = f"{pages}/{made['id']}"
+        assert 'name="before_start.days" value="2"' in await member.open(one)
+        await member.send(fields | {"action": "draft"})
+        assert "Draft" in await member.open(pages)
+        await member.open(one)
+        await member.send({"action": "delete"})
+        assert "No messages yet" in member.page.text
+
+
+async def test_people_of_earlier_events_are_asked_and_invited():
+    """One click adds the question; later the page counts who agreed, before anything is sent."""
+    async with a_console() as (house, _, browser):
+        earlier = await house.open_event(slug="before", pools=[{"key": "main", "capacity": 9}])
+        event = await house.open_event()
+        ada = await browser()
+        page = f"/console/events/{earlier}/messages"
+        assert "Add the question" in await ada.open(page)
+        text = await ada.send({}, f"{page}/news")
+        assert "From now on people are asked" in text and "Add the question" not in text
+        for name, agrees in (("Ada", True), ("Bob", False), ("Eve", True)):
+            await house.register(earlier, person(name, answers={"news": agrees}))
+        assert f'name="earlier.{earlier}"' in await ada.open(f"/console/events/{event}/messages/new")
+        words = {"subject.en": "Come to {{ title }}", "text.en": "Hello {{ name }}"}
+        chosen = {"audience": "earlier", f"earlier.{earlier}": "1", "when": "now"}
+        text = await ada.send(words | chosen | {"action": "send"}, f"/console/events/{event}/messages/new")
+        assert "2 people" in text
+
+
+async def test_a_message_that_is_sent_now_cannot_be_changed_any_more():
+    """Its page says so also before the first mail."""
+    async with a_console() as (house, _, browser):
+        event = await house.open_event()
+        await house.register(event, person("Ada"))
+        member, pages = await browser(Role.MANAGER), f"/console/events/{event}/messages"
+        await member.open(f"{pages}/new")
+        page = await member.send(TEXT | {"when": "now", "action": "sure"})
+        assert "Being sent" in page
+        assert 'name="subject.en"' not in page
+        assert "Planned" not in await member.open(pages)

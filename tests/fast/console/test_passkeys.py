@@ -1,0 +1,50 @@
+"""Passkeys, with the authenticator that Chromium has for tests."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.support.console.browsing import a_console
+from tests.support.console.passkeys import send
+from veltrix.domain import limits
+from veltrix.ports.members import Role
+
+
+@pytest.mark.parametrize(
+    "credential", ["", "{}", "[1]", '{"rawId": "é", "response": {"clientDataJSON": "e30"}}', "x" * 9_000]
+)
+async def test_nonsense_is_no_passkey(credential):
+    """It is refused with a page, whatever it is."""
+    async with a_console() as (house, _, browser):
+        page = await send(house, credential)
+        assert page.status_code == 400
+        assert "The passkey was not accepted" in page.text
+        ada = await browser()
+        await ada.open("/console/account")
+        assert "not accepted" in await ada.send({"credential": credential}, "/console/account/passkey")
+
+
+async def test_passkeys_are_limited_and_somebody_elses_stay_out_of_reach():
+    """Members see, rename and remove only their own."""
+    async with a_console() as (house, sign_ins, browser):
+        ada, bo = await browser(), await browser(Role.MANAGER)
+        owner, manager = await sign_ins.members.members("acme")
+        (pages,) = {
+            each.handler.__self__
+            for endpoint in house.service.app.paths.endpoints
+            for each in endpoint.operations.values()
+            if each.name == "console_account"
+        }
+        records = pages._passkeys._records
+        for number in range(limits.PASSKEYS_PER_MEMBER_MAX):
+            value = records._type(f"Key {number}", b"c", b"k")
+            about = owner.id if owner.role is Role.OWNER else manager.id
+            await records.add(records.new("acme", f"k{number}", value, number, about=about))
+        assert "Key 3" in await ada.open("/console/account")
+        assert "Too many passkeys" in await ada.send({"name": "x"}, "/console/account/passkey")
+        assert "Key 3" not in await bo.open("/console/account")
+        for action in ("remove", "rename"):
+            await bo.open("/console/account")
+            await bo.send({"action": action, "passkey": "k3"}, "/console/account/passkey")
+            assert bo.page.status_code == 404
+        assert "Key 3" in await ada.open("/console/account")

@@ -1,0 +1,138 @@
+"""The console's pages for branding, websites, mail texts, suppressed addresses and webhooks; and drafts."""
+
+from __future__ import annotations
+
+import re
+
+from tests.support.console.browsing import a_console
+from tests.support.organizers.images import image
+
+
+async def test_branding_is_saved_with_its_logo_and_an_event_can_differ():
+    """What a form does not change stays. A mistake is shown at its input, and nothing is lost."""
+    async with a_console() as (house, _, browser):
+        event, ada = await house.open_event(), await browser()
+
+        async def send(path, files=None, **fields):
+            await ada.open(path)
+            data = {"csrf": ada.hidden()["csrf"], "colour": "#3b3fb6"} | fields
+            none = {"logo": ("", b"", "application/octet-stream")}
+            ada.page = await ada.client.post(path, data=data, files=files or none, follow_redirects=True)
+            return ada.page.text
+
+        logo = {"logo": ("logo.png", image("PNG"), "image/png")}
+        await send("/console/branding", logo, name="Acme", colour="#0a7d5a", contact="a@example.org")
+        assert ada.page.url.query == b"done=saved"
+        saved = (await house.organizer.get("/v1/branding")).json()
+        assert (saved["name"], saved["colour"], bool(saved["logo_url"])) == ("Acme", "#0a7d5a", True)
+        text = await send("/console/branding", name="Acme", imprint="ours")
+        assert 'value="ours" aria-invalid="true"' in text.replace("\n", "")
+        text = await send("/console/branding", {"logo": ("a.svg", b"<svg/>")}, name="Acme")
+        assert re.search(r'id="logo"[^>]*aria-invalid="true"', text)
+        await send(f"/console/events/{event}/branding", colour="#0a7d5a", name="Party people")
+        own = (await house.organizer.get(f"/v1/events/{event}/branding")).json()
+        assert (own["name"], own["colour"], own["logo"]) == ("Party people", "", ""), "the rest is inherited"
+        await send("/console/branding", name="Acme", remove="1")
+        assert (await house.organizer.get("/v1/branding")).json()["logo_url"] is None
+
+
+async def test_websites_and_the_public_list():
+    """Sites are one in each line. An event without a tick leaves the list; others stay."""
+    async with a_console() as (house, _, browser):
+        event, other = await house.open_event(title="One"), await house.open_event(title="Two")
+        gone = "evt_" + "0" * 32
+        await house.organizer.put("/v1/website", json={"unlisted": [gone]})
+        ada = await browser()
+        text = await ada.open("/console/website")
+        assert f"embed.js&#34; data-event=&#34;{event}&#34; async" in text
+        await ada.send({"sites": "www.example.org\nhttps://a.example/x", f"listed.{event}": "1"})
+        assert (await house.organizer.get("/v1/website")).json() == {
+            "sites": ["https://www.example.org", "https://a.example"],
+            "unlisted": [gone, other],
+        }
+        await ada.send({"sites": "https://*"})
+        assert ada.page.status_code == 422
+        assert "is not a web address" in ada.page.text
+
+
+async def test_mail_texts_from_the_first_preview_to_the_standard_text():
+    """The preview follows what is written, a mistake is named, and a test is sent."""
+    async with a_console() as (house, _, browser):
+        ada = await browser()
+        await ada.open("/console/templates?kind=reminder&locale=en")
+        assert ada.page.url.path == "/console/templates/reminder/en"
+        assert "Sample event" in ada.page.text, "the standard text"
+        words = {"subject": "See you: {{ title }}", "text": "Hello {{ name }} {{ link }}"}
+        text = await ada.send(words | {"action": "preview"})
+        assert "See you: Sample event" in text
+        text = await ada.send(words | {"text": "{{ nobody }}", "action": "save"})
+        assert (ada.page.status_code, 'id="text"' in text) == (422, True)
+        text = await ada.send(words | {"action": "test", "email": "me@example.org"})
+        assert "me@example.org" in re.findall(r'role="status">(.*?)<', text)[0]
+        await ada.send(words | {"action": "save"})
+        assert "See you: {{ title }}" in ada.page.text
+        assert "Hello Alex Sample" in await ada.open("/console/templates/reminder/en/mail")
+        policy = ada.page.headers["content-security-policy"]
+        assert "default-src 'none'" in policy
+        assert "script-src" not in policy
+        assert policy.endswith("sandbox")
+        await ada.open("/console/templates/reminder/en")
+        await ada.send({"action": "delete"})
+        assert (await house.organizer.get("/v1/templates")).json()["items"] == []
+
+
+async def test_an_address_gets_no_mail_until_it_is_taken_off_the_list():
+    """It is found by the whole address only, because it is not stored."""
+    async with a_console() as (_, _, browser):
+        ada = await browser()
+        await ada.open("/console/suppressions")
+        await ada.send({"email": "nobody"})
+        assert (ada.page.status_code, 'aria-invalid="true"' in ada.page.text) == (422, True)
+        await ada.open("/console/suppressions")
+        text = await ada.send({"email": "bob@example.org", "detail": "by phone"})
+        assert ("by phone" in text, "bob@" in text) == (True, False)
+        assert "by phone" in await ada.open("/console/suppressions?find=BOB%40example.org")
+        await ada.send({"action": "remove"}, "/console/suppressions")
+        assert "by phone" not in ada.page.text
+
+
+async def test_a_webhook_from_its_secret_to_its_end():
+    """The secret is shown once. A webhook can be changed, tested, switched off and deleted."""
+    async with a_console() as (house, _, browser):
+        ada = await browser()
+        await ada.open("/console/webhooks")
+        await ada.send({"url": "https://127.0.0.1/x"})
+        assert (ada.page.status_code, 'aria-invalid="true"' in ada.page.text) == (422, True)
+        wanted = {"url": "https://crm.example.org/x", "description": "CRM", "registration.confirmed": "1"}
+        text = await ada.send(wanted)
+        assert "whsec_" in text
+        (made,) = (await house.organizer.get("/v1/endpoints")).json()["items"]
+        assert made["kinds"] == ["registration.confirmed"]
+        path = f"/console/webhooks/{made['id']}"
+        assert "whsec_" not in await ada.open(path)
+        await ada.send({"action": "ping"})
+        assert ada.page.url.query == b"done=webhook_ping"
+        assert "whsec_" in await ada.send({"action": "rotate"}, path)
+        await ada.open(path)
+        await ada.send(wanted | {"description": "Sales", "enabled": "", "action": "save"}, path)
+        (changed,) = (await house.organizer.get("/v1/endpoints")).json()["items"]
+        assert (changed["description"], changed["enabled"], len(changed["secrets"])) == ("Sales", False, 2)
+        await ada.send({"action": "delete"}, path)
+        assert (await house.organizer.get("/v1/endpoints")).json()["items"] == []
+
+
+async def test_a_new_event_is_continued_on_another_device():
+    """Whatever was typed is there, and the draft goes when the event is created."""
+    async with a_console() as (house, _, browser):
+        phone, desktop = await browser(), await browser()
+        await phone.open("/console/events/new")
+        typed = {"title": "Summer party", "begins": "2031-06-10T10:00", "price": "12,50", "at_door": "1"}
+        await phone.send(typed, "/console/drafts")
+        assert phone.page.status_code == 204
+        text = await desktop.open("/console")
+        path = re.findall(r'href="(/console/events/new\?draft=[0-9a-f]+)"', text)[0]
+        text = await desktop.open(path)
+        assert all(f'value="{each}"' in text for each in typed.values())
+        await desktop.send(typed | {"time_zone": "UTC", "seats": "9"}, "/console/events/new")
+        assert "Summer party" in desktop.page.text
+        assert (await house.organizer.get("/v1/drafts")).json() == {"items": []}

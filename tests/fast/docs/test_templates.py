@@ -1,0 +1,32 @@
+"""The examples in docs/templates.md do what the page says, and its lists have everything."""
+
+from __future__ import annotations
+
+import re
+
+from tests.support.docs import pages
+from veltrix.domain.notices import TEMPLATED
+from veltrix.notification.mail.custom_text_language import FILTERS
+from veltrix.notification.mail.custom_texts import VARIABLES
+
+PAGE = pages.DOCS / "templates.md"
+
+
+def listed(heading: str) -> set[str]:
+    """The names in the first column of a section's table."""
+    table = pages.rows(pages.section(pages.read(PAGE), heading))
+    return {name for row in table for name in re.findall(r"`(\w+)`", row[0])}
+
+
+def test_every_kind_and_variable_is_listed():
+    """Nobody has to guess what there is."""
+    assert listed("Kinds") == {kind.value for kind in TEMPLATED}
+    assert listed("Variables") == {each.name for each in VARIABLES}
+    personal = {
+        re.findall(r"`(\w+)`", row[0])[0]
+        for row in pages.rows(pages.section(pages.read(PAGE), "Variables"))
+        if "(personal)" in row[0]
+    }
+    assert personal == {each.name for each in VARIABLES if each.personal}
+    for name in FILTERS - {"e", "escape"}:
+        assert f"`{name}`" in pages.read(PAGE)

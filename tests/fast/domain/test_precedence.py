@@ -1,0 +1,610 @@
+"""If several reasons for a refusal apply, the first one in the order of `Refusal` is given."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from itertools import combinations, pairwise
+from typing import Any
+
+import pytest
+from msgspec import UNSET
+
+from tests.support.domain.asking import ENDS_S
+from tests.support.domain.partition import (
+    Partition,
+    category,
+    event_spec,
+    sealed,
+    text,
+    under_rules,
+    with_capacity,
+)
+from veltrix.domain import commands as ask
+from veltrix.domain.commands import Actor
+from veltrix.domain.decider import Judgement
+from veltrix.domain.event import (
+    AccessCode,
+    BankTransfer,
+    CardTerms,
+    CheckInList,
+    EventSpec,
+    Form,
+    Holds,
+    OnlinePayment,
+    PaymentTerms,
+    Waitlist,
+    Window,
+)
+from veltrix.domain.outcomes import Refusal as R  # noqa: N817 - the tables below read better
+from veltrix.domain.registration import PaymentMethod
+from veltrix.domain.rules.version_7 import VERSION_7
+
+PRECEDENCE = list(R)
+CLOSED = Window(None, 1)
+
+
+class Reasons(frozenset[R]):
+    """What is to be true, in a partition under these rules."""
+
+    rules = VERSION_7
+
+    def partition(self) -> Partition:
+        """An empty partition."""
+        return under_rules(self.rules)
+
+
+Case = Callable[[Reasons], Judgement]
+
+SPEC = event_spec(
+    capacity=5,
+    categories=(
+        category("std"),
+        category("late", window=CLOSED),
+        category("other", "main", "side"),
+        category("dinner", "side", addon_to=("std",)),
+    ),
+    pools=(*event_spec(5).pools, *(replace(pool, key="side") for pool in event_spec(5).pools)),
+    form=Form(2, 2),
+)
+
+
+def outcome_of_status(partition: Partition, event: str, reasons: Reasons) -> None:
+    """Bring the event into the status that these reasons speak of."""
+    if R.EVENT_CANCELLED in reasons:
+        partition.ask(ask.CancelEvent(), event)
+    if R.EVENT_ENDED in reasons:
+        partition.later(ENDS_S)
+        partition.ask(ask.EndEvent(), event)
+
+
+def organizer_of(reasons: Reasons) -> dict[str, Any]:
+    """Who asks: somebody else, where the event is to be unknown."""
+    return {"organizer": "org_2"} if R.UNKNOWN_EVENT in reasons else {}
+
+
+def create(reasons: Reasons) -> Judgement:
+    """A new event."""
+    partition = reasons.partition()
+    if R.SLUG_TAKEN in reasons:
+        partition.create(event_spec())
+    spec = event_spec(pools=()) if R.INVALID_CHANGE in reasons else event_spec()
+    return partition.ask(ask.CreateEvent(spec, "key_hash"))
+
+
+def change(reasons: Reasons) -> Judgement:
+    """Another specification."""
+    partition = reasons.partition()
+    event = partition.create(SPEC)
+    outcome_of_status(partition, event, reasons)
+    spec = replace(SPEC, slug="other") if R.INVALID_CHANGE in reasons else replace(SPEC, one_per_email=True)
+    version = partition.event(event).version - (R.VERSION_CONFLICT in reasons)
+    return partition.ask(ask.ChangeEvent(spec, version), event, **organizer_of(reasons))
+
+
+def close(reasons: Reasons) -> Judgement:
+    """The end of registration."""
+    partition = reasons.partition()
+    event = partition.create(SPEC, opened=R.NOT_OPEN not in reasons)
+    outcome_of_status(partition, event, reasons)
+    return partition.ask(ask.CloseEvent(), event, **organizer_of(reasons))
+
+
+def end(reasons: Reasons) -> Judgement:
+    """The end of the event."""
+    partition = reasons.partition()
+    event = partition.create(SPEC, opened=R.NOT_OPEN not in reasons)
+    outcome_of_status(partition, event, reasons)
+    if R.NOT_ENDED_YET not in reasons:
+        partition.later(ENDS_S)
+    return partition.ask(ask.EndEvent(), event, **organizer_of(reasons))
+
+
+def _party(reasons: Reasons) -> tuple[str, ...]:
+    party = ["std", "std"]
+    if R.CATEGORY_NOT_ON_SALE in reasons:
+        party.insert(0, "late")
+    if R.UNKNOWN_CATEGORY in reasons:
+        party.append("none")
+    if R.ADDON_NOT_ALLOWED in reasons:
+        party.append("dinner")
+    return tuple(party)
+
+
+def _register_spec(reasons: Reasons, now_ms: int) -> EventSpec:
+    """The specification that makes these reasons true, of those that lie in it."""
+    spec = replace(
+        SPEC,
+        seats_per_registration=len(_party(reasons)) - 1 if R.PARTY_TOO_LARGE in reasons else 10,
+        one_per_email=R.ALREADY_REGISTERED in reasons,
+        seats_per_person=1 if R.SEATS_PER_PERSON in reasons else None,
+    )
+    if R.WINDOW_NOT_OPEN_YET in reasons:
+        spec = replace(spec, windows=(Window(None, 5), Window(now_ms + 1)))
+    if R.WINDOW_OVER in reasons:
+        spec = replace(spec, windows=(Window(None, 5), Window(5, now_ms)))
+    codes = (
+        AccessCode("good"),
+        AccessCode("used", uses=1),
+        AccessCode("side", uses=1, categories=("other",)),
+    )
+    if reasons & {R.ACCESS_CODE_REQUIRED, R.ACCESS_CODE_INVALID, R.ACCESS_CODE_USED_UP}:
+        spec = replace(spec, access_codes=codes)
+    if R.WAITLIST_FULL in reasons:
+        spec = replace(spec, waitlist=Waitlist(1))
+    if R.FULL in reasons:
+        spec = with_capacity(spec, main=0)
+    return spec
+
+
+def register(reasons: Reasons) -> Judgement:
+    """A claim on seats."""
+    partition = reasons.partition()
+    event = partition.create(replace(SPEC, waitlist=Waitlist(1)))
+    used = "side" if R.ACCESS_CODE_INVALID in reasons else "used"
+    partition.register(event, "std", person="first", form_version=2, access_code=used)
+    if R.ALREADY_REGISTERED in reasons:
+        partition.register(event, "std", person="we", form_version=2)
+    if R.WAITLIST_FULL in reasons:
+        for _ in range(5):
+            partition.register(event, "std", form_version=2)
+    ends_s = ENDS_S if R.EVENT_ENDED in reasons else 0
+    spec = _register_spec(reasons, partition.now_ms + ends_s * 1000)
+    partition.ask(ask.ChangeEvent(spec, partition.event(event).version), event)
+    outcome_of_status(partition, event, reasons)
+    if R.NOT_OPEN in reasons:
+        partition.ask(ask.CloseEvent(), event)
+    code: str | None = "good"
+    if R.ACCESS_CODE_USED_UP in reasons:
+        code = used
+    elif R.ACCESS_CODE_INVALID in reasons:
+        code = "wrong"
+    if R.ACCESS_CODE_REQUIRED in reasons:
+        code = None
+    return partition.register(
+        event,
+        *_party(reasons),
+        person="we",
+        form_version=1 if R.FORM_VERSION_OUTDATED in reasons else 2,
+        access_code=code,
+        payment=PaymentMethod.AT_DOOR if R.PAYMENT_REFUSED in reasons else UNSET,
+        prices=(5,) if R.PRICE_REFUSED in reasons else UNSET,
+        **organizer_of(reasons),
+    )
+
+
+class Subject:
+    """A registration of two seats, brought to where the reasons want it, and how it is asked about."""
+
+    def __init__(self, reasons: Reasons, *, held: bool = False, card: bool = False) -> None:
+        self.partition = reasons.partition()
+        holds = Holds(60, registrant_may_confirm=R.ORGANIZER_MUST_CONFIRM not in reasons) if held else None
+        may_leave = R.ORGANIZER_MUST_CHANGE not in reasons
+        spec = replace(SPEC, holds=holds, passing_on=may_leave, returning=may_leave)
+        if card:
+            cards = tuple(replace(each, card=CardTerms(1, 1, "std")) for each in spec.categories[:1])
+            spec = replace(spec, categories=(*cards, *spec.categories[1:]))
+        if R.PAYMENT_REFUSED in reasons:
+            spec = replace(spec, payment=PaymentTerms(transfer=BankTransfer("We", "DE02", 14)))
+        if R.PRACTICE_TICKET in reasons:
+            priced = tuple(replace(each, price_minor=500) for each in spec.categories)
+            spec = replace(spec, categories=priced, payment=PaymentTerms(online=OnlinePayment()))
+        self.event = self.partition.create(spec)
+        self.id = self.partition.registered(self.event, "std", "std", person="we", form_version=2)
+        self.seat = self.partition.registration(self.id).seats[0].number
+        if R.PRACTICE_TICKET in reasons:
+            self.partition.ask(ask.RecordPayment(self.id, "we", 1_000, practice=True), self.event)
+        self.reasons = reasons
+        self.by_registrant = True
+        self.only_seat = False
+
+    def asked(self, make: Callable[[str, int], ask.Command]) -> Judgement:
+        """The decision on the command that `make` makes of the registration and its first seat."""
+        partition, reasons = self.partition, self.reasons
+        if reasons & {R.SEAT_CHECKED_IN, R.ALREADY_CHECKED_IN}:
+            partition.ask(ask.CheckIn(self.seat, 1, "scan"), self.event)
+        if reasons & {R.NOT_ACTIVE, R.NOT_CONFIRMED}:
+            partition.ask(ask.Cancel(self.id), self.event)
+        if R.NOT_OPEN in reasons:
+            partition.ask(ask.CloseEvent(), self.event)
+        outcome_of_status(partition, self.event, reasons)
+        registration = "reg_none" if R.UNKNOWN_REGISTRATION in reasons else self.id
+        seat = 99 if R.UNKNOWN_SEAT in reasons else self.seat
+        body = make(registration, seat)
+        if isinstance(body, ask.CheckIn | ask.ExpireHold) or not self.by_registrant:
+            return partition.ask(body, self.event, **organizer_of(reasons))
+        return partition.ask(
+            body,
+            self.event,
+            actor=Actor.REGISTRANT,
+            holder=7 if R.LINK_REPLACED in reasons else 1,
+            seat=self.seat if self.only_seat else None,
+            **organizer_of(reasons),
+        )
+
+
+def confirm(reasons: Reasons) -> Judgement:
+    """A hold's confirmation."""
+    subject = Subject(reasons, held=R.NOT_HELD not in reasons)
+    if R.NOT_HELD in reasons and R.ORGANIZER_MUST_CONFIRM in reasons:
+        spec = replace(SPEC, holds=Holds(60, registrant_may_confirm=False))
+        subject.partition.ask(ask.ChangeEvent(spec, 2), subject.event)
+    return subject.asked(lambda registration, _: ask.ConfirmHold(registration))
+
+
+def extend(reasons: Reasons) -> Judgement:
+    """A hold's extension."""
+    subject = Subject(reasons, held=R.NOT_HELD not in reasons)
+    return subject.asked(lambda registration, _: ask.ExtendHold(registration, 60))
+
+
+def release(reasons: Reasons) -> Judgement:
+    """A hold's release."""
+    subject = Subject(reasons, held=R.NOT_HELD not in reasons)
+    return subject.asked(lambda registration, _: ask.ReleaseHold(registration))
+
+
+def expire(reasons: Reasons) -> Judgement:
+    """A hold's end."""
+    subject = Subject(reasons, held=True)
+    subject.partition.later(59 if R.HOLD_NOT_DUE in reasons else 60)
+    return subject.asked(lambda registration, _: ask.ExpireHold(registration, 1))
+
+
+def pay(reasons: Reasons) -> Judgement:
+    """Money that arrived, or a refund of what never did."""
+    subject = Subject(reasons)
+    subject.by_registrant = R.ORGANIZER_MUST_CONFIRM in reasons
+    amount_minor = -1 if R.PAYMENT_REFUSED in reasons else 1
+    return subject.asked(lambda registration, _: ask.RecordPayment(registration, "we", amount_minor))
+
+
+def choose(reasons: Reasons) -> Judgement:
+    """An add-on for a ticket."""
+    subject = Subject(reasons)
+    subject.only_seat = R.ORGANIZER_MUST_CHANGE in reasons
+    target = "other" if R.ADDON_NOT_ALLOWED in reasons else "dinner"
+    _change_offer(subject, reasons)
+    if R.UNKNOWN_CATEGORY in reasons:
+        target = "none"
+    return subject.asked(lambda registration, seat: ask.ChooseAddOn(registration, seat, target))
+
+
+def cancel(reasons: Reasons) -> Judgement:
+    """The cancellation of one seat."""
+    return Subject(reasons).asked(ask.Cancel)
+
+
+def move(reasons: Reasons) -> Judgement:
+    """Another category for a seat."""
+    subject = Subject(reasons)
+    target = "dinner" if R.ADDON_NOT_ALLOWED in reasons else "other"
+    _change_offer(subject, reasons)
+    if R.UNKNOWN_CATEGORY in reasons:
+        target = "none"
+    return subject.asked(lambda registration, seat: ask.Move(registration, seat, target))
+
+
+def _change_offer(subject: Subject, reasons: Reasons) -> None:
+    """Close, fill up or make dearer what the subject is to ask for."""
+    spec = subject.partition.event(subject.event).spec
+    if R.CATEGORY_NOT_ON_SALE in reasons:
+        spec = replace(spec, categories=tuple(replace(each, window=CLOSED) for each in spec.categories))
+    if R.PAYMENT_REFUSED in reasons:
+        spec = replace(spec, categories=tuple(replace(each, price_minor=500) for each in spec.categories))
+    if R.FULL in reasons:
+        spec = with_capacity(spec, side=0)
+    subject.partition.ask(ask.ChangeEvent(spec, 2), subject.event)
+
+
+def _transfer(reasons: Reasons, *, whole: bool) -> Judgement:
+    subject = Subject(reasons)
+    partition = subject.partition
+    partition.register(subject.event, "std", person="they", form_version=2)
+    spec = replace(
+        partition.event(subject.event).spec,
+        one_per_email=R.ALREADY_REGISTERED in reasons,
+        seats_per_person=2 if whole else 1,
+    )
+    if R.SEATS_PER_PERSON not in reasons:
+        spec = replace(spec, seats_per_person=None)
+    partition.ask(ask.ChangeEvent(spec, 2), subject.event)
+    box = sealed("cmd_" + "0" * 32)
+    return subject.asked(
+        lambda registration, seat: ask.Transfer(registration, "they", box, None if whole else seat)
+    )
+
+
+def transfer(reasons: Reasons) -> Judgement:
+    """Another person for the whole registration."""
+    return _transfer(reasons, whole=True)
+
+
+def transfer_seat(reasons: Reasons) -> Judgement:
+    """Another person for one seat."""
+    return _transfer(reasons, whole=False)
+
+
+def answers(reasons: Reasons) -> Judgement:
+    """Other answers."""
+    version = 1 if R.FORM_VERSION_OUTDATED in reasons else 2
+    box = sealed("cmd_" + "0" * 32)
+    return Subject(reasons).asked(lambda registration, _: ask.ChangeAnswers(registration, "we", box, version))
+
+
+def check_in(reasons: Reasons) -> Judgement:
+    """A ticket at the door."""
+    holder = 7 if R.TICKET_REPLACED in reasons else 1
+    undo = R.NOT_CHECKED_IN in reasons
+    return Subject(reasons).asked(lambda _, seat: ask.CheckIn(seat, holder, "scan-2", undo=undo))
+
+
+def check_in_on_list(reasons: Reasons) -> Judgement:
+    """A ticket at the door of one day."""
+    subject = Subject(reasons)
+    partition, event = subject.partition, subject.event
+    day = CheckInList("day", text("Day"), window=Window(None, partition.now_ms + 30_000))
+    spec = replace(partition.event(event).spec, check_in_lists=(day,))
+    partition.ask(ask.ChangeEvent(spec, 2), event)
+    if R.ALREADY_CHECKED_IN in reasons:
+        partition.ask(ask.CheckIn(subject.seat, 1, "scan-1", list_key="day"), event)
+    if R.NOT_ON_LIST in reasons:
+        other = replace(spec, check_in_lists=(replace(day, categories=("other",)),))
+        partition.ask(ask.ChangeEvent(other, 3), event)
+    if R.LIST_NOT_OPEN in reasons:
+        partition.later(60)
+    holder, undo = 7 if R.TICKET_REPLACED in reasons else 1, R.NOT_CHECKED_IN in reasons
+    return subject.asked(lambda _, seat: ask.CheckIn(seat, holder, "scan-2", undo=undo, list_key="day"))
+
+
+def use_card(reasons: Reasons) -> Judgement:
+    """A visit of a card."""
+    subject = Subject(reasons, card=R.CARD_USED_UP not in reasons)
+    subject.by_registrant = False
+    return subject.asked(lambda registration, _: ask.UseCard(registration, "vis_1", "evt_1", 0))
+
+
+def delete(reasons: Reasons) -> Judgement:
+    """The end of a draft, without a trace."""
+    partition = reasons.partition()
+    event = partition.create(SPEC, opened=R.NOT_DELETABLE in reasons)
+    return partition.ask(ask.DeleteEvent(), event, **organizer_of(reasons))
+
+
+TOUCH = (R.UNKNOWN_EVENT, R.EVENT_CANCELLED, R.UNKNOWN_REGISTRATION, R.LINK_REPLACED)
+TABLE: dict[Case, tuple[R, ...]] = {
+    create: (R.SLUG_TAKEN, R.INVALID_CHANGE),
+    change: (R.UNKNOWN_EVENT, R.VERSION_CONFLICT, R.EVENT_CANCELLED, R.EVENT_ENDED, R.INVALID_CHANGE),
+    close: (R.UNKNOWN_EVENT, R.EVENT_CANCELLED, R.EVENT_ENDED, R.NOT_OPEN),
+    delete: (R.UNKNOWN_EVENT, R.NOT_DELETABLE),
+    end: (R.UNKNOWN_EVENT, R.EVENT_CANCELLED, R.NOT_OPEN, R.NOT_ENDED_YET),
+    register: (
+        R.UNKNOWN_EVENT,
+        R.EVENT_CANCELLED,
+        R.EVENT_ENDED,
+        R.NOT_OPEN,
+        R.WINDOW_NOT_OPEN_YET,
+        R.WINDOW_OVER,
+        R.ACCESS_CODE_REQUIRED,
+        R.ACCESS_CODE_INVALID,
+        R.ACCESS_CODE_USED_UP,
+        R.FORM_VERSION_OUTDATED,
+        R.UNKNOWN_CATEGORY,
+        R.CATEGORY_NOT_ON_SALE,
+        R.PARTY_TOO_LARGE,
+        R.ADDON_NOT_ALLOWED,
+        R.PRICE_REFUSED,
+        R.PAYMENT_REFUSED,
+        R.ALREADY_REGISTERED,
+        R.SEATS_PER_PERSON,
+        R.FULL,
+        R.WAITLIST_FULL,
+    ),
+    confirm: (*TOUCH, R.NOT_HELD, R.ORGANIZER_MUST_CONFIRM),
+    extend: (*TOUCH, R.NOT_HELD),
+    release: (*TOUCH, R.NOT_HELD),
+    expire: (R.UNKNOWN_EVENT, R.HOLD_NOT_DUE),
+    pay: (R.UNKNOWN_EVENT, R.UNKNOWN_REGISTRATION, R.ORGANIZER_MUST_CONFIRM, R.PAYMENT_REFUSED),
+    choose: (
+        *TOUCH,
+        R.EVENT_ENDED,
+        R.NOT_OPEN,
+        R.NOT_ACTIVE,
+        R.ORGANIZER_MUST_CHANGE,
+        R.UNKNOWN_SEAT,
+        R.UNKNOWN_CATEGORY,
+        R.CATEGORY_NOT_ON_SALE,
+        R.ADDON_NOT_ALLOWED,
+        R.FULL,
+    ),
+    cancel: (*TOUCH, R.NOT_ACTIVE, R.ORGANIZER_MUST_CHANGE, R.UNKNOWN_SEAT, R.SEAT_CHECKED_IN),
+    move: (
+        *TOUCH,
+        R.NOT_ACTIVE,
+        R.UNKNOWN_SEAT,
+        R.SEAT_CHECKED_IN,
+        R.UNKNOWN_CATEGORY,
+        R.CATEGORY_NOT_ON_SALE,
+        R.ADDON_NOT_ALLOWED,
+        R.PAYMENT_REFUSED,
+        R.FULL,
+    ),
+    transfer: (
+        *TOUCH,
+        R.NOT_ACTIVE,
+        R.ORGANIZER_MUST_CHANGE,
+        R.SEAT_CHECKED_IN,
+        R.ALREADY_REGISTERED,
+        R.SEATS_PER_PERSON,
+    ),
+    transfer_seat: (
+        *TOUCH,
+        R.NOT_ACTIVE,
+        R.ORGANIZER_MUST_CHANGE,
+        R.UNKNOWN_SEAT,
+        R.SEAT_CHECKED_IN,
+        R.ALREADY_REGISTERED,
+        R.SEATS_PER_PERSON,
+    ),
+    answers: (*TOUCH, R.NOT_ACTIVE, R.FORM_VERSION_OUTDATED),
+    use_card: (R.UNKNOWN_EVENT, R.EVENT_CANCELLED, R.UNKNOWN_REGISTRATION, R.NOT_ACTIVE, R.CARD_USED_UP),
+    check_in: (
+        R.UNKNOWN_EVENT,
+        R.EVENT_CANCELLED,
+        R.UNKNOWN_SEAT,
+        R.TICKET_REPLACED,
+        R.PRACTICE_TICKET,
+        R.NOT_CONFIRMED,
+        R.ALREADY_CHECKED_IN,
+        R.NOT_CHECKED_IN,
+    ),
+    check_in_on_list: (
+        R.UNKNOWN_EVENT,
+        R.EVENT_CANCELLED,
+        R.UNKNOWN_SEAT,
+        R.TICKET_REPLACED,
+        R.PRACTICE_TICKET,
+        R.NOT_CONFIRMED,
+        R.NOT_ON_LIST,
+        R.LIST_NOT_OPEN,
+        R.ALREADY_CHECKED_IN,
+        R.NOT_CHECKED_IN,
+    ),
+}
+# What earlier rules do not refuse.
+ADDED = {
+    *(R.ADDON_NOT_ALLOWED, R.PRICE_REFUSED, R.PAYMENT_REFUSED),
+    *(R.ORGANIZER_MUST_CHANGE, R.PRACTICE_TICKET),
+}
+ADDED_HERE: dict[Case, set[R]] = {
+    pay: set(R),
+    choose: set(R),
+    check_in_on_list: set(R),
+    delete: set(R),
+    use_card: set(R),
+    transfer_seat: {R.ALREADY_REGISTERED, R.SEATS_PER_PERSON},
+}
+
+# No two of one line can be true of one command at once, whatever the command.
+EXCLUSIVE = (
+    {R.EVENT_CANCELLED, R.EVENT_ENDED, R.NOT_OPEN},  # an event has one status
+    {R.EVENT_ENDED, R.NOT_ENDED_YET},
+    {R.WINDOW_NOT_OPEN_YET, R.WINDOW_OVER},
+    {R.ACCESS_CODE_REQUIRED, R.ACCESS_CODE_INVALID},  # no code is not a wrong one
+    {R.ACCESS_CODE_REQUIRED, R.ACCESS_CODE_USED_UP},
+    {R.ALREADY_CHECKED_IN, R.NOT_CHECKED_IN},
+    {R.LIST_NOT_OPEN, R.NOT_CHECKED_IN},  # a mistake can be taken back at any time
+    {R.UNKNOWN_REGISTRATION, R.LINK_REPLACED},  # of what is not there nothing else is true
+    {R.UNKNOWN_REGISTRATION, R.NOT_ACTIVE},
+    {R.UNKNOWN_REGISTRATION, R.NOT_HELD},
+    {R.UNKNOWN_REGISTRATION, R.ORGANIZER_MUST_CONFIRM},
+    {R.UNKNOWN_REGISTRATION, R.UNKNOWN_SEAT},
+    {R.UNKNOWN_REGISTRATION, R.SEAT_CHECKED_IN},
+    {R.UNKNOWN_REGISTRATION, R.FULL},
+    {R.UNKNOWN_SEAT, R.SEAT_CHECKED_IN},
+    {R.UNKNOWN_SEAT, R.TICKET_REPLACED},
+    {R.UNKNOWN_SEAT, R.PRACTICE_TICKET},
+    {R.PRACTICE_TICKET, R.ALREADY_CHECKED_IN},
+    {R.UNKNOWN_SEAT, R.NOT_CONFIRMED},
+    {R.UNKNOWN_SEAT, R.NOT_ON_LIST},
+    {R.UNKNOWN_SEAT, R.LIST_NOT_OPEN},
+    {R.UNKNOWN_SEAT, R.ALREADY_CHECKED_IN},
+    {R.UNKNOWN_SEAT, R.NOT_CHECKED_IN},
+    {R.UNKNOWN_SEAT, R.FULL},  # no seat, no pool that it would need
+)
+# The same for one command only.
+EXCLUSIVE_HERE: dict[Case, tuple[set[R], ...]] = {
+    move: ({R.UNKNOWN_CATEGORY, R.CATEGORY_NOT_ON_SALE}, {R.UNKNOWN_CATEGORY, R.FULL}),
+    cancel: ({R.ORGANIZER_MUST_CHANGE, R.UNKNOWN_SEAT},),  # it is about tickets that people have
+}
+# Adjacent in the order, and of different commands or of different records: they never meet.
+NEVER_MEET = {
+    (R.MALFORMED, R.QUARANTINED),
+    (R.QUARANTINED, R.UNKNOWN_EVENT),
+    (R.UNKNOWN_EVENT, R.SLUG_TAKEN),
+    (R.SLUG_TAKEN, R.VERSION_CONFLICT),
+    (R.INVALID_CHANGE, R.NOT_OPEN),
+    (R.NOT_ENDED_YET, R.NOT_DELETABLE),
+    (R.NOT_DELETABLE, R.WINDOW_NOT_OPEN_YET),
+    (R.ACCESS_CODE_USED_UP, R.UNKNOWN_REGISTRATION),
+    (R.NOT_ACTIVE, R.NOT_HELD),
+    (R.NOT_HELD, R.HOLD_NOT_DUE),
+    (R.HOLD_NOT_DUE, R.ORGANIZER_MUST_CONFIRM),
+    (R.ORGANIZER_MUST_CONFIRM, R.ORGANIZER_MUST_CHANGE),
+    (R.SEAT_CHECKED_IN, R.TICKET_REPLACED),
+    (R.NOT_CONFIRMED, R.CARD_USED_UP),
+    (R.CARD_USED_UP, R.NOT_ON_LIST),
+    (R.NOT_CHECKED_IN, R.FORM_VERSION_OUTDATED),
+}
+# These are reasons of a record that is no command; tests/fast/wire shows their order.
+OF_RECORDS = {(R.OVERSIZED, R.UNKNOWN_VERSION), (R.UNKNOWN_VERSION, R.MALFORMED)}
+
+
+def can_meet(case: Case, reasons: set[R]) -> bool:
+    """Whether no line of the tables above forbids it."""
+    return not any(len(line & reasons) > 1 for line in (*EXCLUSIVE, *EXCLUSIVE_HERE.get(case, ())))
+
+
+def cases() -> Iterator[Any]:
+    """Each reason of each command alone, and each two that can be true at once, for all rules."""
+    for case, listed in TABLE.items():
+        for size in (1, 2):
+            for reasons in combinations(listed, size):
+                if can_meet(case, set(reasons)):
+                    name = f"{case.__name__}:{'+'.join(reasons)}"
+                    yield pytest.param(case, reasons, VERSION_7, id=name)
+                    if not set(reasons) & (ADDED | ADDED_HERE.get(case, set())):
+                        yield pytest.param(case, reasons, 1, id=f"{name}:before")
+
+
+@pytest.mark.parametrize(("case", "reasons", "rules"), list(cases()))
+def test_the_first_reason_is_given(case: Case, reasons: tuple[R, ...], rules: int):
+    """With one reason alone it is given; with two at once, the one that stands first in `Refusal`."""
+    state = Reasons(reasons)
+    state.rules = rules
+    decision = case(state).decision
+    assert decision.refusal is min(reasons, key=PRECEDENCE.index), decision.detail
+
+
+@pytest.mark.parametrize("case", list(TABLE), ids=lambda case: case.__name__)
+def test_without_a_reason_nothing_is_refused(case: Case):
+    """Each case of the table is accepted when nothing speaks against it."""
+    decision = case(Reasons()).decision
+    assert decision.refusal is None, decision.detail
+
+
+def test_every_neighbour_is_looked_at():
+    """Each two neighbours in the order meet in the table above, or cannot meet at all."""
+    met = {
+        pair
+        for case, listed in TABLE.items()
+        for pair in combinations(sorted(listed, key=PRECEDENCE.index), 2)
+        if can_meet(case, set(pair))
+    }
+    missing = [
+        pair
+        for pair in pairwise(PRECEDENCE)
+        if pair not in met | NEVER_MEET | OF_RECORDS and not any(set(pair) <= line for line in EXCLUSIVE)
+    ]
+    assert not missing
+    assert {refusal for listed in TABLE.values() for refusal in listed} == set(PRECEDENCE[4:])

@@ -1,0 +1,27 @@
+"""The benchmarks work; what they measure is no test's business."""
+
+import pytest
+
+from benchmarks.metrics import Page
+
+
+def test_a_histogram_is_read_between_two_looks():
+    """Mean and quantiles are of what was added, over all series; a quantile lies within its bucket."""
+
+    def page(*counts: int) -> Page:
+        lines = ["# TYPE t histogram"]
+        for kind in ("a", "b"):
+            for bound, count in zip(("0.01", "0.1", "+Inf"), counts, strict=True):
+                lines.append(f't_bucket{{kind="{kind}",le="{bound}"}} {count}.0')
+            lines += [
+                f't_sum{{kind="{kind}"}} {counts[-1] / 100}',
+                f't_count{{kind="{kind}"}} {counts[-1]}.0',
+            ]
+        return Page("\n".join([*lines, ""]))
+
+    gained = page(110, 120, 120).histogram("t").since(page(10, 10, 10).histogram("t"))
+    assert gained.count == 220
+    assert gained.mean_s == pytest.approx(0.01)
+    assert gained.quantile_s(0.5) == pytest.approx(0.01 * 110 / 200)
+    assert 0.01 < gained.quantile_s(0.99) < 0.1
+    assert page(1, 1, 1).total("t_count") == 2

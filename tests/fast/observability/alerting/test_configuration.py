@@ -1,0 +1,41 @@
+"""The configuration of Prometheus, Alertmanager and Grafana, read by their own tools where there are some."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+import yaml
+from hypothesis import given
+from hypothesis import strategies as st
+
+from tests.support.paths import ROOT
+from veltrix.observability.yaml import to_yaml
+
+DEPLOY = ROOT / "deploy"
+
+
+@pytest.mark.parametrize(
+    "path", sorted((DEPLOY / "grafana" / "provisioning").rglob("*.yml")), ids=lambda path: path.parent.name
+)
+def test_grafanas_provisioning_is_yaml_of_its_shape(path: Path):
+    """Each file of Grafana's provisioning names the version, and one source of data or of dashboards."""
+    document = yaml.safe_load(path.read_text(encoding="utf-8"))
+    assert document["apiVersion"] == 1
+    (one,) = document.get("datasources") or document["providers"]
+    assert one["type"] in ("prometheus", "file")
+
+
+TEXTS = st.text(st.characters(exclude_categories=["Cs", "Cc"]) | st.just("\n"), max_size=20)
+SCALARS = TEXTS | st.integers(-(10**9), 10**9) | st.booleans() | st.none()
+VALUES = st.recursive(
+    SCALARS,
+    lambda inner: st.lists(inner, max_size=3) | st.dictionaries(TEXTS, inner, max_size=3),
+    max_leaves=8,
+)
+
+
+@given(st.dictionaries(TEXTS, VALUES, min_size=1, max_size=4))
+def test_what_is_written_is_what_is_read(document):
+    """Any mapping of texts, numbers, lists and mappings comes back the same from a parser not ours."""
+    assert yaml.safe_load(to_yaml(document)) == document

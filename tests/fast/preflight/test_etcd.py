@@ -1,0 +1,73 @@
+"""Findings about a real etcd, and about clusters that this machine cannot have."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from tests.support.preflight.fitting import about, codes, configured
+from tests.support.preflight.patroni import patroni_of
+from veltrix.adapters.etcd.inspection import Inspection, Member, Server
+from veltrix.ops.preflight.etcd import judge_etcd, judge_patroni
+
+
+def member(number, scheme="https", **more):
+    """A member far away."""
+    urls = (f"{scheme}://etcd-{number}:2379",)
+    return replace(Member(f"etcd-{number}", urls, urls, False), **more)
+
+
+def cluster_of(*members, **server):
+    """A cluster with these members, whose first endpoint is as told."""
+    seen = replace(Server("etcd-1:2379", version="3.5.16", clock_ahead_s=0.0), **server)
+    return Inspection((seen,), "", members, 1, {})
+
+
+@pytest.mark.parametrize(
+    ("cluster", "code", "shown"),
+    [
+        (cluster_of(member(1), member(2)), "etcd_members", "2"),
+        (cluster_of(*map(member, range(4))), "etcd_members", "4"),
+        (cluster_of(member(1), member(2), member(3, learner=True)), "etcd_members", "2"),
+        (cluster_of(member(1), member(2), member(3, "http")), "etcd_listener", "http://etcd-3:2379"),
+        (cluster_of(*map(member, range(3)), version="3.3.27"), "etcd_version", "3.3.27"),
+        (cluster_of(*map(member, range(3)), complaints=("alarm:NOSPACE",)), "etcd_complains", "NOSPACE"),
+        (cluster_of(*map(member, range(3)), clock_ahead_s=-7.0), "clock_skew", "7.0 s behind"),
+    ],
+)
+def test_members_are_judged(cluster, code, shown):
+    """Three encrypted, new and healthy members have no finding; each flaw has one."""
+    config = configured().config
+    assert list(judge_etcd(config, cluster_of(*map(member, range(3))))) == []
+    found = list(judge_etcd(config, cluster))
+    assert codes(found) == {code}
+    assert shown in about(found, code)[0]
+
+
+@pytest.mark.parametrize(
+    ("changed", "code"),
+    [
+        ({"synchronous_mode": False}, "asynchronous"),
+        ({"synchronous_mode": "off"}, "asynchronous"),
+        ({"synchronous_mode_strict": False}, "asynchronous"),
+        ({"failsafe_mode": False}, "patroni_failsafe"),
+        ({"ttl": 10, "retry_timeout": 5}, "patroni_times"),
+        ({"ttl": 60}, "patroni_times"),
+        ({"primary_start_timeout": 300}, "patroni_times"),
+        ({"version": "3.3.2"}, "patroni_version"),
+        ({"members": 2}, "patroni_members"),
+        ({"members": 1}, "single_replica"),
+    ],
+)
+def test_patronis_mode_is_judged(changed, code):
+    """What the cluster on this machine tells Patroni has no finding; each weaker mode has one."""
+    config = configured().config
+    assert list(judge_patroni(config, patroni_of())) == []
+    assert codes(judge_patroni(config, patroni_of(**changed))) == {code}
+
+
+def test_a_statement_may_not_outlast_patronis_patience():
+    """A statement that waits longer than a failover takes is found."""
+    config = configured(postgres_statement_timeout="20 s", notification_lease="2 min").config
+    assert "statement_timeout" in codes(judge_patroni(config, patroni_of()))

@@ -1,0 +1,198 @@
+"""Applies the project rules (rules.py) to every file; test_rules.py shows that the rules can fail."""
+
+import re
+import subprocess
+from collections import defaultdict
+from collections.abc import Iterator, Mapping
+from hashlib import blake2b
+from pathlib import Path, PurePosixPath
+
+import pytest
+
+from tests.support.paths import ROOT
+from tests.support.project import rules
+from veltrix.registration.http.public_path import URL_ATTRIBUTES
+
+SRC = ROOT / "src"
+FILE_MAX_BYTES = 500_000
+SUITES = ("fast", "system")
+
+PORT_METHODS = rules.port_methods(
+    path.read_text(encoding="utf-8") for path in (SRC / "veltrix" / "ports").glob("*.py")
+)
+
+# A file or function that is longer than the house allows, and why that is right. Keys are paths below the
+# checkout, for a function with its name: "src/veltrix/wire.py:decode". An entry that is not needed fails.
+LONG_FILES: dict[str, str] = {}
+LONG_FUNCTIONS: dict[str, str] = {}
+
+
+def python_files(*folders: str) -> list[Path]:
+    """Return all Python files below the folders, sorted."""
+    return sorted(path for folder in folders for path in (ROOT / folder).rglob("*.py"))
+
+
+def below_root(path: Path) -> str:
+    """Return a path relative to the checkout, with slashes."""
+    return path.relative_to(ROOT).as_posix()
+
+
+def committed_files() -> list[Path]:
+    """Return the files that are or would be committed; outside of a git checkout, all files."""
+    listing = subprocess.run(
+        ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"],
+        cwd=ROOT,
+        capture_output=True,
+        check=False,
+    )
+    if listing.returncode == 0:
+        paths = [ROOT / name for name in listing.stdout.decode().split("\0") if name]
+    else:
+        paths = [p for p in ROOT.rglob("*") if not any(part.startswith(".") for part in p.parts)]
+    return [path for path in paths if path.is_file()]
+
+
+def rules_for(path: Path) -> Iterator[tuple[str, Iterator[str]]]:
+    """Return the findings of each rule in one file, which is read and parsed only once."""
+    source = path.read_text(encoding="utf-8")
+    if path.is_relative_to(SRC / "veltrix"):
+        module = PurePosixPath(path.relative_to(SRC).as_posix())
+        yield "outside world", rules.outside_world_findings(source, module)
+        yield "docstrings", rules.docstring_findings(source, module, PORT_METHODS)
+    if path.is_relative_to(ROOT / "tests"):
+        yield "claims", rules.claim_findings(source)
+    else:
+        yield "long functions", (f"{name}: {lines}" for name, lines in rules.long_functions(source))
+    yield "exemptions", rules.exemption_findings(source)
+
+
+@pytest.fixture(scope="module")
+def found(pytestconfig: pytest.Config) -> Mapping[str, list[str]]:
+    """Return the findings of each rule in all files, as path:line: what is wrong.
+
+    Reading 1,300 files takes ten seconds, so what was found in a file is kept until it or the rules change.
+    """
+    ours = b"".join(Path(module).read_bytes() for module in (__file__, rules.__file__))
+    with_rules = blake2b(ours + repr(sorted(PORT_METHODS)).encode())
+    before, now = pytestconfig.cache.get("veltrix/project", {}), {}
+    findings = defaultdict(list)
+    for path in python_files("src", "benchmarks", "tests"):
+        name, content = below_root(path), with_rules.copy()
+        content.update(path.read_bytes())
+        known = before.get(name)
+        if known is None or known[0] != content.hexdigest():
+            known = [content.hexdigest(), {rule: list(here) for rule, here in rules_for(path)}]
+        now[name] = known
+        for rule, here in known[1].items():
+            findings[rule] += [f"{name}:{finding}" for finding in here]
+    pytestconfig.cache.set("veltrix/project", now)
+    return findings
+
+
+def report(findings: list[str]) -> None:
+    """Fail with all findings, one a line."""
+    if findings:
+        pytest.fail("\n".join(findings), pytrace=False)
+
+
+def test_the_outside_world_comes_through_ports(found):
+    """Domain, ports, wire and the services use no clock, randomness, thread, environment or file directly."""
+    report(found["outside world"])
+
+
+def test_public_things_have_docstrings(found):
+    """Every module, public class, function and method says what it is for, or its port does."""
+    report(found["docstrings"])
+
+
+def test_files_are_short():
+    """A file has at most 800 lines, or an exemption with a reason. Unnecessary exemptions fail too."""
+    lengths = {
+        below_root(path): len(path.read_text(encoding="utf-8").splitlines())
+        for path in python_files("src", "benchmarks")
+    }
+    long = {path: lines for path, lines in lengths.items() if lines > rules.FILE_LINES_MAX}
+    findings = [f"{path}: {lines} lines" for path, lines in long.items() if not LONG_FILES.get(path)]
+    findings += [f"{path}: its exemption is needless" for path in LONG_FILES if path not in long]
+    report(findings)
+
+
+def test_functions_are_short(found):
+    """A function has at most 60 lines, or an exemption with a reason. Unnecessary exemptions fail too."""
+    long = {finding.partition(": ")[0]: finding for finding in found["long functions"]}
+    findings = [f"{finding} lines" for key, finding in long.items() if not LONG_FUNCTIONS.get(key)]
+    findings += [f"{key}: its exemption is needless" for key in LONG_FUNCTIONS if key not in long]
+    report(findings)
+
+
+def test_shared_code_is_in_support():
+    """Tests import only from tests/support and tests/payment_doubles, so that any test file can be moved."""
+    foreign = re.compile(r"^\s*(?:from|import) (tests\.(?!support\b|payment_doubles\b)[\w.]+)", re.MULTILINE)
+    report(
+        [
+            f"{below_root(path)}: imports {module}"
+            for path in python_files("tests")
+            for module in foreign.findall(path.read_text(encoding="utf-8"))
+        ]
+    )
+
+
+def test_every_test_is_in_a_suite():
+    """`make test` runs only tests/fast and tests/system, and both must import each shared suite."""
+    tests = ROOT / "tests"
+    findings = [
+        f"{below_root(path)}: move it to tests/fast or tests/system"
+        for path in tests.rglob("test_*.py")
+        if path.relative_to(tests).parts[0] not in SUITES
+    ]
+    for suite in SUITES:
+        sources = "".join(path.read_text(encoding="utf-8") for path in python_files(f"tests/{suite}"))
+        findings += [
+            f"{below_root(path)}: no file in tests/{suite} imports it"
+            for path in python_files("tests/support/conformance/suites")
+            if f".suites.{path.stem} import *" not in sources
+        ]
+    report(findings)
+
+
+def test_every_test_states_its_claim(found):
+    """Each test function's docstring says what it shows."""
+    report(found["claims"])
+
+
+def test_every_exemption_says_why(found):
+    """Each lint or type exemption has its reason in the same comment."""
+    report(found["exemptions"])
+
+
+def test_pages_work_below_a_path():
+    """Each URL in a page is in an attribute that `PublicPath` knows, and scripts take theirs from there."""
+    findings = []
+    for path in (*SRC.rglob("templates/*.html"), *SRC.rglob("assets/*.js")):
+        text = path.read_text(encoding="utf-8")
+        if path.suffix == ".js":
+            found = re.findall(r"[\"'`]/(?:assets|console|d|e|o|r|tickets|u|v1)[/\"'`?][^\"'`]*", text)
+            findings += [f"{below_root(path)}: take {each}… from an attribute of the page" for each in found]
+        else:
+            names = set(re.findall(r"\s([a-z-]+)=\"/", text)) - set(URL_ATTRIBUTES)
+            findings += [
+                f"{below_root(path)}: add {each} to URL_ATTRIBUTES in public_path.py" for each in names
+            ]
+    report(findings)
+
+
+def test_no_file_names_a_package_registry():
+    """Users choose where packages come from: no committed file names a registry's host."""
+    report(
+        [
+            f"{below_root(path)}:{finding}"
+            for path in committed_files()
+            for finding in rules.registry_findings(path.read_text(encoding="utf-8", errors="replace"))
+        ]
+    )
+
+
+def test_committed_files_are_small():
+    """No package, recording or database was added by mistake."""
+    sizes = {below_root(path): path.stat().st_size for path in committed_files()}
+    report([f"{name}: {size:,} bytes" for name, size in sizes.items() if size > FILE_MAX_BYTES])

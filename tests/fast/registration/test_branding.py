@@ -1,0 +1,104 @@
+"""Organizers' logos, colours and links on public pages."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from tests.support.house import a_house, person
+from tests.support.organizers.images import image
+from veltrix.domain import limits
+from veltrix.domain.colours import contrast, shades_of
+
+BRANDING = {
+    "name": "Müller & <b>Söhne</b>",
+    "colour": "#FFEE00",
+    "contact": "events@example.org",
+    "imprint": "https://www.example.org/imprint?a=1&b=2",
+    "privacy": "https://www.example.org/privacy",
+}
+
+
+async def test_old_logos_make_room_but_none_in_use():
+    """The number of images is bounded; the oldest that no branding uses goes first."""
+    async with a_house() as house:
+        names = []
+        for width in range(1, limits.LOGOS_PER_ORGANIZER_MAX + 3):
+            made = await house.organizer.post(
+                "/v1/images", content=image("PNG", (width, 9)), headers={"content-type": "image/png"}
+            )
+            names.append(made.json()["id"])
+            if width == 1:
+                await house.organizer.put("/v1/branding", json={"logo": names[0]})
+        found = [(await house.public.get(f"/images/acme/{name}")).status_code for name in names]
+        assert found == [200, 404, 404, *[200] * (len(names) - 3)]
+
+
+async def test_every_public_page_shows_the_branding():
+    """Form, registration, its forms, the tickets' page and errors; texts stay texts. An event may differ."""
+    async with a_house() as house:
+        event = await house.open_event()
+        uploaded = await house.organizer.post(
+            "/v1/images", content=image("PNG"), headers={"content-type": "image/png"}
+        )
+        logo = uploaded.json()["id"]
+        saved = await house.organizer.put("/v1/branding", json=BRANDING | {"logo": logo})
+        assert saved.json()["logo_url"] == f"{house.service.settings.base_url}/images/acme/{logo}"
+        assert saved.json() == (await house.organizer.get("/v1/branding")).json()
+        link = (await house.register(event, person("Ada", 2))).json()["link"]
+        offer = await house.public.post(f"/v1/registrations/{link}/offers", json={"seat": 1})
+        paths = [f"/e/{event}", f"/r/{link}", f"/r/{link}/change", f"/r/{link}/mail", f"/tickets/{event}"]
+        for path in (*paths, f"/o/{offer.json()['offer']}", "/e/acme"):
+            page = (await house.public.get(path)).text
+            assert f'<img src="/images/acme/{logo}" alt="Müller &amp; &lt;b&gt;Söhne&lt;/b&gt;"' in page, path
+            assert 'href="/colours/ffee00.css"' in page
+            assert 'href="mailto:events@example.org"' in page
+            assert 'href="https://www.example.org/imprint?a=1&amp;b=2"' in page
+            assert "<b>Söhne" not in page
+        failed = await house.public.post(f"/r/{link}/cancel", data={"key": "short"})
+        assert (failed.status_code, "/colours/ffee00.css" in failed.text) == (400, True)
+        await house.organizer.put(f"/v1/events/{event}/branding", json={"colour": "#aa0000"})
+        page = (await house.public.get(f"/e/{event}")).text
+        assert "/colours/aa0000.css" in page
+        assert logo in page
+
+
+@pytest.mark.parametrize(
+    ("field", "value"),
+    [
+        ("colour", "red"),
+        ("colour", "#12345"),
+        ("logo", "0" * 24 + "-1x1.png"),
+        ("logo", "../x"),
+        ("contact", "nobody"),
+        ("imprint", "javascript:alert(1)"),
+        ("privacy", "https://"),
+        ("privacy", "//example.org"),
+    ],
+)
+async def test_mistakes_name_their_field(field, value):
+    """Nothing that is no colour, image, address or link gets onto a page."""
+    async with a_house() as house:
+        answer = await house.organizer.put("/v1/branding", json={field: value})
+        assert answer.status_code == 422
+        assert [each["field"] for each in answer.json()["errors"]] == [f"/{field}"]
+
+
+def test_every_colour_is_readable():
+    """By day and by night, as links on the pages and under the text of buttons."""
+    parts = ("00", "44", "88", "cc", "ff")
+    for colour in (f"#{red}{green}{blue}" for red in parts for green in parts for blue in parts):
+        light, light_ink, dark, dark_ink = shades_of(colour)
+        pairs = ((light, "#f6f6fa"), (light, light_ink), (dark, "#1e2030"), (dark, dark_ink))
+        assert min(contrast(*pair) for pair in pairs) >= 4.5, colour
+    assert shades_of("#3b3fb6").light == "#3b3fb6", "a colour that is readable stays"
+
+
+async def test_the_style_sheet_has_the_shades():
+    """One address for each colour, and none for anything else."""
+    async with a_house() as house:
+        sheet = await house.public.get("/colours/ffee00.css")
+        assert sheet.headers["content-type"].startswith("text/css")
+        assert re.findall("#[0-9a-f]{6}", sheet.text)[0] == shades_of("#ffee00").light
+        assert (await house.public.get("/colours/ffee0.css")).status_code == 404

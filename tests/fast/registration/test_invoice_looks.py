@@ -1,0 +1,19 @@
+"""A document looks as it did when it was written."""
+
+import msgspec
+
+from tests.support.invoices.business import ADDRESS, a_business, invoiced, registered
+from veltrix.registration.invoices.sheet import sheet_of
+
+
+async def test_a_buyer_abroad_reads_the_sellers_country():
+    """Not one at home, and not on a document that was written without it."""
+    async with a_business() as (house, event):
+        for buyer, named in ((ADDRESS, True), (ADDRESS | {"country": "DE"}, False)):
+            made, link = await registered(house, event, buyer["country"])
+            await invoiced(house, link, buyer)
+            registration = await house.service.core.ports.queries.registration(made)
+            [(invoice, texts)] = await house.service.invoices.read(registration)
+            assert ("Germany" in sheet_of(invoice, texts).data["seller"]) == named
+            earlier = msgspec.structs.replace(texts, look=None)
+            assert "Germany" not in sheet_of(invoice, earlier).data["seller"]

@@ -1,0 +1,65 @@
+"""Tickets for Apple Wallet and Google Wallet, with certificates made here; openssl checks the signatures."""
+
+from __future__ import annotations
+
+import base64
+import json
+
+import pytest
+
+from tests.support.site.wallet_settings import configured, wallet_files
+from veltrix.config import ConfigError
+from veltrix.domain.limits import GOOGLE_TOKEN_MAX_CHARS
+from veltrix.ports.errors import Rejected
+from veltrix.registration.passes.content import PassContent
+from veltrix.registration.passes.google import SAVE_URL
+
+
+@pytest.fixture(scope="module")
+def files(tmp_path_factory):
+    """The files that an operator has, and their settings."""
+    return wallet_files(tmp_path_factory.mktemp("wallet"))
+
+
+def test_links_to_google_wallet_fit_and_have_the_present_date(files):
+    """A usual event with a venue does not make them too long. Google changes nothing that it has, so an event
+    that was moved has another id there."""
+    place = "Great Hall of the Old University, Unter den Linden 6, 10117 Berlin, Germany"
+    content = PassContent(
+        f"reg_{'0' * 32}", 1, 0, f"evt_{'0' * 32}", "Annual conference of the society for old instruments",
+        "Society for old instruments", place, "2031-10-04T19:00:00+02:00", "2031-10-04T22:00:00+02:00",
+        "Ada Lovelace", "Members with workshop", f"https://tickets.example.org/t/{'a' * 9}", "ABCD-EFGH-JKLM",
+        "#336699", "en",
+    )  # fmt: skip
+    ids = set()
+    for day in ("04", "05"):
+        moved = content._replace(starts_at=f"2031-10-{day}T19:00:00+02:00")
+        token = configured(files).google_passes.link(moved, 1_900_000_000).removeprefix(SAVE_URL)
+        assert len(token) <= GOOGLE_TOKEN_MAX_CHARS
+        payload = json.loads(base64.urlsafe_b64decode(token.split(".")[1] + "=="))["payload"]
+        ids |= {payload["eventTicketClasses"][0]["id"], payload["eventTicketObjects"][0]["id"]}
+    assert len(ids) == 4
+
+
+@pytest.mark.parametrize(
+    ("changes", "said"),
+    [
+        ({"APPLE_CERTIFICATE_FILE": "own.pem"}, "lacks Apple's intermediate certificate"),
+        ({"APPLE_CERTIFICATE_FILE": "authority.pem"}, "does not belong"),
+        ({"APPLE_KEY_FILE": "own.pem"}, "no private key"),
+        ({"GOOGLE_ACCOUNT_FILE": "key.pem"}, "no key of a service account"),
+        ({"GOOGLE_ISSUER": "acme"}, "no number"),
+    ],
+)
+def test_wrong_files_are_explained_at_the_start(files, changes, said):
+    """The message names the settings and what is wrong with the files."""
+    changes = {name: str(files / value) if "FILE" in name else value for name, value in changes.items()}
+    with pytest.raises(Rejected, match=said) as raised:
+        configured(files, **changes)
+    assert "wallet." in str(raised.value)
+
+
+def test_half_of_the_settings_are_refused(files):
+    """A certificate without a key makes no passes."""
+    with pytest.raises(ConfigError, match="only one of them is given"):
+        configured(files, APPLE_KEY_FILE="")

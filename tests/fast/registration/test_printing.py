@@ -1,0 +1,180 @@
+"""Badges and lists as PDF: what is on them, and where."""
+
+from __future__ import annotations
+
+from itertools import chain, combinations
+
+import pytest
+import zxingcpp
+
+from tests.support.house import a_house, person
+from tests.support.printing import pages_of, text_of
+from veltrix.domain import limits
+
+CSV = {"content-type": "text/csv"}
+
+
+def glyphs_of(page):
+    """Each letter or ligature on a page, with where its ink is: left, bottom, right, top."""
+    text = page.get_textpage()
+    letters = text.get_text_range()
+    places = [text.get_charbox(at) for at in range(text.count_chars())]
+    found = {box: letter for letter, box in zip(letters, places, strict=False) if letter.isalnum()}
+    return [(letter, box) for box, letter in found.items()]
+
+
+async def test_one_badge_at_the_door():
+    """Who may only check in prints the badge of the scanned ticket, and of no other event's."""
+    async with a_house() as house:
+        event, other = [await house.open_event() for _ in range(2)]
+        made = (await house.register(event, person("Ada"))).json()
+        ticket = made["registration"]["seats"][0]["ticket"]
+        door = house.client(await house.new_key("check-in"))
+        (page,) = pages_of(await door.get(f"/v1/events/{event}/badge?ticket={ticket.lower()}&labels=90x55"))
+        assert "Ada" in text_of(page)
+        assert page.get_size() == pytest.approx((255.1, 155.9), abs=0.1)
+        refused = await door.get(f"/v1/events/{other}/badge?ticket={ticket}")
+        assert refused.json()["type"].endswith("invalid_ticket")
+
+
+async def test_the_attendance_list_has_a_group_by_name():
+    """Confirmed people, or those whom the parameters choose; wrong parameters are named."""
+    async with a_house() as house:
+        event = await house.open_event(pools=[{"key": "main", "capacity": 9}])
+        for name, email in (("Émile", "emile"), ("Zora", "zora"), ("Eva", "eva")):
+            await house.register(
+                event, person(email) | {"contact": {"name": name, "email": f"{email}@example.org"}}
+            )
+        path = f"/v1/events/{event}/attendance-list"
+        text = text_of(pages_of(await house.organizer.get(path, headers={"accept-language": "de"}))[0])
+        assert text.index("Émile") < text.index("Eva") < text.index("Zora")
+        assert "Extras" in text
+        assert "Zora" not in text_of(pages_of(await house.organizer.get(f"{path}?q=eva"))[0])
+        for wrong in (
+            "attendance-list?paper=a9",
+            "badges?labels=900x900",
+            "badges?skip=-1",
+            "badges?codes=1",
+        ):
+            refused = await house.organizer.get(f"/v1/events/{event}/{wrong}")
+            assert refused.json()["type"].endswith("invalid_query"), wrong
+
+
+async def test_a_large_event_is_printed_in_one_file(monkeypatch):
+    """Badges and lists that are too many to set at once are set in parts, and nobody notices: one PDF has all
+    by name, the used labels stay free, and pages are counted through."""
+    monkeypatch.setattr(limits, "BADGES_TOGETHER", 11)  # two sheets of ten
+    monkeypatch.setattr(limits, "LISTED_TOGETHER", 15)
+    async with a_house() as house:
+        event = await house.open_event(pools=[{"key": "main", "capacity": 90}])
+        names = [f"Person {letter}{number} 5 0 R)" for letter in "ABCDE" for number in range(9)]
+        rows = "".join(f"{name},{number}@example.org,std\n" for number, name in enumerate(names))
+        sent = await house.organizer.post(
+            f"/v1/events/{event}/imports", content=f"name,email,categories\n{rows}", headers=CSV
+        )
+        assert sent.json is not None and '"accepted":45' in sent.text, sent.text
+        pages = pages_of(await house.organizer.get(f"/v1/events/{event}/badges?codes=true&skip=3"))
+        assert len(pages) == 5
+        on_pages = [text_of(page) for page in pages]
+        assert [text.count("Person") for text in on_pages] == [7, 10, 10, 10, 8]
+        assert all(name in " ".join(on_pages) for name in names)
+        assert on_pages == sorted(on_pages, key=lambda text: text[text.index("Person") :])
+        codes = [each.text for each in zxingcpp.read_barcodes(pages[4].render(scale=3).to_pil())]
+        assert len(set(codes)) == 8
+        pages = pages_of(await house.organizer.get(f"/v1/events/{event}/attendance-list"))
+        assert [text_of(page).split()[-1] for page in pages] == ["1", "2", "3"]
+        assert [text_of(page).count("Person") for page in pages] == [15] * 3
+
+
+async def test_nobody_prints_without_end(monkeypatch):
+    """The limit is named."""
+    monkeypatch.setattr(limits, "PRINTED_MAX", 1)
+    async with a_house() as house:
+        event = await house.open_event()
+        for name in ("Ada", "Bob"):
+            await house.register(event, person(name))
+        refused = await house.organizer.get(f"/v1/events/{event}/badges")
+        assert "more than 1 people" in refused.json()["errors"][0]["fault"]
+
+
+PRINTED = {
+    "pools": [{"key": "main", "capacity": 9}],
+    "categories": [{"key": "std", "title": "Standard"}, {"key": "vip", "title": "VIP"}],
+    "form": {"questions": [{"key": "company", "label": "Company"}]},
+}
+NARROW = "Nguyễn Thị Ánh Tuyết Ấ Ǻ"
+LONG = "Wolfeschlegelsteinhausenbergerdorff-Schwarzenbergstein Maximiliane"
+
+
+async def test_a_badge_has_what_its_design_says():
+    """The company, the ticket on its colour, and the logo of the organizer's pages; sorted by last name."""
+    async with a_house() as house:
+        event = await house.open_event(**PRINTED)
+        await house.register(event, person("Ada", answers={"company": "Löwen GmbH"}))
+        for name in ("Ludwig van Beethoven", "Zoë Adler", "Wolf, Sarah"):
+            contact = {"name": name, "email": f"{name[:2]}@example.org".replace("ë", "e")}
+            await house.register(event, person() | {"contact": contact})
+        path, design = f"/v1/events/{event}/print-design", {"labels": "L7160", "question": "company"}
+        saved = await house.organizer.put(path, json={"badges": design | {"colours": {"std": "#c2410c"}}})
+        assert saved.status_code == 200, saved.text
+        (page,) = pages_of(await house.organizer.get(f"/v1/events/{event}/badges"))
+        text = text_of(page)
+        assert "Löwen GmbH" in text
+        order = [text.index(name) for name in ("Ada", "Zoë", "Ludwig", "Wolf")]
+        assert order == sorted(order)
+        colours = page.render(scale=1).to_pil().convert("RGB").getcolors(1 << 20)
+        assert max(colours, key=lambda each: each[0] * (each[1] == (194, 65, 12)))[0] > 1000
+
+
+@pytest.mark.parametrize("labels", ["L4785", "L7160", "90x55", "74x105"])
+async def test_long_names_and_accents_never_collide(labels):
+    """Nothing leaves its own part of the badge, whatever the size."""
+    async with a_house() as house:
+        event = await house.open_event(**PRINTED)
+        for number, name in enumerate((NARROW, LONG)):
+            contact = {"name": name, "email": f"{number}@example.org"}
+            body = person(answers={"company": "Institut für Angewandte Informatik und Formale Verfahren"})
+            await house.register(event, body | {"contact": contact})
+        design = {"badges": {"labels": labels, "question": "company", "codes": True}}
+        await house.organizer.put(f"/v1/events/{event}/print-design", json=design)
+        pages = pages_of(await house.organizer.get(f"/v1/events/{event}/badges"))
+        assert "Maximiliane" in text_of(pages[-1])
+        for (one, this), (other, that) in chain(*(combinations(glyphs_of(page), 2) for page in pages)):
+            wide = min(this[2], that[2]) - max(this[0], that[0])
+            high = min(this[3], that[3]) - max(this[1], that[1])
+            assert min(wide, high) < 0.7, (one, other)
+
+
+async def test_who_came_gets_a_certificate():
+    """With the name at its place in the text, and nobody else."""
+    async with a_house() as house:
+        event = await house.open_event(**PRINTED)
+        made = [(await house.register(event, person(name))).json()["registration"] for name in ("Ada", "Bob")]
+        scan = {"ticket": made[0]["seats"][0]["ticket"], "scan_id": "one"}
+        await house.organizer.post(f"/v1/events/{event}/check-ins", json=scan)
+        path = f"/v1/events/{event}/certificates"
+        (page,) = pages_of(await house.organizer.get(path))
+        assert "Ada took part in Party on 1 May 2031." in text_of(page).replace("\u00a0", " ")
+        design = {"certificates": {"text": "To {name} for {event}", "signer": "The board"}}
+        await house.organizer.put(f"/v1/events/{event}/print-design", json=design)
+        text = text_of(pages_of(await house.organizer.get(path))[0])
+        assert "To Ada for Party" in text and "The board" in text
+        wrong = await house.organizer.put(
+            f"/v1/events/{event}/print-design", json={"certificates": {"text": "For you"}}
+        )
+        assert wrong.json()["errors"][0]["field"] == "/certificates/text"
+
+
+async def test_events_look_as_their_organizer_wants():
+    """Unless they have a design of their own; a preview needs none that is saved."""
+    async with a_house() as house:
+        first, second = [await house.open_event(**PRINTED, slug=slug) for slug in ("one", "two")]
+        await house.organizer.put("/v1/print-design", json={"lists": {"signature": True}})
+        await house.organizer.put(f"/v1/events/{second}/print-design", json={})
+        lists = [
+            await house.organizer.get(f"/v1/events/{event}/attendance-list") for event in (first, second)
+        ]
+        assert ["Signature" in text_of(pages_of(each)[0]) for each in lists] == [True, False]
+        for kind in ("badges", "certificates", "lists"):
+            shown = await house.organizer.post(f"/v1/events/{first}/print-preview", json={"kind": kind})
+            assert shown.content.startswith(b"\x89PNG"), shown.text

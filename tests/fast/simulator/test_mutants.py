@@ -1,0 +1,47 @@
+"""Planted bugs are found: one for every fourth promise, always the same ones.
+
+`pytest --full` plants all that are quickly found; `make mutants` all, and looks for them by seeds alone.
+"""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.support.simulator.mutants.catalogue import MUTANTS
+from tests.support.simulator.mutants.planting import Misplanted, Mutant, Patch, check
+
+PLANTED = [mutant for mutant in MUTANTS.values() if not mutant.equivalent]
+SHORT = [mutant for mutant in PLANTED if not mutant.rare]
+"""Those that are rare are for `make mutants`."""
+SAMPLE = list({mutant.breaks: mutant for mutant in reversed(SHORT)}.values())[::4]
+
+
+def test_there_are_enough():
+    """At least twenty bugs, each with a name, a promise that it breaks, and a change of its own."""
+    assert len(SHORT) >= 20
+    assert sum(mutant.rare for mutant in PLANTED) <= 16
+    assert len({mutant.patches for mutant in MUTANTS.values()}) == len(MUTANTS)
+    assert all(mutant.breaks and mutant.patches for mutant in MUTANTS.values())
+
+
+@pytest.mark.parametrize("mutant", MUTANTS.values(), ids=lambda mutant: mutant.name)
+def test_a_mutant_fits_the_code(mutant):
+    """The text that it changes is there, once, and what comes out is Python."""
+    check(mutant)
+
+
+def test_a_mutant_that_does_not_fit_is_told():
+    """One whose text is gone, or there twice, raises an error that names module and text."""
+    with pytest.raises(Misplanted, match=r"veltrix\.domain\.decider"):
+        check(Mutant("gone", "nothing", (Patch("veltrix.domain.decider", "no such text", ""),)))
+    with pytest.raises(Misplanted, match="times, not once"):
+        check(Mutant("twice", "nothing", (Patch("veltrix.domain.decider", "import", ""),)))
+    with pytest.raises(Misplanted, match="there is no module"):
+        check(Mutant("nowhere", "nothing", (Patch("veltrix.domain.nowhere", "import", ""),)))
+
+
+def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
+    """Plants a sample, or all."""
+    if "planted" in metafunc.fixturenames:
+        planted = SHORT if metafunc.config.getoption("--full") else SAMPLE
+        metafunc.parametrize("planted", planted, ids=lambda mutant: mutant.name)

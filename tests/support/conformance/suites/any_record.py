@@ -1,0 +1,307 @@
+"""No record of a foreign client stops a partition, whatever it contains, and the audit agrees afterwards."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import tempfile
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import pytest
+from hypothesis import HealthCheck, given, settings
+from hypothesis import strategies as st
+
+from tests.support.conformance.adapters import LEDGERS, HandClock, WholeLedger
+from tests.support.conformance.any_record import letters
+from tests.support.domain.partition import ORGANIZER, Partition, event_spec, sealed
+from tests.support.processing.replaying import Replay
+from tests.support.wire.examples import BODIES
+from veltrix.adapters.memory import MemoryCoordinator, MemoryFeed, MemoryLog, MemoryReplies, MemoryVault
+from veltrix.domain import commands as ask
+from veltrix.domain import limits
+from veltrix.domain.commands import KINDS, Actor, Command, Envelope
+from veltrix.domain.decider import NEWEST_RULES, RULES
+from veltrix.domain.event import Holds, Waitlist
+from veltrix.domain.identifiers import EVENT, command_id, entity_id
+from veltrix.domain.outcomes import Outcome, Refusal
+from veltrix.observability.metrics import NullMetrics
+from veltrix.ops.records import skip_record
+from veltrix.ports.errors import Fenced, Rejected
+from veltrix.ports.ledger import Term
+from veltrix.ports.log import Record
+from veltrix.processing.processor import Processor
+from veltrix.processing.relay import Relay
+from veltrix.wire import encode_command
+
+REAL = [name for name in LEDGERS if name != "simulated"]
+FAST = {"sqlite": {"synchronous": "OFF"}}  # these tests cut no power
+Opener = Callable[..., Awaitable[WholeLedger]]
+
+
+anything = st.one_of(
+    st.sampled_from([600, 3_000, 6_000, 60_000]).map(letters),
+    st.text(max_size=20),
+    st.integers(-(2**53) + 1, 2**53 - 1),
+    st.sampled_from([None, True, 0, -1, 2**31, 2**63, 1e300, "", [], {}, "\x00", "\\", '"', "é" * 700]),
+    st.lists(st.text(max_size=5), max_size=3),
+)
+
+
+class Scene:
+    """The log of a small event, and valid commands of every kind about it."""
+
+    def __init__(self, rules: int) -> None:
+        self.partition = Partition()
+        self.partition.ask(ask.AdoptRules(rules), actor=Actor.SYSTEM)
+        spec = event_spec(2, waitlist=Waitlist(5), holds=Holds(600), one_per_email=True)
+        self.event = self.partition.create(spec)
+        self.registration = self.partition.registered(self.event, person="ann")
+        self.partition.registered(self.event, person="bob")
+        self.partition.registered(self.event, person="cyd")
+
+    @property
+    def values(self) -> list[bytes]:
+        """The records so far."""
+        return [encode_command(envelope) for envelope, _ in self.partition.log]
+
+    def command(self, kind: str, number: int = 0) -> dict[str, Any]:
+        """A valid command as JSON."""
+        body: Any = BODIES[kind]
+        if hasattr(body, "registration"):
+            body = replace(body, registration=self.registration)
+        if hasattr(body, "seat"):
+            body = replace(body, seat=1)
+        if isinstance(body, ask.ChangeEvent):
+            body = replace(body, spec=self.partition.event(self.event).spec, if_version=2)
+        envelope = self.envelope(body, f"{kind}/{number}")
+        if isinstance(body, ask.Register):
+            envelope.body = ask.Register("dan", sealed(envelope.id), ("std",), 1)
+        value: dict[str, Any] = json.loads(encode_command(envelope))
+        return value
+
+    def envelope(self, body: Command, name: str, event: str | None = None) -> Envelope:
+        """An organizer's command."""
+        about = "" if isinstance(body, ask.CreateEvent | ask.AdoptRules) else event or self.event
+        now_ms = self.partition.now_ms
+        return Envelope(command_id([name]), ORGANIZER, about, body, Actor.ORGANIZER, now_ms, "f")
+
+    def last(self) -> list[bytes]:
+        """Somebody registers for another event, which must work whatever came before."""
+        created = self.envelope(ask.CreateEvent(event_spec(slug="afterwards"), "key_hash"), "created")
+        event = entity_id(EVENT, self.partition.now_ms, 0, created.id)
+        registered = self.envelope(ask.OpenEvent(), "registered", event)
+        registered.body = ask.Register("eve", sealed(registered.id), ("std",), 1)
+        opened = self.envelope(ask.OpenEvent(), "opened", event)
+        return [encode_command(each) for each in (created, opened, registered)]
+
+
+def paths_of(value: Any, path: tuple[Any, ...] = ()) -> Iterator[tuple[Any, ...]]:
+    """The place of every value in JSON."""
+    if path:
+        yield path
+    inner: Any = ()
+    if isinstance(value, dict):
+        inner = value.items()
+    elif isinstance(value, list):
+        inner = enumerate(value)
+    for key, each in inner:
+        yield from paths_of(each, (*path, key))
+
+
+def with_all(value: Any, kinds: type, new: Any) -> Any:
+    """A command in which every value of this type is another one. The ids that find things stay."""
+    if isinstance(value, dict):
+        return {key: each if key in KEPT else with_all(each, kinds, new) for key, each in value.items()}
+    if isinstance(value, list):
+        return [with_all(each, kinds, new) for each in value]
+    return new if type(value) is kinds else value
+
+
+KEPT = frozenset(
+    ("v", "kind", "id", "organizer", "event", "actor", "registration", "spec", "sealed", "source", "payment")
+)
+
+
+def with_value(value: Any, path: Sequence[Any], new: Any) -> Any:
+    """A command with another value in one place."""
+    changed = json.loads(json.dumps(value))
+    inner = changed
+    for key in path[:-1]:
+        inner = inner[key]
+    inner[path[-1]] = new
+    return changed
+
+
+class Committed(NullMetrics):
+    """Signals the commit after which `count` records are decided."""
+
+    def __init__(self, count: int) -> None:
+        super().__init__()
+        self.left = count
+        self.all = asyncio.Event()
+
+    def batch(self, partition: int, size: int, load_s: float, decide_s: float, commit_s: float) -> None:
+        """A batch was committed."""
+        self.left -= size
+        if not self.left:
+            self.all.set()
+
+
+async def decide(ledger: WholeLedger, clock: HandClock, values: Sequence[bytes]) -> None:
+    """Decide records as processing does, and publish their facts; it must reach the end."""
+    log, coordinator, metrics = MemoryLog(clock=clock), MemoryCoordinator(), Committed(len(values))
+    for value in values:
+        await log.append(0, Record(value))
+    grant = await coordinator.acquire("partition/0")
+    relay = Relay(0, grant, ledger, MemoryFeed(), MemoryVault(), clock, metrics)
+    processor = Processor(0, grant, log, ledger, MemoryReplies(), relay, clock, metrics)
+    running = asyncio.create_task(processor.run())
+    reached = asyncio.create_task(metrics.all.wait())
+    async with asyncio.timeout(60):
+        await asyncio.wait({running, reached}, return_when=asyncio.FIRST_COMPLETED)
+        reached.cancel()
+        processor.stop()
+        await running
+        relay.stop()
+        await relay.run()
+    head = await ledger.head(0)
+    assert head is not None
+    assert (head.next_offset, head.relayed_seq) == (len(values), head.next_seq - 1)
+    replay = Replay(await ledger.quarantined(0))
+    replay.log = log.identity
+    await replay.decide(await log.read(0, 0, len(values), 0))
+    assert [row async for row in ledger.rows()] == await replay.rows()
+
+
+@pytest.fixture(scope="module", params=REAL)
+def open_ledger(request) -> Opener:
+    """How to open one of the ledgers."""
+    entry = LEDGERS[request.param]
+    return partial(entry.open, **entry.options(request), **FAST.get(request.param, {}))
+
+
+@pytest.fixture(autouse=True, scope="module")
+def short_reads() -> Iterator[None]:
+    """A processor looks whether it is to stop after each read."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(limits, "READ_WAIT_S", 0.01)
+        yield
+
+
+@settings(suppress_health_check=[HealthCheck.too_slow])
+@given(rules=st.sampled_from(sorted(RULES)), data=st.data())
+def test_any_value_in_any_field_is_decided(open_ledger: Opener, rules: int, data: st.DataObject):
+    """Records with arbitrary values, between valid ones: all are decided, and a replay makes the same."""
+    scene = Scene(rules)
+    values = scene.values
+    for number in range(data.draw(st.integers(1, 4))):
+        command = scene.command(data.draw(st.sampled_from(sorted(KINDS))), number)
+        for _ in range(data.draw(st.integers(1, 3))):
+            path = data.draw(st.sampled_from(list(paths_of(command))))
+            command = with_value(command, path, data.draw(anything))
+        values.append(json.dumps(command).encode())
+    values += scene.last()
+
+    async def check(directory: Path) -> None:
+        clock = HandClock()
+        ledger = await open_ledger(directory, clock=clock)
+        try:
+            await decide(ledger, clock, values)
+            decision, _ = await ledger.decision(command_id(["registered"])) or (None, None)
+            assert decision is not None
+            assert decision.outcome is Outcome.ACCEPTED
+        finally:
+            await ledger.close()
+
+    with tempfile.TemporaryDirectory() as directory:
+        asyncio.run(check(Path(directory)))
+
+
+NUMBERS = (0, -1, 2**31, 10**13, 253_402_300_799_999, 253_402_300_800_000, 2**48, 2**53 - 1, 1 - 2**53)
+
+
+@pytest.mark.parametrize("rules", sorted(RULES))
+@pytest.mark.parametrize(("kinds", "values"), [(int, NUMBERS), (str, (letters(600), letters(6_000), ""))])
+async def test_extreme_values_in_all_fields_are_decided(
+    open_ledger: Opener, tmp_path: Path, rules: int, kinds: type, values: tuple[Any, ...]
+):
+    """Each kind of command with the same number, or the same text, in all its fields. A foreign command may
+    move log time, until the ticker sets it right."""
+    scene = Scene(rules)
+    records = scene.values
+    for number, value in enumerate(values):
+        for kind in sorted(KINDS.keys() - {"adopt_rules"}):
+            records.append(json.dumps(with_all(scene.command(kind, number), kinds, value)).encode())
+    clock = HandClock()
+    ledger = await open_ledger(tmp_path, clock=clock)
+    try:
+        right = encode_command(scene.envelope(ask.CorrectTime(clock.ms), "right"))
+        await decide(ledger, clock, [*records, right, *scene.last()])
+        decision, _ = await ledger.decision(command_id(["registered"])) or (None, None)
+        assert decision is not None
+        assert decision.outcome is Outcome.ACCEPTED, decision.detail
+    finally:
+        await ledger.close()
+
+
+async def test_an_operator_skips_the_next_record(open_ledger: Opener, tmp_path: Path):
+    """The owner is fenced, the next one continues after the record, and a replay makes the same decision."""
+    clock, values = HandClock(), Scene(1).values
+    log = MemoryLog(clock=clock)
+    for value in values:
+        await log.append(0, Record(value))
+    ledger = await open_ledger(tmp_path, clock=clock)
+    try:
+        with pytest.raises(Rejected, match="never had an owner"):
+            await skip_record(log, ledger, 0, 0, "")
+        head = await ledger.take_over(0, Term(1, 1), "owner", log.identity)
+        with pytest.raises(Rejected, match="record 1 is not the next one: partition 0 is at record 0"):
+            await skip_record(log, ledger, 0, 1, "")
+        for offset in range(2):
+            decision = await skip_record(log, ledger, 0, offset, "it kills the server")
+            assert (decision.outcome, decision.offset) == (Outcome.QUARANTINED, offset)
+        assert await ledger.quarantined(0) == dict.fromkeys(
+            (0, 1), "skipped by an operator: it kills the server"
+        )
+        with pytest.raises(Rejected, match="record 1 is decided already"):
+            await skip_record(log, ledger, 0, 1, "")
+        late = Replay()
+        late.log = log.identity
+        [outcome] = await late.decide(await log.read(0, 0, 1, 0))
+        with pytest.raises(Fenced):
+            await ledger.commit(replace(outcome.changes, term=head.term))
+        for offset in range(2, len(values)):
+            await skip_record(log, ledger, 0, offset, "")
+        with pytest.raises(Rejected, match="has decided everything"):
+            await skip_record(log, ledger, 0, len(values), "")
+        replay = Replay(await ledger.quarantined(0))
+        replay.log = log.identity
+        await replay.decide(await log.read(0, 0, len(values), 0))
+        assert [row async for row in ledger.rows()] == await replay.rows()
+    finally:
+        await ledger.close()
+
+
+@pytest.mark.parametrize("rules", [1, NEWEST_RULES])
+async def test_a_person_of_6000_letters_stops_nobody(open_ledger: Opener, tmp_path: Path, rules: int):
+    """PostgreSQL cannot index such a text. The newest rules refuse it everywhere. Under older ones it is set
+    aside where it cannot be stored."""
+    scene = Scene(rules)
+    record = json.dumps(with_value(scene.command("register"), ("body", "person"), letters(6_000))).encode()
+    clock = HandClock()
+    ledger = await open_ledger(tmp_path, clock=clock)
+    try:
+        await decide(ledger, clock, [*scene.values, record, *scene.last()])
+        decision, _ = await ledger.decision(command_id(["register/0"])) or (None, None)
+        assert decision is not None
+        if rules == NEWEST_RULES:
+            assert decision.refusal is Refusal.MALFORMED
+            assert decision.detail == "body.person has 6000 characters; at most 500 are accepted"
+        else:
+            assert decision.refusal in (None, Refusal.QUARANTINED)
+    finally:
+        await ledger.close()

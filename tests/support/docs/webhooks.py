@@ -1,0 +1,13 @@
+"""The examples of docs/webhooks.md."""
+
+from __future__ import annotations
+
+from tests.support.docs import pages
+
+PAGE = pages.DOCS / "webhooks.md"
+
+
+def code(name: str) -> str:
+    """The block of Python code of that name."""
+    (found,) = [block.text for block in pages.blocks(pages.read(PAGE)) if block.info == ("python", name)]
+    return found

@@ -1,0 +1,47 @@
+"""Notification that sends to a mail server with faults."""
+
+from __future__ import annotations
+
+from contextlib import asynccontextmanager
+from typing import Any
+
+from tests.support.notification.mail_server import MailServer, serving
+from tests.support.notification.stage import Parts, Stage
+from veltrix.adapters.memory import MemoryNotices, MemoryNotificationSettings
+from veltrix.adapters.smtp import Security, SmtpChannel
+from veltrix.notification.config import OptionalStores
+from veltrix.ports.channel import Attempt, Post
+
+DAY_MS = 86_400_000
+
+
+class NoPoster:
+    """Posts nothing."""
+
+    async def post(self, post: Post) -> Attempt:
+        """Nothing goes."""
+        raise AssertionError(post.url)
+
+    async def close(self) -> None:
+        """Nothing to close."""
+
+
+@asynccontextmanager
+async def mailing(server: MailServer, stores: tuple[Any, Any] | None = None, **more):
+    """(stage, parts, outreach): notification with a channel to that server, which is started."""
+    async with serving(server):
+        channel = SmtpChannel("127.0.0.1", server.port, Security.NONE, **more)
+        notices, notification_settings = stores or (MemoryNotices(), MemoryNotificationSettings())
+        stage = await Stage(notices=notices, mailbox=channel).begin()
+        optional_stores = OptionalStores(notification_settings, notices, notices, NoPoster(), b"k" * 32)
+        try:
+            yield stage, stage.parts(stores=optional_stores), notification_settings
+        finally:
+            await channel.close()
+
+
+async def in_time(stage: Stage, parts: Parts, days: int = 4) -> None:
+    """Let the retries' time pass, until nothing is due any more."""
+    for _ in range(days * 4):
+        await parts.dispatch()
+        stage.clock.ms += DAY_MS // 4

@@ -1,0 +1,23 @@
+"""Reads samples from exposed metrics."""
+
+from prometheus_client.parser import text_string_to_metric_families as parse_text
+
+from veltrix.ports.client_statistics import BrokerFigures, ClientFigures
+
+BROKER = BrokerFigures(True, 0.002, 0.01, 1, 2, 3)
+CLIENT = ClientFigures(7, 700, 10, 1000, 20, 2000, {"1": BROKER})
+
+
+def samples(metrics):
+    """Every sample of the page: (name, labels) → value."""
+    page, _ = metrics.page()
+    return {
+        (sample.name, tuple(sorted(sample.labels.items()))): sample.value
+        for family in parse_text(page.decode())
+        for sample in family.samples
+    }
+
+
+def value(metrics, name, **labels):
+    """One sample of the page."""
+    return samples(metrics)[name, tuple(sorted(labels.items()))]

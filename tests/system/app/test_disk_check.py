@@ -1,0 +1,39 @@
+"""A disk that cannot be written is noticed before anybody sends a request."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.support.e2e.running import small_disk
+from veltrix.app.disk_check import DiskCheck
+
+
+@pytest.fixture
+def disk(tmp_path: Path) -> Iterator[Path]:
+    """A disk of 1 MiB."""
+    with small_disk(tmp_path / "small", 1) as directory:
+        yield directory
+
+
+def test_a_full_disk_is_said_so_until_there_is_room(disk: Path):
+    """Full, nearly full: each is a problem with a remedy; a full one is over once something is deleted."""
+    check = DiskCheck(disk)
+    check.check()
+    [low] = check.diagnose()
+    assert "is nearly full: 1 MiB are free" in low.problem
+    assert check.problem == ""
+    filler = disk / "filler"
+    with filler.open("wb") as file, pytest.raises(OSError, match="No space left"):
+        while True:
+            os.write(file.fileno(), b"x" * 4096)
+    check.check()
+    [full] = check.diagnose()
+    assert full.problem == check.problem == f"the disk of {disk} is full"
+    assert "free some space" in full.remedy
+    filler.unlink()
+    check.check()
+    assert check.problem == ""

@@ -1,0 +1,198 @@
+"""PostgreSQL with TLS, client certificates and passwords."""
+
+from __future__ import annotations
+
+import base64
+import os
+import re
+import shutil
+import signal
+import ssl
+import subprocess
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from tests.support.conformance.batches import LOG
+from tests.support.conformance.certificates import Authority
+from tests.support.engines import directory_for, free_port, listens, running, unavailable
+from veltrix.adapters.postgres import (
+    Postgres,
+    PostgresLedger,
+    PostgresSettings,
+    create_roles,
+    migrate,
+)
+from veltrix.adapters.postgres.connections import find_primary
+from veltrix.adapters.postgres.inspection import inspect_servers
+from veltrix.adapters.postgres.roles import OWNER, PROCESSING, scram_verifier
+from veltrix.lab.cluster import postgres
+from veltrix.lab.cluster.tools import EngineMissing, Tools, unprivileged
+from veltrix.ports.errors import Unavailable
+from veltrix.ports.ledger import Term
+
+PASSWORDS = {OWNER: "owner's own", PROCESSING: "processing's own"}
+# Nobody is let in without TLS and a certificate of the authority's; roles of services need a password too.
+RULES = """
+hostssl all postgres 127.0.0.1/32 trust clientcert=verify-ca
+hostssl all all 127.0.0.1/32 scram-sha-256 clientcert=verify-ca
+host all all 192.0.2.0/24 md5
+host all all 192.0.2.0/24 password
+"""
+
+
+@pytest.fixture(scope="module")
+def certificates(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """The clients' certificates."""
+    return tmp_path_factory.mktemp("certificates")
+
+
+@pytest.fixture(scope="module")
+def secured(engine_tools: Tools, certificates: Path) -> Iterator[PostgresSettings]:
+    """A server behind TLS, and how its superuser gets in."""
+    authority = Authority(certificates)
+    client, client_key = authority.issue("client")
+    with directory_for("postgres-tls") as directory:
+        node = postgres.PostgresNode("postgres", "127.0.0.1", free_port(), directory)
+        try:
+            account = unprivileged()
+            account.own(directory)
+            make = account.run(postgres.init_command(engine_tools, node))
+            files = {"ssl_ca_file": authority.file}
+            files["ssl_cert_file"], files["ssl_key_file"] = authority.issue("postgres")
+            inside = {name: directory / path.name for name, path in files.items()}
+            settings = {"ssl": "on", "fsync": "off", **{name: str(path) for name, path in inside.items()}}
+            start = account.run(postgres.start_command(engine_tools, node, settings))
+        except EngineMissing as missing:
+            unavailable(missing)
+        subprocess.run([*make, "--no-sync"], check=True, capture_output=True, cwd=directory)
+        (node.data / "pg_hba.conf").write_text(RULES)
+        for name, path in inside.items():
+            shutil.copy(files[name], path)
+            path.chmod(0o600)
+            account.own(path)
+        with running(start, directory / "log", signal.SIGQUIT) as server:
+            server.wait_until(lambda: listens(node.host, node.port), "PostgreSQL behind TLS")
+            server.wait_until(lambda: "ready to accept" in server.log.read_text(), "PostgreSQL behind TLS")
+            yield PostgresSettings(
+                (node.address,),
+                user=postgres.SUPERUSER,
+                tls="verify-full",
+                ca_file=authority.file,
+                certificate_file=client,
+                key_file=client_key,
+                connect_timeout_s=10.0,
+            )
+
+
+async def test_everything_goes_through_tls_and_passwords(secured: PostgresSettings):
+    """A database is prepared and a partition taken over where certificates are asked for on both sides."""
+    await create_roles(secured, passwords=PASSWORDS)
+    await migrate(replace(secured, user=OWNER, password=PASSWORDS[OWNER]), vault=False)
+    owner = await Postgres.open(replace(secured, user=PROCESSING, password=PASSWORDS[PROCESSING]))
+    try:
+        head = await PostgresLedger(owner).take_over(0, Term(1, 1), "me", LOG)
+        assert head.next_offset == 0
+        encrypted = "SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()"
+        assert await owner.read(lambda connection: connection.fetchval(encrypted)) is True
+    finally:
+        await owner.close()
+
+
+@pytest.mark.parametrize(
+    "password",
+    [
+        "plain",
+        "m²",
+        "Zu\u0308rich",  # a decomposed umlaut
+        "Z\u00fcrich",
+        "soft\u00adhyphen and\u00a0space",
+        "\u00ad",  # nothing remains of it
+        "\u0627\u0628",  # right to left
+        "\u0627b²",  # mixed directions are not allowed, so it stays as it is
+        "not assigned in 2002: \U0001f600²",
+        "control \u0085²",
+    ],
+)
+async def test_a_password_may_have_any_characters(
+    secured: PostgresSettings, monkeypatch: pytest.MonkeyPatch, password: str
+):
+    """A role logs in with the password that it was given, and the verifier is the one that the server itself
+    makes of this password."""
+    await create_roles(secured, passwords={PROCESSING: password})
+    server = await Postgres.open(replace(secured, user=PROCESSING, password=password))
+    try:
+        await server.check()
+    finally:
+        await server.close()
+    link = await find_primary(secured, "test", secured.addresses())
+    try:
+        statement = await link.connection.fetchval(
+            "SELECT format('ALTER ROLE %I PASSWORD %L', $1::text, $2::text)", PROCESSING, password
+        )
+        await link.connection.execute(statement)
+        theirs = await link.connection.fetchval(
+            "SELECT rolpassword FROM pg_authid WHERE rolname = $1", PROCESSING
+        )
+    finally:
+        link.drop()
+    salt = base64.b64decode(theirs.split("$")[1].partition(":")[2])
+    monkeypatch.setattr(os, "urandom", lambda _: salt)
+    assert scram_verifier(password) == theirs
+
+
+async def test_who_is_not_known_stays_outside(secured: PostgresSettings, tmp_path: Path):
+    """Without TLS, a certificate or the password, and under another authority, nothing is said, and the error
+    names the server and why. `require` encrypts without looking who answers."""
+    await create_roles(secured, passwords=PASSWORDS)
+    stranger = Authority(tmp_path, "stranger").file
+    for wrong, why in (
+        (replace(secured, tls="disable"), "no encryption"),
+        (replace(secured, certificate_file=None, key_file=None), "certificate"),
+        (
+            replace(secured, user=PROCESSING, password="another"),
+            "password authentication failed.*postgres.user",
+        ),
+        (replace(secured, ca_file=stranger), "certificate verify failed"),
+        (replace(secured, database="nowhere"), "does not exist.*cluster prepare"),
+    ):
+        server = await Postgres.open(wrong)
+        with pytest.raises(Unavailable, match=why) as raised:
+            await server.check()
+        assert secured.hosts[0] in str(raised.value)
+        await server.close()
+    server = await Postgres.open(replace(secured, tls="require", ca_file=None))
+    await server.check()
+    await server.close()
+
+
+async def test_a_ca_certificate_without_key_usage_is_explained(
+    secured: PostgresSettings, certificates: Path, monkeypatch: pytest.MonkeyPatch
+):
+    """Where Python insists on a key usage, as 3.13 does by default, the error says how to make the CA."""
+    create = ssl.create_default_context
+
+    def strict(*arguments: Any, **options: Any) -> ssl.SSLContext:
+        context = create(*arguments, **options)
+        context.verify_flags |= ssl.VERIFY_X509_STRICT
+        return context
+
+    monkeypatch.setattr(ssl, "create_default_context", strict)
+    refused = replace(secured, ca_file=certificates / "authority-without-key-usage.pem")
+    explanation = "key usage extension.*keyUsage=critical,keyCertSign,cRLSign"
+    server = await Postgres.open(refused)
+    with pytest.raises(Unavailable, match=explanation):
+        await server.check()
+    await server.close()
+    [inspected] = await inspect_servers(refused, 10.0)
+    assert re.search(explanation, inspected.error)
+
+
+async def test_only_rules_without_a_safe_password_are_weak(secured: PostgresSettings):
+    """`md5` is none of them: the server uses SCRAM where the password is stored so, as by default."""
+    [server] = await inspect_servers(secured, 10.0)
+    assert server.weak_rules is not None
+    assert [rule.rpartition(" ")[2] for rule in server.weak_rules if "192.0.2.0" in rule] == ["password"]

@@ -1,0 +1,46 @@
+"""Behaviour of SQLite only: refused files, failing and slow COMMITs, and the size of the WAL."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from veltrix.adapters.sqlite import (
+    DataDirectoryLock,
+)
+from veltrix.ports.errors import Mismatch
+
+DEADLINE_S = 20.0
+
+
+def _holder(directory: Path) -> subprocess.Popen[str]:
+    program = (
+        "import sys\nfrom veltrix.adapters.sqlite import DataDirectoryLock\n"
+        "DataDirectoryLock(sys.argv[1]).acquire()\nprint('held', flush=True)\nsys.stdin.read()\n"
+    )
+    return subprocess.Popen(
+        [sys.executable, "-c", program, str(directory)],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        text=True,
+    )
+
+
+@pytest.mark.parametrize(
+    "end", [subprocess.Popen.kill, subprocess.Popen.terminate], ids=["kill", "terminate"]
+)
+def test_a_dead_process_holds_no_directory(tmp_path: Path, end: Callable[[subprocess.Popen[str]], None]):
+    """Another process's lock is respected while it lives, and is free once it was killed."""
+    with _holder(tmp_path) as holder:
+        assert holder.stdout is not None
+        assert holder.stdout.readline() == "held\n"
+        with pytest.raises(Mismatch, match=str(holder.pid)):
+            DataDirectoryLock(tmp_path).acquire()
+        end(holder)
+        holder.wait(DEADLINE_S)
+        with DataDirectoryLock(tmp_path):
+            pass

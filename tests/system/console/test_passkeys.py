@@ -1,0 +1,65 @@
+"""Passkeys, with the authenticator that Chromium has for tests."""
+
+from __future__ import annotations
+
+import json
+
+from tests.support.browser import browser
+from tests.support.console.browsing import a_console
+from tests.support.console.passkeys import send
+from tests.support.house import quick
+from tests.support.serving import served
+from veltrix.console.common.sign_in import Profile
+from veltrix.ports.members import Role
+from veltrix.texts import texts
+
+ACCOUNT = texts("en", "console")["account"]
+CAPTURED = """new Promise((done) => {
+  const form = document.querySelector("[data-passkey=get]");
+  form.submit = () => done(form.elements.credential.value);
+  form.requestSubmit();
+})"""
+"""Signs in as far as the browser's answer, which is not sent."""
+
+
+async def test_a_passkey_is_added_named_used_and_removed(tmp_path):
+    """Its answer works once, and only as the browser gave it."""
+    with browser(tmp_path) as tab:
+        async with a_console() as (house, sign_ins, _), served(house) as address:
+            url = address.replace("127.0.0.1", "localhost")  # browsers give no passkeys to numbers
+            house.service.reconfigure(quick(base_url=url))
+            member = sign_ins.new_member("acme", Role.OWNER, Profile("Ada", "ada@example.org"))
+            await sign_ins.members.save(member)
+            await tab.look(width=1280, dark=False, language="en")
+            await tab.plug_in_authenticator()
+            await tab.open(f"{url}/console/sign-in/{await sign_ins.link(member.id)}")
+            await tab.follow("Sign in")
+            await tab.open(f"{url}/console/account")
+            await tab.fill({ACCOUNT["passkey_name"]: "Laptop"})
+            await tab.follow(ACCOUNT["add_passkey"])
+            assert await tab.violations() == []
+            await tab.run("document.querySelector('form.row [name=name]').value = 'Old <laptop>'")
+            await tab.follow(ACCOUNT["rename"])
+            assert await tab.run("document.querySelector('form.row [name=name]').value") == "Old <laptop>"
+            await tab.follow("Sign out")
+            credential = await tab.run(CAPTURED)
+            forged = json.loads(credential)
+            forged["response"]["signature"] = forged["response"]["signature"][:-4] + "AAAA"
+            assert (await send(house, json.dumps(forged))).status_code == 400
+            assert (await send(house, credential)).status_code == 400, "its challenge was answered"
+            credential = await tab.run(CAPTURED)
+            assert (await send(house, credential)).url.path == "/console"
+            assert (await send(house, credential)).status_code == 400
+            await tab.open(f"{url}/console/sign-in")
+            await tab.follow(texts("en", "console")["sign_in"]["passkey"])
+            assert await tab.run("location.pathname") == "/console"
+            await tab.open(f"{url}/console/account")
+            await tab.follow(ACCOUNT["remove"])
+            assert (await send(house, await asked_again(tab, url))).status_code == 400
+            assert tab.errors == []
+
+
+async def asked_again(tab, url):
+    """The answer of a browser that still has a passkey which was removed here."""
+    await tab.open(f"{url}/console/sign-in")
+    return await tab.run(CAPTURED)

@@ -1,0 +1,55 @@
+"""The console's pages for branding, websites, mail texts, suppressed addresses and webhooks; and drafts."""
+
+from __future__ import annotations
+
+import json
+
+from tests.support.browser import browser
+from tests.support.console.in_browser import a_site, look
+from veltrix.texts import texts
+
+
+async def test_the_pages_in_a_browser(tmp_path):
+    """Axe finds nothing on any page, also on a phone by night. The preview takes the colour at once, and a
+    new event is saved while one types."""
+    t = texts("en", "console")
+    async with a_site() as (house, url, link):
+        event = await house.open_event()
+        await house.organizer.post("/v1/endpoints", json={"url": "https://crm.example.org/x"})
+        await house.organizer.post("/v1/suppressions", json={"email": "bob@example.org"})
+        with browser(tmp_path) as tab:
+            await tab.look(width=1280, dark=False, language="en")
+            await tab.open(link)
+            await tab.follow(t["sign_in"]["button"])
+            paths = ["branding", "website", "templates", "templates/reminder/en", "suppressions", "webhooks"]
+            (endpoint,) = (await house.organizer.get("/v1/endpoints")).json()["items"]
+            for path in (*paths, f"webhooks/{endpoint['id']}", f"events/{event}/branding"):
+                for width, dark, language in ((1280, False, "en"), (390, True, "de")):
+                    await tab.look(width=width, dark=dark, language=language)
+                    await tab.open(f"{url}/console/{path}")
+                    await look(tab)
+            await tab.run(COLOUR)
+            assert (await tab.run("colours.href")).endswith("/colours/ffee00.css")
+            await tab.open(f"{url}/console/events/new?lang=en")
+            await tab.run(TITLE)
+            assert await tab.run(SAVED) == t["new_event"]["kept"]
+            (draft,) = (await house.organizer.get("/v1/drafts")).json()["items"]
+            assert draft["title"] == "Summer party"
+
+
+COLOUR = """{
+  const field = document.getElementById("colour");
+  field.value = "#ffee00";
+  field.dispatchEvent(new Event("input", { bubbles: true }));
+}"""
+TITLE = f"""{{
+  const field = document.getElementById("title");
+  field.value = {json.dumps("Summer party")};
+  field.dispatchEvent(new Event("input", {{ bubbles: true }}));
+}}"""
+SAVED = """new Promise((resolve) => {
+  const said = document.querySelector("[data-saved]");
+  const look = () => said.textContent ? resolve(said.textContent) : requestAnimationFrame(look);
+  look();
+})"""
+"""What the page says once the form was saved."""

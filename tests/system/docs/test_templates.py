@@ -1,0 +1,30 @@
+"""The examples in docs/templates.md do what the page says, and its lists have everything."""
+
+from __future__ import annotations
+
+import json
+import re
+import shutil
+
+from tests.support.docs import pages
+from tests.support.docs.examples import compare, run, unexpected, with_stand_in
+from tests.support.e2e.running import Platform, until
+
+PAGE = pages.DOCS / "templates.md"
+
+
+async def test_the_page_does_what_it_says(shared_platform: Platform, tmp_path):
+    """Every example works in order and answers as documented; the test mail goes out in these words."""
+    variables = {"URL": shared_platform.url, "KEY": await shared_platform.key()}
+    if shutil.which("curl") is None:
+        variables |= with_stand_in(tmp_path)
+    outputs = await run(PAGE, shared_platform, tmp_path, variables)
+    assert unexpected(PAGE, outputs) == []
+    compare(PAGE, outputs)
+    preview = json.loads((tmp_path / "preview.json").read_text(encoding="utf-8"))
+    assert preview["subject"] == "Tomorrow: Sample event"
+    await until(lambda: shared_platform.mails("me@example.org"), "the test mail")
+    [mail] = shared_platform.mails("me@example.org")
+    text = mail.read_text(encoding="utf-8")
+    assert re.search(r"^To: .*me@example\.org", text, re.MULTILINE)
+    assert "Subject: Tomorrow: Sample event" in text

@@ -1,0 +1,64 @@
+"""docs/webhooks.md does what it says: its receiver verifies what a real platform posts."""
+
+from __future__ import annotations
+
+import asyncio
+import shutil
+import socket
+import sys
+
+import pytest
+
+from tests.support.docs.examples import compare, run, unexpected, with_stand_in
+from tests.support.docs.webhooks import PAGE, code
+from tests.support.e2e.running import Platform
+
+
+class Allowing(Platform):
+    """A platform that may post to this machine."""
+
+    def environment(self) -> dict[str, str]:
+        """With the network allowed."""
+        return super().environment() | {"VELTRIX_WEBHOOKS_ALLOW_NETWORKS": "127.0.0.0/8"}
+
+
+@pytest.fixture
+async def platform(tmp_path):
+    """A platform on an empty directory, stopped at the end whatever happened."""
+    running = Allowing(tmp_path / "data")
+    await running.start()
+    try:
+        yield running
+    finally:
+        if running.process is not None and running.process.returncode is None:
+            await running.stop()
+
+
+@pytest.fixture
+async def hook(tmp_path):
+    """The page's own receiver, listening; its URL, and what it printed so far."""
+    (tmp_path / "receiver.py").write_text(code("receiver.py"), encoding="utf-8")
+    with socket.socket() as free:
+        free.bind(("127.0.0.1", 0))
+        port = free.getsockname()[1]
+    process = await asyncio.create_subprocess_exec(
+        sys.executable, "receiver.py", str(port), cwd=tmp_path,
+        stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.DEVNULL,
+    )  # fmt: skip
+    yield f"http://127.0.0.1:{port}/hooks", process.stdout
+    process.kill()
+    await process.wait()
+
+
+async def test_the_page_does_what_it_says(platform, hook, tmp_path):
+    """Every example works in order on a real platform, and its receiver verifies both pings."""
+    url, printed = hook
+    variables = {"URL": platform.url, "KEY": await platform.key(), "HOOK": url}
+    if shutil.which("curl") is None:
+        variables |= with_stand_in(tmp_path)
+    outputs = await run(PAGE, platform, tmp_path, variables)
+    assert unexpected(PAGE, outputs) == []
+    compare(PAGE, outputs)
+    async with asyncio.timeout(30):
+        for _ in range(2):
+            assert (await printed.readline()).decode().strip() == "veltrix.endpoint.ping.v1"

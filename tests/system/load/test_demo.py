@@ -1,0 +1,134 @@
+"""The demo against the real platform: it passes, says what it did, can be repeated, and cleans up."""
+
+import io
+import os
+import re
+import signal
+import subprocess
+import sys
+
+import httpx
+import psutil
+import pytest
+from rich.console import Console
+
+from tests.support.load.demo import LIMIT_S, run
+from veltrix.lab import demo
+from veltrix.lab.load import platform
+from veltrix.lab.load.platform import LocalPlatform, shipped_environment
+from veltrix.lab.load.report import EXIT_UNUSABLE
+
+PATIENT = f"""
+from veltrix.cli import main
+from veltrix.lab.load import platform
+platform._START_S = platform._STOP_S = {LIMIT_S}
+main()
+"""
+
+
+@pytest.fixture(autouse=True)
+def patient(monkeypatch):
+    """Wait until the platform has started or ended, however long that takes."""
+    monkeypatch.setattr(platform, "_START_S", LIMIT_S)
+    monkeypatch.setattr(platform, "_STOP_S", LIMIT_S)
+
+
+def left_behind(tmp_path) -> list[psutil.Process]:
+    """Processes that still run for something in this directory. Others, such as engines, may start."""
+    living = [each for each in psutil.Process().children() if each.status() != psutil.STATUS_ZOMBIE]
+    return [each for each in living if str(tmp_path) in " ".join(each.cmdline())]
+
+
+def test_the_demo_shows_the_way_to_the_mail_and_into_the_console(tmp_path, monkeypatch):
+    """Everybody is answered and told, the audit passes, and one person's way is shown. The printed link signs
+    in, and leads to the event. Nothing stays behind."""
+    console = Console(file=io.StringIO(), width=200)
+    pages = []
+
+    def look(platform):
+        link = re.search(r"http\S+/console/sign-in/\S+", console.file.getvalue()).group()
+        with httpx.Client(follow_redirects=True) as browser:
+            pages.append(browser.post(link, data={"press": "Sign in"}).text)
+
+    monkeypatch.setattr(demo, "_wait_until_interrupted", look)
+    code = demo.run_demo(console, people=60, directory=tmp_path, keep=True)
+    text = console.file.getvalue()
+    assert (code, "VERDICT PASS" in text) == (0, True), text
+    for words in (
+        "Serving",
+        "register: confirmed",
+        "Told",
+        "Audited",
+        "asks",
+        "is told",
+        "decided",
+        "link",
+        "Subject:",
+    ):
+        assert words in text
+    assert "Midsummer Night" in pages[0]
+    assert left_behind(tmp_path) == []
+    assert len(list(tmp_path.glob("*/data/spool"))) == 1
+
+
+def test_a_platform_that_does_not_start_is_shown_with_its_log(tmp_path, monkeypatch):
+    """When the server ends at once, its last words and a verdict are printed."""
+    monkeypatch.setattr(
+        platform, "_VELTRIX", (sys.executable, "-c", "print('port taken'); raise SystemExit(3)")
+    )
+    code, text = run(tmp_path)
+    assert code == EXIT_UNUSABLE
+    assert "port taken" in text
+    assert text.splitlines()[-1] == "VERDICT FAIL: veltrix serve ended with exit code 3"
+
+
+@pytest.mark.alike
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+def test_an_interrupted_demo_stops_what_it_started(tmp_path, number):
+    """Ctrl-C and SIGTERM end the demo and the platform that it started."""
+    with subprocess.Popen(
+        [sys.executable, "-c", PATIENT, "demo", "--people", "3000"],
+        env={**os.environ, "XDG_STATE_HOME": str(tmp_path)},
+        stdout=subprocess.PIPE,
+        text=True,
+        # Whoever runs the tests in the background may ignore Ctrl-C, and children inherit that.
+        preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),  # noqa: PLW1509 - no threads here
+    ) as process:
+        assert process.stdout is not None
+        for line in process.stdout:
+            if line.startswith("Opening"):
+                break
+        started = psutil.Process(process.pid).children()
+        assert started
+        process.send_signal(number)
+        process.communicate()
+    assert process.returncode == 130
+    assert not [child for child in started if child.is_running()]
+
+
+def test_the_platform_gets_its_shipped_defaults(tmp_path, monkeypatch):
+    """Whatever configures Veltrix for this user is kept from the demo's own platform."""
+    monkeypatch.setenv("VELTRIX_HTTP_PORT", "1")
+    monkeypatch.setenv("VELTRIX_CONFIG", "/nowhere.toml")
+    environment = shipped_environment(tmp_path)
+    assert [name for name in environment if name.startswith("VELTRIX_")] == ["VELTRIX_CONFIG"]
+    assert environment["VELTRIX_CONFIG"] == os.devnull
+    assert environment["XDG_CONFIG_HOME"].startswith(str(tmp_path))
+    running = LocalPlatform.start(tmp_path)
+    try:
+        assert running.is_running()
+        assert running.new_key().startswith("vk_")
+    finally:
+        assert running.stop() == 0
+
+
+def test_a_platform_that_is_started_again_has_its_new_address(tmp_path):
+    """The log of the earlier run in the same directory names another port, which nobody serves any more."""
+    entry = "{'message': 'serving', 'local_url': str(os.getpid())}"
+    say = f"import json, os, signal; print(json.dumps({entry}), flush=True); signal.pause()"
+    for _ in range(2):
+        running = LocalPlatform.start(tmp_path, (sys.executable, "-c", say))
+        try:
+            assert running.url == str(running.process.pid)
+        finally:
+            running.stop()

@@ -1,0 +1,67 @@
+"""The whole examination, and the command that shows it."""
+
+from __future__ import annotations
+
+import os
+import shutil
+
+from tests.support.e2e.running import Platform
+from tests.support.notification.mail_server import MailServer, serving
+from tests.support.preflight.fitting import codes, configured
+from tests.support.preflight.loopback import LOOPBACK
+from veltrix.ops.backup import LATEST, back_up
+from veltrix.ops.preflight import examine
+
+
+async def test_one_machine_with_backups_is_fit_for_production(tmp_path):
+    """It is not without a backup, with an old one, or when the mail server refuses the login."""
+    platform = Platform(tmp_path / "data")
+    await platform.start()
+    await platform.stop()
+    (tmp_path / "data").chmod(0o700)
+    async with serving(MailServer()) as server:
+        alone = {"kafka_bootstrap_servers": None, "postgres_hosts": None, "etcd_endpoints": None}
+        own = {
+            "data_directory": str(tmp_path / "data"),
+            "smtp_port": str(server.port),
+            "smtp_security": "none",
+        }
+        loaded = configured(**(LOOPBACK | alone | own | {"http_trusted_proxies": "127.0.0.1/32"}))
+        assert codes((await examine(loaded)).findings) >= {"no_backup"}
+        report = await back_up(loaded.config, tmp_path / "backups", None, None, lambda *_: None)
+        verdict = await examine(loaded)
+        assert verdict.good, verdict.findings
+        os.utime(tmp_path / "data" / LATEST, (0, 0))
+        assert not (await examine(loaded)).good
+        os.utime(tmp_path / "data" / LATEST)
+        shutil.rmtree(report.directory)
+        assert not (await examine(loaded)).good
+
+
+async def test_a_real_engine_of_each(kafka_broker, postgres_server, etcd_server):
+    """Engines that run, one of each and nothing prepared: what is missing and what is single is found."""
+    verdict = await examine(
+        configured(
+            **(
+                LOOPBACK
+                | {
+                    "kafka_bootstrap_servers": kafka_broker,
+                    "kafka_topic_prefix": "unprepared",
+                    "postgres_hosts": f"{postgres_server.host}:{postgres_server.port}",
+                    "postgres_user": postgres_server.superuser,
+                    "postgres_database": "unprepared",
+                    "etcd_endpoints": etcd_server,
+                }
+            )
+        )
+    )
+    assert codes(verdict.findings) >= {
+        "topic_missing",
+        "database_missing",
+        "kafka_brokers",
+        "single_replica",
+        "etcd_members",
+        "asynchronous",
+        "powerful_role",
+    }
+    assert not codes(verdict.findings) & {"kafka_unreachable", "postgres_unreachable", "etcd_unreachable"}

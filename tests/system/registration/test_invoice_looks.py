@@ -1,0 +1,52 @@
+"""A document looks as it did when it was written."""
+
+import io
+import zipfile
+
+from PIL import Image
+
+from tests.support.house import person
+from tests.support.invoices.attachments import files_of, found
+from tests.support.invoices.business import a_business, books, invoiced, registered
+from veltrix.adapters.isolation import Processes
+from veltrix.domain import limits
+
+
+async def branded(house, colour):
+    """The organizer takes a new colour, and a logo of it. Returns the logo's path."""
+    image = io.BytesIO()
+    Image.new("RGB", (40, 20), colour).save(image, "PNG")
+    headers = {"content-type": "image/png"}
+    logo = (await house.organizer.post("/v1/images", content=image.getvalue(), headers=headers)).json()
+    saved = await house.organizer.put("/v1/branding", json={"logo": logo["id"], "colour": colour})
+    assert saved.status_code == 200, saved.text
+    return logo["url"][logo["url"].index("/images/") :]
+
+
+async def test_a_document_keeps_its_logo_and_colour(monkeypatch):
+    """As a download, in the books and in a mail. Its logo is kept beyond the limit until it is deleted."""
+    monkeypatch.setattr(limits, "LOGOS_PER_ORGANIZER_MAX", 1)
+    async with a_business() as (house, event):
+        core, logo = house.service.core, await branded(house, "#aa0000")
+        made = (await house.register(event, person() | {"invoice": {}})).json()["registration"]["id"]
+        path = f"/v1/registrations/{made}/invoices/1/pdf"
+        first = (await house.organizer.get(path)).content
+        assert b"/Subtype/Image" in first
+        for colour in ("#006600", "#0000aa"):
+            await branded(house, colour)
+        assert (await house.organizer.get(path)).content == first
+
+        await house.organizer.put("/v1/branding", json={})
+        await invoiced(house, (await registered(house, event, "Bo"))[1])
+        registration, entry = await core.ports.queries.registration(made), await core.event_cache.find(event)
+        with zipfile.ZipFile(io.BytesIO(await books(house, registration.invoices[0].date[:7]))) as archive:
+            assert archive.read("PARTY-0001.pdf") == first
+            assert b"/Subtype/Image" not in archive.read("PARTY-0002.pdf")
+        files = await files_of(house, Processes(1))
+        [mailed] = await found(files, "ntc_1", entry.event, registration, registration.invoices)
+        await files.close()
+        assert mailed.content == first
+
+        await house.service.invoices.keys.destroy(entry, registration.invoices[0].box.key_id)
+        await branded(house, "#111111")
+        assert (await house.public.get(logo)).status_code == 404

@@ -1,0 +1,72 @@
+"""Tickets for Apple Wallet and Google Wallet, with certificates made here; openssl checks the signatures."""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import io
+import json
+import subprocess
+import zipfile
+
+import pytest
+
+from tests.support.house import a_house, person, quick
+from tests.support.site.wallet_settings import configured, wallet_files
+from veltrix.registration.passes.google import SAVE_URL
+
+
+@pytest.fixture(scope="module")
+def files(tmp_path_factory):
+    """The files that an operator has, and their settings."""
+    return wallet_files(tmp_path_factory.mktemp("wallet"))
+
+
+def openssl(*command):
+    """Run openssl; what it says."""
+    done = subprocess.run(["openssl", *map(str, command)], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
+    return done.stdout
+
+
+async def test_passes_are_signed_and_show_the_ticket(files, tmp_path):
+    """The page offers both. Only the holder of the ticket gets them."""
+    made = configured(files)
+    settings = quick(apple_passes=made.apple_passes, google_passes=made.google_passes)
+    async with a_house(settings) as house:
+        event = await house.open_event(venue="Town hall")
+        registered = (await house.register(event, person("Ada"))).json()
+        path = f"/r/{registered['link']}"
+        page = (await house.public.get(path)).text
+        assert f"{path}/apple-wallet/1" in page
+        assert f"{path}/google-wallet/1" in page
+        apple = await house.public.get(f"{path}/apple-wallet/1")
+        google = await house.public.get(f"{path}/google-wallet/1")
+        assert (await house.public.get(f"{path}/apple-wallet/2")).status_code == 404
+    ticket = registered["registration"]["seats"][0]["ticket"]
+
+    assert apple.headers["content-type"] == "application/vnd.apple.pkpass"
+    with zipfile.ZipFile(io.BytesIO(apple.content)) as archive:
+        archive.extractall(tmp_path)
+    manifest = json.loads((tmp_path / "manifest.json").read_bytes())
+    assert {"pass.json", "icon.png", "icon@2x.png"} <= set(manifest)
+    for name, digest in manifest.items():
+        assert hashlib.sha1((tmp_path / name).read_bytes()).hexdigest() == digest
+    signed = ("-in", tmp_path / "signature", "-content", tmp_path / "manifest.json")
+    trusted = ("-CAfile", files / "authority.pem", "-purpose", "any")
+    openssl("cms", "-verify", "-binary", "-inform", "DER", *signed, *trusted, "-out", tmp_path / "out")
+    shown = json.loads((tmp_path / "pass.json").read_bytes())
+    assert (shown["passTypeIdentifier"], shown["teamIdentifier"]) == ("pass.org.example", "TEAM123456")
+    assert shown["barcodes"][0]["message"].endswith(ticket)
+
+    location = google.headers["location"]
+    assert location.startswith(SAVE_URL)
+    token, _, signature = location.removeprefix(SAVE_URL).rpartition(".")
+    (tmp_path / "token").write_text(token)
+    (tmp_path / "token.sig").write_bytes(base64.urlsafe_b64decode(signature + "=="))
+    openssl("dgst", "-sha256", "-verify", files / "public.pem", "-signature", tmp_path / "token.sig",
+            tmp_path / "token")  # fmt: skip
+    claims = json.loads(base64.urlsafe_b64decode(token.partition(".")[2] + "=="))
+    (kept,) = claims["payload"]["eventTicketObjects"]
+    assert kept["ticketHolderName"] == "Ada"
+    assert kept["barcode"]["alternateText"] == ticket

@@ -1,0 +1,59 @@
+"""Badges and lists as PDF: what is on them, and where."""
+
+from __future__ import annotations
+
+import io
+
+import zxingcpp
+from PIL import Image
+
+from tests.support.house import a_house, person
+from tests.support.printing import pages_of, text_of
+from veltrix.adapters.isolation import Processes
+
+NAMES = (
+    "Zoë Müller",
+    "Ada Lovelace",
+    "محمد",
+    "अमृता",
+    "#strong[x] *b* $a$",
+    "Donaudampfschifffahrtskapitänsmütze",
+)
+
+
+async def test_badges_have_names_and_codes_where_the_labels_are():
+    """Two used labels stay free, every code can be scanned, and text is never markup."""
+    async with a_house(isolation=Processes(1)) as house:
+        event = await house.open_event(pools=[{"key": "main", "capacity": 9}])
+        for number, name in enumerate(NAMES):
+            contact = {"name": name, "email": f"{number}@example.org"}
+            made = await house.register(event, person() | {"contact": contact})
+            assert made.status_code == 201, made.text
+        answer = await house.organizer.get(f"/v1/events/{event}/badges?labels=5395&skip=3&codes=true")
+        first, second = pages_of(answer)
+        text = text_of(first)
+        assert "#strong[x] *b* $a$" in text
+        assert text.index("Ada Lovelace") < text.index("Zoë Müller"), "by name"
+        left, bottom, right, top = first.get_mediabox()
+        assert (right - left, top - bottom) == (612, 792)
+        codes = [
+            each.text
+            for page in (first, second)
+            for each in zxingcpp.read_barcodes(page.render(scale=3).to_pil())
+        ]
+        export = (await house.organizer.get(f"/v1/events/{event}/export?by=seat&format=csv")).text
+        assert len(set(codes)) == len(NAMES)
+        assert all(each in export for each in codes)
+        free = first.get_textpage().get_text_bounded(left=0, right=612, bottom=792 - 42 - 168, top=792)
+        assert not free.strip()
+
+
+async def test_a_preview_shows_nobody_twice():
+    """It has two badges of different people, and one of somebody who is alone."""
+    async with a_house(isolation=Processes(1)) as house:
+        event = await house.open_event(pools=[{"key": "main", "capacity": 9}])
+        body = {"kind": "badges", "design": {"badges": {"codes": True}}}
+        for name, badges in (("Ada", 1), ("Bo", 2)):
+            assert (await house.register(event, person(name, seats=2))).status_code == 201
+            shown = await house.organizer.post(f"/v1/events/{event}/print-preview", json=body)
+            assert len(zxingcpp.read_barcodes(Image.open(io.BytesIO(shown.content)))) == badges

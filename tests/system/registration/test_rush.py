@@ -1,0 +1,73 @@
+"""Registering while many others do: who waits sees where they stand, and loses nothing."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import re
+import time
+
+from tests.support.browser import browser
+from tests.support.house import a_house, person, quick, until
+from tests.support.serving import served
+from veltrix.domain import limits
+
+SOON = quick(line_shown_after_s=0.01, stream_coalesce_s=0.01)
+
+
+LINE = "document.getElementById('line').innerText"
+BUTTON = "document.querySelector('#form [data-paid]').textContent"
+SAID = "document.getElementById('said').textContent"
+LONGEST = f"{'w' * 64}@{'.'.join(['w' * 60] * 3)}.org"
+
+
+async def shown(tab, script, text):
+    """Wait until the page shows this."""
+    found, until_s = "", time.monotonic() + 30
+    while text not in found:
+        assert time.monotonic() < until_s, found
+        found = await tab.run(script)
+        await asyncio.sleep(0.05)
+    return found
+
+
+async def test_people_in_line_see_their_place_and_are_offered_what_is_free_again(tmp_path):
+    """The place and whether tickets will be left, also on a small phone, and after a reload. Who got none is
+    told when there is one. The button never leads to the waitlist by surprise."""
+    async with a_house(SOON) as house, served(house) as url:
+        event = await house.open_event(pools=[{"key": "main", "capacity": 1}], waitlist=None)
+        waits = await house.open_event(pools=[{"key": "main", "capacity": 1}])
+        with browser(tmp_path) as tab:
+            await tab.look(width=320, dark=False, language="en")
+            await tab.open(f"{url}/e/{event}")
+            await tab.fill({"Your name (required)": "W" * limits.NAME_MAX_CHARS})
+            await tab.fill({"Your e-mail address (required)": LONGEST})
+            await house.pause()
+            first = asyncio.create_task(house.register(event))
+            await until(lambda: house.service.core.gateway.progress[0].undecided == 1)
+            await tab.click("Buy now", "Register")
+            await shown(tab, LINE, "You may close this page")
+            text = await shown(tab, LINE, "Those before you will probably take them")
+            assert "1\nperson before you" in re.sub("\n+", "\n", text)
+            assert await tab.off_screen() == []
+            await tab.leave("location.reload()")
+            await shown(tab, LINE, "person before you")
+            await house.decide()
+            await shown(tab, SAID, "not enough tickets left")
+            link = (await first).json()["link"]
+            gone = await house.public.post(f"/v1/registrations/{link}/cancel")
+            assert gone.status_code == 200, gone.text
+            await shown(tab, SAID, "There are tickets again")
+            await tab.leave("document.querySelector('#form [data-paid]').click()")
+            assert "/r/" in await tab.run("location.pathname")
+
+            await tab.open(f"{url}/e/{waits}")
+            await shown(tab, BUTTON, "Buy now")
+            await house.register(waits, person("Bob"))
+            await shown(tab, BUTTON, "Join the waitlist")
+            assert await tab.run("document.querySelector('[name=gets]').value") == "waitlist", "they know"
+            left = {"free": 0, "enough": False, "waitlist": True}
+            event = f"new CustomEvent('seats', {{ detail: {json.dumps(left)} }})"
+            await tab.run(f"document.getElementById('line').dispatchEvent({event})")
+            text = await tab.run("document.querySelector('#line .left').textContent")
+            assert text == "All tickets are taken. You will probably be on the waitlist."

@@ -1,0 +1,70 @@
+"""The public list of events, its calendar, and pages that other websites show in a frame."""
+
+from __future__ import annotations
+
+from tests.support.browser import browser
+from tests.support.house import a_house
+from tests.support.organizers.websites import a_website
+from tests.support.serving import served
+
+FRAME = """new Promise((resolve) => {
+  const look = () => {
+    const height = document.querySelector("iframe")?.style.height ?? "";
+    if (height.endsWith("px")) resolve(parseInt(height));
+    else requestAnimationFrame(look);
+  };
+  look();
+})"""
+"""The height of the frame, once the page in it has said it."""
+
+
+LINK = """new Promise((resolve) => {
+  const look = () => {
+    const link = document.querySelector("#said a");
+    if (link) resolve(link.href);
+    else requestAnimationFrame(look);
+  };
+  look();
+})"""
+"""The link that stands where the form was."""
+
+
+async def test_one_line_embeds_the_form_on_listed_websites_only(tmp_path):
+    """The frame is as tall as the form. On another website the browser shows nothing."""
+    async with a_house() as house, served(house) as url:
+        event = await house.open_event(waitlist=None)
+        line = f'<script src="{url}/embed.js" data-event="{event}" async></script>'
+        async with a_website(line) as listed, a_website(line) as other:
+            await house.organizer.put("/v1/website", json={"sites": [listed]})
+            with browser(tmp_path) as tab:
+                await tab.look(width=390, dark=False)
+                await tab.open(listed)
+                height = await tab.run(FRAME)
+                assert height > 500
+                assert await tab.run("document.documentElement.scrollWidth <= innerWidth")
+                assert tab.errors == []
+                await tab.open(other)
+                while not tab.errors:
+                    await tab.run("new Promise(requestAnimationFrame)")
+                assert "frame-ancestors" in tab.errors[0]
+
+
+async def test_who_registers_in_a_frame_gets_the_page_in_a_new_tab(tmp_path):
+    """The form is replaced by a link to it, and axe finds nothing wrong with what frames show."""
+    async with a_house() as house, served(house) as url:
+        event = await house.open_event()
+        await house.organizer.put("/v1/branding", json={"colour": "#ffee00", "imprint": "https://a.example"})
+        with browser(tmp_path) as tab:
+            await tab.look(width=390, dark=True, language="en")
+            await tab.open(f"{url}/embed/{event}/seats?lang=en")
+            assert await tab.violations() == []
+            await tab.open(f"{url}/embed/{event}?lang=en")
+            assert await tab.violations() == []
+            await tab.fill({"Your name (required)": "Ada", "Your e-mail address (required)": "a@example.org"})
+            await tab.click("Buy now")
+            link = await tab.run(LINK)
+            assert link.startswith(f"{url}/r/r1")
+            assert await tab.violations() == []
+            assert tab.errors == []
+            opened = tab._ask("Target.getTargets", {}, None)["targetInfos"]
+            assert "page" in {each["type"] for each in opened if each["url"].startswith(f"{url}/r/")}

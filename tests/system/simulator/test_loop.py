@@ -1,0 +1,38 @@
+"""The simulated event loop: time, order, crashes and pauses."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from random import Random
+
+import pytest
+
+from veltrix.lab.simulator.loop import Forbidden, SimulatedLoop
+
+
+@pytest.fixture
+def loop():
+    """A loop; what is left in it is buried."""
+    loop = SimulatedLoop(Random(1))
+    yield loop
+    loop.dispose()
+
+
+async def _in_a_thread() -> None:
+    await asyncio.to_thread(time.monotonic)
+
+
+async def _over_a_socket() -> None:
+    await asyncio.open_connection("127.0.0.1", 9)
+
+
+async def _a_process() -> None:
+    await asyncio.create_subprocess_exec("true")
+
+
+@pytest.mark.parametrize("reach", [_in_a_thread, _over_a_socket, _a_process])
+def test_the_real_world_is_out_of_reach(loop: SimulatedLoop, reach):
+    """Threads, sockets and processes are errors."""
+    with pytest.raises((Forbidden, NotImplementedError)):
+        loop.run(reach())
