@@ -49,12 +49,17 @@ class Process:
         self._reading = asyncio.create_task(self._read())
 
     async def start(self) -> None:
-        """Start it and return once it says that it runs."""
+        """Start it and return once it says that it runs; raises if it ends instead.
+
+        Loading takes as long as the machine needs, so only the test's timeout limits the wait. A process that
+        reaches no engine ends by itself after `operations.start_wait`, and says why.
+        """
         await self.begin()
         try:
-            await asyncio.wait_for(asyncio.shield(self.running), START_TIMEOUT_S)
-        except TimeoutError:
-            raise AssertionError(f"{self.kind} does not run:\n" + "\n".join(self.tail)) from None
+            await asyncio.shield(self.running)
+        except asyncio.CancelledError:
+            print(f"{self.kind} does not run:", *self.tail, sep="\n")  # noqa: T201 - for pytest's report
+            raise
 
     async def _read(self) -> None:
         assert self.process is not None

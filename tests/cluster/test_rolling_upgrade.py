@@ -1,6 +1,7 @@
 """A cluster is upgraded from a release without a stop, while people register."""
 
 import asyncio
+import compileall
 import io
 import subprocess
 import zipfile
@@ -24,7 +25,7 @@ PEOPLE_AT_ONCE = 3
 
 @pytest.fixture(params=RELEASES)
 def released(tmp_path, request):
-    """The source of a release, for PYTHONPATH."""
+    """The source of a release, for PYTHONPATH. It is compiled once here, not by each of its processes."""
     commit = RELEASES[request.param]
     root = Path(__file__).parents[2]
     done = subprocess.run(
@@ -34,6 +35,7 @@ def released(tmp_path, request):
         pytest.skip(f"the upgrade from {commit} needs a checkout with history: git fetch --unshallow")
     with zipfile.ZipFile(io.BytesIO(done.stdout)) as archive:
         archive.extractall(tmp_path / "released")
+    assert compileall.compile_dir(tmp_path / "released" / "src", quiet=1)
     return {"PYTHONPATH": str(tmp_path / "released" / "src")}
 
 
@@ -77,6 +79,7 @@ class Crowd:
 
 
 @pytest.mark.alike
+@pytest.mark.timeout(900)
 async def test_people_register_during_an_upgrade(
     tmp_path, released, kafka_broker, postgres_server, etcd_server
 ):
