@@ -197,6 +197,25 @@ class Platform:
             return [json.loads(line) for line in answer.text.splitlines() if line]
 
 
+class WrongPlatform(Platform):
+    """A platform whose clock a test sets."""
+
+    @property
+    def offset(self) -> Path:
+        """The file that says how wrong the clock is."""
+        return self.directory.with_name("offset")
+
+    def set_clock(self, ahead_s: int) -> None:
+        """Set the clock so many seconds ahead of the right time."""
+        other = self.offset.with_suffix(".new")
+        other.write_text(str(ahead_s), encoding="ascii")
+        other.rename(self.offset)
+
+    def environment(self) -> dict[str, str]:
+        """With the module that makes the clock wrong."""
+        return super().environment() | wrong_clock(self.offset)
+
+
 def person(number: int, seats: int = 1) -> dict[str, Any]:
     """The body of a registration."""
     return {

@@ -9,28 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.running import Platform, key_of, person, until, wrong_clock
+from tests.e2e.running import WrongPlatform, key_of, person, until
 
 DAY_S = 24 * 3600
-
-
-class WrongPlatform(Platform):
-    """A platform whose clock a test sets."""
-
-    @property
-    def offset(self) -> Path:
-        """The file that says how wrong the clock is."""
-        return self.directory.with_name("offset")
-
-    def set_clock(self, ahead_s: int) -> None:
-        """Set the clock so many seconds ahead of the right time."""
-        other = self.offset.with_suffix(".new")
-        other.write_text(str(ahead_s), encoding="ascii")
-        other.rename(self.offset)
-
-    def environment(self) -> dict[str, str]:
-        """With the module that makes the clock wrong."""
-        return super().environment() | wrong_clock(self.offset)
 
 
 @pytest.fixture

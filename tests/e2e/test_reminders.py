@@ -5,12 +5,25 @@ from __future__ import annotations
 import json
 from datetime import UTC, datetime, timedelta
 
-from tests.e2e.running import Platform, key_of, person, until
+import pytest
 
-AHEAD_S = 6
+from tests.e2e.running import WrongPlatform, key_of, person, until
+
+AHEAD_S = 600
+"""Until the reminders are due. The test skips this time once everybody has registered."""
 
 
-async def test_everybody_who_comes_is_reminded_once(platform: Platform) -> None:
+@pytest.fixture
+async def platform(tmp_path):
+    """A platform whose clock the test advances."""
+    started = WrongPlatform(tmp_path / "data")
+    started.set_clock(0)
+    await started.start()
+    yield started
+    await started.stop()
+
+
+async def test_everybody_who_comes_is_reminded_once(platform: WrongPlatform) -> None:
     """A day before the start, in the organizer's words; who waits is not; and a kill doubles none."""
     key = await platform.key()
     now = datetime.now(UTC).replace(microsecond=0)  # an event begins at a whole second
@@ -40,8 +53,11 @@ async def test_everybody_who_comes_is_reminded_once(platform: Platform) -> None:
         return [text for text in texts if "Subject: Tomorrow: Autumn evening" in text]
 
     assert reminders() == []
+    due = start - timedelta(hours=24)
+    skipped_s = int((due - datetime.now(UTC)).total_seconds()) - 2
+    platform.set_clock(skipped_s)
     await until(lambda: len(reminders()) == 2, "two reminders")
-    assert datetime.now(UTC) >= start - timedelta(hours=24)
+    assert datetime.now(UTC) + timedelta(seconds=skipped_s) >= due
     await platform.kill()
     await platform.start()
     async with platform.organizer(key) as client:
