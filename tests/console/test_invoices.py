@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import re
-from datetime import UTC, datetime
 
 from tests.console.browsing import a_console
-from tests.registration.house import EVENT, person, strong_key
+from tests.registration.house import EVENT, local_today, person, strong_key
 from tests.registration.test_invoices import BANK, SELLER, TAXED, books, paid
 from veltrix.ports.members import Role
 
@@ -42,7 +41,7 @@ async def test_an_organizer_sets_up_invoices_and_writes_one():
         await owner.open("/console/invoices")
         for month, taxes in (
             ("2026-05", ()),
-            (f"{datetime.now(UTC):%Y-%m}", ("€100.00", "€19.00", "€119.00")),
+            (f"{local_today():%Y-%m}", ("€100.00", "€19.00", "€119.00")),
         ):
             text = await owner.send({"action": "workbook", "month": month})
             async with asyncio.timeout(20):
@@ -70,7 +69,7 @@ async def test_a_treasurer_sees_who_owes_money_and_what_is_missing():
         )
         assert added.status_code == 200, added.text
         await paid(house, ids[1], 35700)
-        await books(house, f"{datetime.now(UTC):%Y-%m}")
+        await books(house, f"{local_today():%Y-%m}")
         treasurer = await browser()
         rows = re.findall(r"<tr><td>(PARTY-.*?)</tr>", await treasurer.open("/console/invoices"))
         assert [(ids[0] in row, "€238.00" in row, "address missing" in row) for row in rows] == [

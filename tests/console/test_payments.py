@@ -6,14 +6,14 @@ import asyncio
 import io
 import re
 import zipfile
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 
 import pytest
 from python_calamine import CalamineWorkbook
 
 from tests.console.browsing import a_console
 from tests.registration import test_refunds
-from tests.registration.house import POLL_S, person, strong_key
+from tests.registration.house import POLL_S, local_today, person, strong_key
 from tests.registration.test_bookings import book, booking
 from tests.registration.test_invoices import BANK, books
 from tests.registration.test_online_payment import begun, bought, eventually, noticed
@@ -73,7 +73,7 @@ async def test_a_payment_has_its_day_and_way_and_can_be_taken_back():
         made = (await house.register(event, person("Ada"))).json()
         ada, path = await browser(), f"/console/events/{event}/people/{made['registration']['id']}"
         await ada.open(path)
-        today = datetime.now(UTC).date()
+        today = local_today()
         paid = {"action": "paid", "amount": "25.00", "source": "transfer"}
         text = await ada.send(paid | {"day": f"{today + timedelta(days=9)}"}, path)
         assert "is still to come" in text

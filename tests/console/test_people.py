@@ -1,13 +1,12 @@
 """People of an event on pages: finding, changing and adding them, and recording their payments."""
 
 import re
-from datetime import UTC, datetime
 
 import pytest
 
 from tests.console.browsing import a_console
 from tests.console.test_jobs import finished
-from tests.registration.house import person
+from tests.registration.house import local_today, person
 from tests.registration.test_history import mail
 from tests.registration.test_invoices import SELLER, TAXED, paid
 from veltrix.adapters.system import SystemClock
@@ -575,7 +574,7 @@ async def test_nobody_is_erased_unaware_of_their_money():
         await ada.open(path)
         text = await ada.send({"action": "erase"}, path)
         assert ada.asked.startswith("Erase the data of Ada, who is owed €100.00?")
-        assert f"PARTY-0001 until 31 December {datetime.now(UTC).year + 8}." in text.replace("\xa0", " ")
+        assert f"PARTY-0001 until 31 December {local_today().year + 8}." in text.replace("\xa0", " ")
 
 
 async def test_whoever_cancels_a_paid_ticket_reads_what_was_paid():

@@ -7,6 +7,7 @@ import json
 from collections.abc import Callable, Sequence
 from typing import Any, cast
 
+from tests.registration.house import until
 from veltrix.adapters.etcd import rpc_pb2 as rpc
 from veltrix.adapters.etcd.client import Entry, EtcdClient, Listing, Txn
 from veltrix.adapters.etcd.reconciler import Claim, Reconciler
@@ -62,7 +63,8 @@ async def test_nothing_is_won_from_an_etcd_that_went_back_in_time_until_it_was_l
     claim = Claim(("slot/1",), loop.create_future())
     try:
         reconciler.claim(claim)
-        await asyncio.sleep(0.4)
+        await until(lambda: asked)
+        await asyncio.sleep(0.4)  # several retries, none of which may write
         assert not claim.future.done()
         assert store.revision < 5
         assert asked == [True]
@@ -111,7 +113,8 @@ async def test_what_was_planned_under_a_lease_is_not_written_without_one():
     reconciler.lease_begun(7)
     reconciler.start()
     try:
-        await asyncio.sleep(0.3)
+        await until(lambda: not reconciler.lease)
+        await asyncio.sleep(0.3)  # several retries, none of which may write
         assert not store.keys
         assert not claim.future.done()
     finally:

@@ -9,6 +9,7 @@ from email import message_from_string
 from email.policy import default
 from typing import Any
 from urllib.parse import urlsplit
+from zoneinfo import ZoneInfo
 
 from tests.filling.conference import conference
 from tests.filling.organizers import organize
@@ -135,7 +136,7 @@ async def _gala(platform: Platform) -> str:
     await platform.act(people[1]["link"], "invoices", {})
     buyer = {"name": "Acme Rockets", "city": "Bern", "country": "CH", "order": "PO 7781"}
     await platform.act(people[1]["id"], "invoices", {"buyer": buyer}, who="acme")
-    month = datetime.now(UTC).strftime("%Y-%m")
+    month = datetime.now(ZoneInfo("Europe/Zurich")).strftime("%Y-%m")
     await platform.job("acme", await platform.api("acme", "POST", "/v1/invoice-books", {"month": month}))
     return gala
 

@@ -185,13 +185,13 @@ PIECES = st.sampled_from(
 @given(st.lists(PIECES, max_size=25) | st.text(max_size=80).map(lambda text: [text]))
 def test_no_template_takes_long_or_fails_in_another_way(pieces: list[str]):
     """Any template is either rejected, or rendered quickly and with a limited size."""
-    began_s = time.perf_counter()
+    began_s = time.process_time()
     try:
         own = CustomText(Draft("reminder", "en", "Subject", "x" + "".join(pieces), "".join(pieces)))
         own.try_out()
     except TemplateFault as error:
         assert error.fault.field in ("text", "html")
-    assert time.perf_counter() - began_s < 5.0  # a machine may be busy; 10⁹ rounds take minutes
+    assert time.process_time() - began_s < 5.0  # 10⁹ rounds take minutes
 
 
 def test_the_worst_that_is_let_through_is_bounded():

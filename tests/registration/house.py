@@ -9,7 +9,9 @@ from collections import Counter
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import replace
+from datetime import date, datetime
 from typing import Any
+from zoneinfo import ZoneInfo
 
 import httpx
 
@@ -67,6 +69,11 @@ POLL_S = 0.004
 """Between requests that ask whether work is done. Without a pause, each step of the work costs a request."""
 
 _numbers = itertools.count(1)
+
+
+def local_today() -> date:
+    """Today in the time zone of `EVENT`, which dates its invoices and payments."""
+    return datetime.now(ZoneInfo(EVENT["time_zone"])).date()
 
 
 def strong_key() -> str:
@@ -209,6 +216,17 @@ class House:
             while head is None or head.rules_version < self._rules_version:
                 head = await self.ledger.head(0)
                 await asyncio.sleep(0)
+
+    async def appended(self) -> int:
+        """How many records were appended to the first partition, decided or not."""
+        _, end = await self.log.bounds(0)
+        return int(end)
+
+    async def until_appended(self, count: int) -> None:
+        """Wait until at least this many records were appended to the first partition."""
+        async with asyncio.timeout(30):
+            while await self.appended() < count:  # noqa: ASYNC110 - the log signals only its readers
+                await asyncio.sleep(POLL_S)
 
     async def pause(self) -> None:
         """Stop deciding commands."""

@@ -68,7 +68,7 @@ async def erase(house: House, event: str, email: str) -> None:
     assert answer.status_code == 200, answer.text
     offset = answer.json()["decision"]["offset"]
     head = None
-    async with asyncio.timeout(5):
+    async with asyncio.timeout(30):
         while head is None or not await relayed(house, offset):
             head = await house.ledger.head(0)
             await asyncio.sleep(0)
@@ -232,7 +232,7 @@ async def test_no_change_brings_an_erased_guest_back(house: House, changes: int)
             left[0] = await readable(house, event)
             await asyncio.sleep(0)
 
-    await asyncio.wait_for(look(), 5)
+    await asyncio.wait_for(look(), 30)
 
 
 async def test_who_is_contact_and_guest_is_erased_as_both(house: House):

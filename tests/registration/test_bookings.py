@@ -107,8 +107,9 @@ async def test_what_a_process_left_undone_is_finished():
     async with a_house() as house:
         events = await open_dates(house, [3, 3])
         await house.pause()
+        appended = await house.appended()
         asked = asyncio.create_task(book(house, booking(events), key := strong_key()))
-        await asyncio.sleep(0.2)
+        await house.until_appended(appended + len(events))
         asked.cancel()
         await asyncio.gather(asked, return_exceptions=True)
         await house.decide()

@@ -240,20 +240,31 @@ async def test_rows_in_line_are_reported_as_such():
 
 async def test_one_organizer_leaves_room_for_another_s_imports():
     """However many lists one of them sends at once."""
-    async with a_house(quick(imports_at_once=3, wait_default_s=1.0)) as house:
+    async with a_house(quick(imports_at_once=3, wait_default_s=30.0)) as house:
         other = house.client(await house.new_key("write", organizer="other"))
         mine, theirs = (
             await house.open_event(**BIG),
             (await other.post("/v1/events", json=EVENT)).json()["id"],
         )
 
-        def send(client, event, name):
+        async def send(client, event, name):
+            """Start an import; returns its task once it is refused or its file is being read."""
+            settled = asyncio.Event()
+
+            async def content():
+                settled.set()
+                yield ndjson(person(name)).encode()
+
             path, headers = f"/v1/events/{event}/imports", {"content-type": "application/x-ndjson"}
-            return client.post(path, content=ndjson(person(name)), headers=headers)
+            request = asyncio.create_task(client.post(path, content=content(), headers=headers))
+            request.add_done_callback(lambda _: settled.set())
+            await settled.wait()
+            return request
 
         await house.pause()
-        under_way = [asyncio.create_task(send(house.organizer, mine, name)) for name in "AB"]
-        await asyncio.sleep(0.1)
-        assert (await send(house.organizer, mine, "C")).status_code == 503
-        assert (await send(other, theirs, "D")).status_code == 200
-        assert [each.status_code for each in await asyncio.gather(*under_way)] == [200, 200]
+        under_way = [await send(house.organizer, mine, name) for name in "AB"]
+        refused = await send(house.organizer, mine, "C")
+        assert (await refused).status_code == 503
+        under_way.append(await send(other, theirs, "D"))
+        await house.decide()
+        assert [answer.status_code for answer in await asyncio.gather(*under_way)] == [200, 200, 200]

@@ -4,14 +4,14 @@ import io
 import zipfile
 from contextlib import asynccontextmanager
 from dataclasses import replace
-from datetime import UTC, datetime
+from datetime import datetime
 from xml.etree import ElementTree
 from zoneinfo import ZoneInfo
 
 import pypdfium2
 from python_calamine import CalamineWorkbook
 
-from tests.registration.house import a_house, person, strong_key
+from tests.registration.house import a_house, local_today, person, strong_key
 from tests.registration.test_online_payment import a_shop, begun, eventually
 from veltrix.adapters.system import SystemClock
 from veltrix.domain import limits
@@ -104,7 +104,7 @@ async def test_a_company_gets_its_invoice():
             23800,
             True,
         )
-        assert invoice["kept_until"] == f"{datetime.now(UTC).year + 8}-12-31"
+        assert invoice["kept_until"] == f"{local_today().year + 8}-12-31"
         base = f"/v1/registrations/{link}/invoices/{invoice['id']}"
         pdf = await house.public.get(f"{base}/pdf")
         assert pdf.headers["content-type"] == "application/pdf"
@@ -159,7 +159,7 @@ async def test_a_receipt_says_what_is_a_gift():
         assert (receipt["receipt"], receipt["electronic"]) == (True, False)
         base = f"/v1/registrations/{link}/invoices/{receipt['id']}"
         shown = words((await house.public.get(f"{base}/pdf")).content)
-        paid_on = calendar_day(datetime.now(ZoneInfo("Europe/Berlin")).date(), "en")
+        paid_on = calendar_day(local_today(), "en")
         assert f"Paid on {paid_on}".replace("\xa0", " ") in " ".join(shown.split())
         documents, *_, sums, _ = await sheets_of_month(house)
         assert (documents[0][7], sums[-1]) == (170.0, ["Gifts, less cancellations", "USD", 170.0])
@@ -317,7 +317,7 @@ async def books(house, month):
 
 async def sheets_of_month(house, month=""):
     """The rows of a month's workbook without the taxes: documents, money, sums and open invoices."""
-    month = month or datetime.now(ZoneInfo("Europe/Berlin")).strftime("%Y-%m")
+    month = month or local_today().strftime("%Y-%m")
     with zipfile.ZipFile(io.BytesIO(await books(house, month))) as archive:
         sheets = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))
     return [sheets.get_sheet_by_index(at).to_python()[1:] for at in (0, 1, 3, 4)]
@@ -362,7 +362,7 @@ async def test_the_books_of_a_month_match_payments_and_refunds():
             f"/v1/registrations/{ids[1]}/cancel", json={}, headers={"idempotency-key": strong_key()}
         )
         await paid(house, ids[1], -900)
-        month = datetime.now(ZoneInfo("Europe/Berlin")).strftime("%Y-%m")
+        month = local_today().strftime("%Y-%m")
         with zipfile.ZipFile(io.BytesIO(await books(house, month))) as archive:
             assert archive.testzip() is None
             names = set(archive.namelist())
@@ -658,7 +658,7 @@ async def test_a_month_has_the_vat_of_all_sales():
         made = (await house.register(event, person("Ada") | {"seats": seats})).json()["registration"]
         await paid(house, made["id"], 22600)
         await invoiced(house, (await registered(house, event, "Bo"))[0])
-        month = datetime.now(ZoneInfo("Europe/Berlin")).strftime("%Y-%m")
+        month = local_today().strftime("%Y-%m")
 
         async def taxes():
             with zipfile.ZipFile(io.BytesIO(await books(house, month))) as archive:
@@ -696,7 +696,7 @@ async def test_what_is_owed_back_is_not_a_sale():
         await invoiced(house, ids[0])
 
         async def sold():
-            month = datetime.now(ZoneInfo("Europe/Berlin")).strftime("%Y-%m")
+            month = local_today().strftime("%Y-%m")
             with zipfile.ZipFile(io.BytesIO(await books(house, month))) as archive:
                 sheets = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))
             taxes, sums = (sheets.get_sheet_by_index(at).to_python()[1:] for at in (2, 3))
@@ -740,7 +740,7 @@ async def test_money_after_a_ticket_was_given_back_is_a_sale_only_if_it_is_kept(
             return answer.json()
 
         async def sold():
-            month = datetime.now(ZoneInfo("Europe/Berlin")).strftime("%Y-%m")
+            month = local_today().strftime("%Y-%m")
             with zipfile.ZipFile(io.BytesIO(await books(house, month))) as archive:
                 sheets = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))
             rows = sheets.get_sheet_by_index(2).to_python()[1:]

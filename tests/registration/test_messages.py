@@ -141,12 +141,14 @@ async def test_a_message_chooses_its_people_when_it_is_sent(monkeypatch):
     monkeypatch.setattr(limits, "MESSAGE_LOOK_S", 0.01)
     async with an_office() as office:
         ada, _ = await office.register("Ada"), await office.register("Bob")
-        soon = datetime.now(UTC) + timedelta(seconds=1.5)
+        office.house.freeze_clock()
+        soon = datetime.now(UTC) + timedelta(seconds=0.1)
         time = soon.isoformat(timespec="milliseconds")
         made = await office.write(send={"when": "at", "time": time})
         assert made["message"]["status"] == "scheduled"
         await office.house.organizer.post(f"/v1/registrations/{ada}/cancel")
         await office.register("Eve")
+        office.house.thaw_clock()
         found = await office.ended(made["message"]["id"])
         assert office.told().keys() == {"bob", "eve"}
         assert found["message"]["began_at"] >= made["message"]["sends_at"]
@@ -220,10 +222,12 @@ async def test_a_message_whose_job_ended_says_so():
         await organizer.delete(f"/v1/jobs/{job['id']}")
         found = (await organizer.get(f"{office.path}/{planned['message']['id']}")).json()["message"]
         assert (found["status"], found["reason"]) == ("stopped", None)
-        soon = (datetime.now(UTC) + timedelta(seconds=1)).isoformat(timespec="milliseconds")
+        office.house.freeze_clock()
+        soon = (datetime.now(UTC) + timedelta(seconds=0.1)).isoformat(timespec="milliseconds")
         made = await office.write(to={"answer": "diet:"}, send={"when": "at", "time": soon})
         nothing = {"form": {"version": 2, "questions": []}}
         assert (await organizer.patch(f"/v1/events/{office.event}", json=nothing)).status_code == 200
+        office.house.thaw_clock()
         ended = await office.ended(made["message"]["id"])
         assert (ended["message"]["status"], ended["message"]["reason"]) == ("stopped", "failed")
 

@@ -126,9 +126,11 @@ async def event_cancelled(house):
 
 
 async def event_ended(house):
+    house.freeze_clock()
     end = datetime.now(UTC) + timedelta(seconds=1)
     times = {"starts_at": "2026-01-01T10:00", "ends_at": f"{end:%Y-%m-%dT%H:%M:%S}"}
     event = await house.open_event(time_zone="UTC", **times)
+    house.thaw_clock()
     answer = await house.register(event)
     while answer.json().get("refusal") != "event_ended":  # the ticker ends it in its next round
         answer = await house.register(event, person("Ada", 3))

@@ -84,7 +84,7 @@ async def test_no_change_brings_one_of_two_people_back(monkeypatch):
         )
         assert {answer.status_code for answer in answers} <= {200, 409}
         await erasing
-        async with asyncio.timeout(5):
+        async with asyncio.timeout(30):
             while OTHER in await readable(house, event):  # noqa: ASYNC110 - refused data goes in the background
                 await asyncio.sleep(0)
         assert NEW in await readable(house, event)

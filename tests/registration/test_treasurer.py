@@ -3,13 +3,12 @@
 import io
 import zipfile
 from collections import Counter
-from datetime import datetime, timedelta
+from datetime import timedelta
 from xml.etree import ElementTree
-from zoneinfo import ZoneInfo
 
 from python_calamine import CalamineWorkbook
 
-from tests.registration.house import person, strong_key
+from tests.registration.house import local_today, person, strong_key
 from tests.registration.test_invoices import (
     ADDRESS,
     BANK,
@@ -118,7 +117,7 @@ async def fifteen_orders(month, event, other):
 async def test_a_month_closes_to_the_cent():
     """Every PDF and XML says what the spreadsheet says, and that adds up to the money that moved."""
     async with a_business(**OFFER) as (house, event):
-        month, name = Month(house), datetime.now(ZoneInfo("Europe/Berlin")).strftime("%Y-%m")
+        month, name = Month(house), local_today().strftime("%Y-%m")
         other = await house.open_event(**(TAXED | OFFER | {"slug": "ball"}))
         await fifteen_orders(month, event, other)
         with zipfile.ZipFile(io.BytesIO(await books(house, name))) as archive:
@@ -159,7 +158,7 @@ async def test_a_month_closes_to_the_cent():
 async def test_an_invoice_that_is_written_later_changes_no_closed_month():
     """The sale stays in the month of its money. That of the invoice takes it back, so it is taxed once."""
     async with a_business(**OFFER) as (house, event):
-        month, today = Month(house), datetime.now(ZoneInfo("Europe/Berlin")).date()
+        month, today = Month(house), local_today()
         before = today.replace(day=1) - timedelta(days=1)
 
         async def taxes_and_sums(day):
