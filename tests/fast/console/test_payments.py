@@ -6,13 +6,13 @@ import asyncio
 import io
 import re
 import zipfile
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 
 import pytest
 from python_calamine import CalamineWorkbook
 
 from tests.support.console.browsing import a_console
-from tests.support.house import POLL_S, person, strong_key
+from tests.support.house import POLL_S, local_today, person, strong_key
 from tests.support.invoices.business import BANK, books
 from tests.support.payments.questions import Desk
 from tests.support.payments.refund_files import IBAN, Office
@@ -71,7 +71,7 @@ async def test_a_payment_has_its_day_and_way_and_can_be_taken_back():
         made = (await house.register(event, person("Ada"))).json()
         ada, path = await browser(), f"/console/events/{event}/people/{made['registration']['id']}"
         await ada.open(path)
-        today = datetime.now(UTC).date()
+        today = local_today()
         paid = {"action": "paid", "amount": "25.00", "source": "transfer"}
         text = await ada.send(paid | {"day": f"{today + timedelta(days=9)}"}, path)
         assert "is still to come" in text

@@ -19,7 +19,7 @@ PROMISES = [
 ]
 # Through these fixtures and tables a test reaches real engines.
 _ENGINES = re.compile(
-    r"kafka_broker|postgres_server|etcd_server|engine_tools|tests\.cluster|on_kafka|on_postgres|on_etcd"
+    r"kafka_broker|postgres_server|etcd_server|engine_tools|support\.cluster|on_kafka|on_postgres|on_etcd"
 )
 
 

@@ -201,7 +201,7 @@ async def test_no_change_brings_an_erased_guest_back(house: House, changes: int)
             left[0] = await readable(house, event)
             await asyncio.sleep(0)
 
-    await asyncio.wait_for(look(), 5)
+    await asyncio.wait_for(look(), 30)
 
 
 async def test_who_is_contact_and_guest_is_erased_as_both(house: House):

@@ -3,14 +3,14 @@
 import io
 import zipfile
 from dataclasses import replace
-from datetime import UTC, datetime
+from datetime import datetime
 from xml.etree import ElementTree
 from zoneinfo import ZoneInfo
 
 import pypdfium2
 from python_calamine import CalamineWorkbook
 
-from tests.support.house import a_house, person, strong_key
+from tests.support.house import a_house, local_today, person, strong_key
 from tests.support.invoices.business import (
     ADDRESS,
     BANK,
@@ -47,7 +47,7 @@ async def test_a_company_gets_its_invoice():
             23800,
             True,
         )
-        assert invoice["kept_until"] == f"{datetime.now(UTC).year + 8}-12-31"
+        assert invoice["kept_until"] == f"{local_today().year + 8}-12-31"
         base = f"/v1/registrations/{link}/invoices/{invoice['id']}"
         pdf = await house.public.get(f"{base}/pdf")
         assert pdf.headers["content-type"] == "application/pdf"
@@ -102,7 +102,7 @@ async def test_a_receipt_says_what_is_a_gift():
         assert (receipt["receipt"], receipt["electronic"]) == (True, False)
         base = f"/v1/registrations/{link}/invoices/{receipt['id']}"
         shown = words((await house.public.get(f"{base}/pdf")).content)
-        paid_on = calendar_day(datetime.now(ZoneInfo("Europe/Berlin")).date(), "en")
+        paid_on = calendar_day(local_today(), "en")
         assert f"Paid on {paid_on}".replace("\xa0", " ") in " ".join(shown.split())
         documents, *_, sums, _ = await sheets_of_month(house)
         assert (documents[0][7], sums[-1]) == (170.0, ["Gifts, less cancellations", "USD", 170.0])
@@ -284,7 +284,7 @@ async def test_the_books_of_a_month_match_payments_and_refunds():
             f"/v1/registrations/{ids[1]}/cancel", json={}, headers={"idempotency-key": strong_key()}
         )
         await paid(house, ids[1], -900)
-        month = datetime.now(ZoneInfo("Europe/Berlin")).strftime("%Y-%m")
+        month = local_today().strftime("%Y-%m")
         with zipfile.ZipFile(io.BytesIO(await books(house, month))) as archive:
             assert archive.testzip() is None
             names = set(archive.namelist())
@@ -580,7 +580,7 @@ async def test_a_month_has_the_vat_of_all_sales():
         made = (await house.register(event, person("Ada") | {"seats": seats})).json()["registration"]
         await paid(house, made["id"], 22600)
         await invoiced(house, (await registered(house, event, "Bo"))[0])
-        month = datetime.now(ZoneInfo("Europe/Berlin")).strftime("%Y-%m")
+        month = local_today().strftime("%Y-%m")
 
         async def taxes():
             with zipfile.ZipFile(io.BytesIO(await books(house, month))) as archive:
@@ -618,7 +618,7 @@ async def test_what_is_owed_back_is_not_a_sale():
         await invoiced(house, ids[0])
 
         async def sold():
-            month = datetime.now(ZoneInfo("Europe/Berlin")).strftime("%Y-%m")
+            month = local_today().strftime("%Y-%m")
             with zipfile.ZipFile(io.BytesIO(await books(house, month))) as archive:
                 sheets = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))
             taxes, sums = (sheets.get_sheet_by_index(at).to_python()[1:] for at in (2, 3))
@@ -662,7 +662,7 @@ async def test_money_after_a_ticket_was_given_back_is_a_sale_only_if_it_is_kept(
             return answer.json()
 
         async def sold():
-            month = datetime.now(ZoneInfo("Europe/Berlin")).strftime("%Y-%m")
+            month = local_today().strftime("%Y-%m")
             with zipfile.ZipFile(io.BytesIO(await books(house, month))) as archive:
                 sheets = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))
             rows = sheets.get_sheet_by_index(2).to_python()[1:]

@@ -3,13 +3,11 @@
 import io
 import zipfile
 from contextlib import asynccontextmanager
-from datetime import datetime
-from zoneinfo import ZoneInfo
 
 import pypdfium2
 from python_calamine import CalamineWorkbook
 
-from tests.support.house import a_house, person, strong_key
+from tests.support.house import a_house, local_today, person, strong_key
 from tests.support.payments.shop import eventually
 
 SELLER = {
@@ -98,7 +96,7 @@ async def books(house, month):
 
 async def sheets_of_month(house, month=""):
     """The rows of a month's workbook without the taxes: documents, money, sums and open invoices."""
-    month = month or datetime.now(ZoneInfo("Europe/Berlin")).strftime("%Y-%m")
+    month = month or local_today().strftime("%Y-%m")
     with zipfile.ZipFile(io.BytesIO(await books(house, month))) as archive:
         sheets = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))
     return [sheets.get_sheet_by_index(at).to_python()[1:] for at in (0, 1, 3, 4)]

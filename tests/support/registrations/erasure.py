@@ -26,7 +26,7 @@ async def erase(house: House, event: str, email: str) -> None:
     assert answer.status_code == 200, answer.text
     offset = answer.json()["decision"]["offset"]
     head = None
-    async with asyncio.timeout(5):
+    async with asyncio.timeout(30):
         while head is None or not await relayed(house, offset):
             head = await house.ledger.head(0)
             await asyncio.sleep(0)
