@@ -68,7 +68,7 @@ def test_promises_of_the_cluster_are_proved_on_real_engines():
 
 
 def reaches_engines(file: str) -> bool:
-    """Whether a file is a port's suite, which runs on every engine, or it or its conftest asks for engines."""
+    """Whether a file is a port's suite, which runs on all engines, or it or its conftest asks for one."""
     if file.startswith("tests/support/conformance/suites/"):
         return True
     asking = (ROOT / file, *(ROOT / file).parent.glob("conftest.py"))

@@ -7,8 +7,7 @@ import json
 from collections.abc import Callable, Sequence
 from typing import Any, cast
 
-from tests.registration.house import until
-
+from tests.support.house import until
 from veltrix.adapters.etcd import rpc_pb2 as rpc
 from veltrix.adapters.etcd.client import Entry, EtcdClient, Listing, Txn
 from veltrix.adapters.etcd.reconciler import Claim, Reconciler
