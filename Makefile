@@ -4,7 +4,7 @@
 SHELL := /bin/sh
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help setup engines clients release-tools tools package release demo run test check bench bench-cluster bench-notify bench-simulate rehearse simulate mutants released pictures provisioning format lock clean \
+.PHONY: help setup engines clients release-tools tools package release demo run test check bench bench-cluster bench-notify bench-simulate rehearse simulate mutants released released-rules pictures provisioning format lock clean \
 	lint lint-format lint-code lint-types lint-imports \
 	test-fast test-system test-full test-rules test-unit test-conformance test-api test-clients test-cluster test-monitoring test-e2e
 
@@ -151,6 +151,9 @@ mutants: $(DEV) ## plant every known bug, one at a time, and check that the simu
 
 released: engines ## write tests/released/NAME: what this version offers and stores (NAME=0.7.0)
 	@$(BIN)/python -m tests.support.released.write $(or $(NAME),$(error NAME is missing: make released NAME=0.7.0))
+
+released-rules: $(DEV) ## record the decisions of rules versions that tests/released/rules lacks (NAME=0.7.0)
+	@$(BIN)/python -m tests.support.released.write_rules $(or $(NAME),$(error NAME is missing: make released-rules NAME=0.7.0))
 
 pictures: $(DEV) ## take the pictures in the README again, with Chromium (after changes of the pages)
 	@$(BIN)/python -m tests.support.filling.pictures

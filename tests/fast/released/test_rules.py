@@ -1,0 +1,101 @@
+"""Released rules versions decide recorded logs exactly as their release did."""
+
+from __future__ import annotations
+
+import tomllib
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from tests.support.paths import ROOT
+from tests.support.released import write_rules
+from tests.support.released.rules_replay import (
+    RecordedLog,
+    Recording,
+    first_difference,
+    path_of,
+    read_recording,
+    recorded_versions,
+)
+from veltrix.domain.commands import KIND_OF
+from veltrix.domain.decider import NEWEST_RULES, RULES
+
+NEWEST_RELEASED_RULES = 10
+RELEASED_RULES = range(1, NEWEST_RELEASED_RULES + 1)
+
+
+@pytest.fixture(scope="module", params=RELEASED_RULES)
+def recording(request: pytest.FixtureRequest) -> Recording:
+    """The recording of each released rules version."""
+    return read_recording(path_of(request.param))
+
+
+@pytest.fixture
+def short_log() -> RecordedLog:
+    """A recorded log whose fourth record is an accepted registration."""
+    return next(log for log in read_recording(path_of(1)).logs if log.source == "unusual records")
+
+
+def test_every_released_rules_version_is_recorded():
+    """Each released version has a recording, and only a development version has unreleased rules."""
+    assert recorded_versions() == list(RELEASED_RULES)
+    version = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]["version"]
+    assert ".dev" in version or NEWEST_RULES == NEWEST_RELEASED_RULES, (
+        f"Run `make released-rules NAME={version}`, and raise NEWEST_RELEASED_RULES."
+    )
+
+
+def test_released_rules_decide_as_recorded(recording: Recording):
+    """Every record of every log gets the recorded decision, and the recorded facts byte for byte."""
+    reports = [report for report in map(first_difference, recording.logs) if report is not None]
+    if reports:
+        pytest.fail(
+            f"Released rules never change, but {len(reports)} of {len(recording.logs)} logs are not decided "
+            f"as release {recording.release} decided them. The first difference:\n{reports[0]}",
+            pytrace=False,
+        )
+
+
+def test_every_command_of_a_version_is_accepted_in_its_recording(recording: Recording):
+    """A version knows exactly the kinds of commands that its recording shows as accepted."""
+    decisions = [step.result.decision for log in recording.logs for step in log.steps]
+    accepted_kinds = {
+        decision["kind"]
+        for decision in decisions
+        if decision["outcome"] == "accepted" and decision["rules_version"] == recording.rules_version
+    }
+    assert accepted_kinds == {KIND_OF[command] for command in RULES[recording.rules_version]}
+
+
+def test_a_different_decision_is_reported(short_log: RecordedLog):
+    """The report names the log, the offset, the record, and the field with both values."""
+    short_log.steps[3].result.decision["refusal"] = "full"
+    heading, record, difference = first_difference(short_log).splitlines()
+    assert heading.startswith("Log 'unusual records', offset 3, rules version 1")
+    assert '"kind":"register"' in record
+    assert difference == "  decision.refusal: recorded 'full', now None"
+
+
+@pytest.mark.parametrize(
+    ("current", "recorded", "report"),
+    [
+        (b'"price_minor":0', b'"price_minor":5', "registration.seats[0].price_minor: recorded 5, now 0"),
+        (b'"specversion":', b'"specversion": ', "the recorded values, but other bytes"),
+    ],
+)
+def test_a_different_fact_is_reported(short_log: RecordedLog, current: bytes, recorded: bytes, report: str):
+    """A fact differs if one value does, or only its encoding."""
+    facts = short_log.steps[3].result.facts
+    facts[0] = msgspec.Raw(bytes(facts[0]).replace(current, recorded))
+    assert report in first_difference(short_log)
+
+
+def test_the_writer_never_overwrites_a_recording(tmp_path: Path):
+    """Asked for a version that has a recording, the writer stops and writes nothing."""
+    released = path_of(1, tmp_path)
+    released.write_bytes(b"released")
+    with pytest.raises(SystemExit, match="version 1 is released"):
+        write_rules.main(["9.9.9", "2", "1"], tmp_path)
+    assert list(tmp_path.iterdir()) == [released]
+    assert released.read_bytes() == b"released"

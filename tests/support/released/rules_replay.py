@@ -1,0 +1,158 @@
+"""Recordings of released rules versions: the file format, the replay, and the report of a difference.
+
+A recording holds logs with the decisions and facts that a release made of them. The replay needs only the
+records' bytes and append times, so a recording stays valid when the code that generated its logs changes.
+"""
+
+from __future__ import annotations
+
+import lzma
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any, Final
+
+import msgspec
+
+from tests.support.paths import RELEASED
+from veltrix.domain.state import PartitionState
+from veltrix.ports.ledger import Term
+from veltrix.ports.log import LogRecord
+from veltrix.processing.batch import decide_batch, read_entries
+from veltrix.wire import encode_fact
+
+RECORDINGS: Final = RELEASED / "rules"
+DECISION_FIELDS: Final = (
+    "outcome", "refusal", "detail", "rules_version", "log_time_ms", "partition", "offset", "command", "kind",
+    "organizer", "event", "subject", "person", "key_id", "fingerprint", "first_seq", "facts", "own_seq",
+    "original",
+)  # fmt: skip
+DIFFERENCES_SHOWN: Final = 12
+RECORD_SHOWN_CHARS: Final = 1_500
+ABSENT: Final = "(absent)"
+
+
+class Result(msgspec.Struct):
+    """What the decider made of one record. `facts` are wire bytes; `continues`: more promotions are due."""
+
+    decision: dict[str, Any]
+    facts: list[msgspec.Raw]
+    continues: bool
+
+
+class Step(msgspec.Struct):
+    """A record and its result. `record` has one character for each wire byte (Latin-1)."""
+
+    append_ms: int
+    record: str
+    result: Result
+
+
+class RecordedLog(msgspec.Struct):
+    """The log of one partition from offset 0. `source` names the generator of its records."""
+
+    source: str
+    partition: int
+    steps: list[Step]
+
+
+class Recording(msgspec.Struct):
+    """The logs of one rules version, as `release` decided them."""
+
+    rules_version: int
+    release: str
+    logs: list[RecordedLog]
+
+
+def path_of(rules_version: int, folder: Path = RECORDINGS) -> Path:
+    """Return the file of a rules version's recording."""
+    return folder / f"version-{rules_version:02}.json.xz"
+
+
+def recorded_versions() -> list[int]:
+    """Return the rules versions that have a recording."""
+    return sorted(
+        int(path.name.removeprefix("version-").partition(".")[0]) for path in RECORDINGS.glob("*.xz")
+    )
+
+
+def read_recording(path: Path) -> Recording:
+    """Read a recording."""
+    return msgspec.json.decode(lzma.decompress(path.read_bytes()), type=Recording)
+
+
+def compress(recording: Recording) -> bytes:
+    """Return the content of a recording's file."""
+    return lzma.compress(msgspec.json.encode(recording), preset=7 | lzma.PRESET_EXTREME)
+
+
+def decide(state: PartitionState, append_ms: int, value: bytes) -> Result:
+    """Decide the next record of a partition as processing does, with the whole state in memory."""
+    entries = read_entries([LogRecord(state.next_offset, append_ms, value)])
+    outcome = decide_batch(state, entries, Term(1, 1), {})
+    [decision] = outcome.changes.decisions
+    return Result(
+        msgspec.to_builtins({name: getattr(decision, name) for name in DECISION_FIELDS}),
+        [msgspec.Raw(encode_fact(fact)) for fact in outcome.changes.facts],
+        bool(outcome.continuations),
+    )
+
+
+def first_difference(log: RecordedLog) -> str | None:
+    """Replay a log, and describe the first record whose result is not the recorded one."""
+    state = PartitionState(log.partition)
+    for offset, step in enumerate(log.steps):
+        try:
+            result = decide(state, step.append_ms, step.record.encode("latin-1"))
+        except Exception as error:
+            error.add_note(_describe_step(log, offset))
+            raise
+        if result != step.result:
+            lines = [
+                f"  {path}: recorded {recorded!r}, now {current!r}"
+                for path, recorded, current in differences(step.result, result)
+            ]
+            lines = lines or [
+                "  The facts have the recorded values, but other bytes: compare the field order."
+            ]
+            if len(lines) > DIFFERENCES_SHOWN:
+                lines[DIFFERENCES_SHOWN:] = [f"  and {len(lines) - DIFFERENCES_SHOWN} more"]
+            return "\n".join([_describe_step(log, offset), *lines])
+    return None
+
+
+def differences(recorded: Result, current: Result) -> Iterator[tuple[str, object, object]]:
+    """Yield the path and both values of every field in which two results differ."""
+    return _differences("", _as_json(recorded), _as_json(current))
+
+
+def _as_json(result: Result) -> dict[str, Any]:
+    facts = [msgspec.json.decode(fact) for fact in result.facts]
+    return {
+        "decision": result.decision,
+        "fact types": " ".join(fact["type"] for fact in facts),
+        "continues": result.continues,
+        "facts": facts,
+    }
+
+
+def _differences(path: str, recorded: object, current: object) -> Iterator[tuple[str, object, object]]:
+    if isinstance(recorded, dict) and isinstance(current, dict):
+        for key in recorded | current:
+            inner_path = f"{path}.{key}" if path else key
+            yield from _differences(inner_path, recorded.get(key, ABSENT), current.get(key, ABSENT))
+    elif isinstance(recorded, list) and isinstance(current, list):
+        if len(recorded) != len(current):
+            yield f"length of {path}", len(recorded), len(current)
+        for index, pair in enumerate(zip(recorded, current, strict=False)):
+            yield from _differences(f"{path}[{index}]", *pair)
+    elif recorded != current:
+        yield path, recorded, current
+
+
+def _describe_step(log: RecordedLog, offset: int) -> str:
+    step = log.steps[offset]
+    record = step.record.encode("latin-1").decode(errors="backslashreplace")[:RECORD_SHOWN_CHARS]
+    return (
+        f"Log {log.source!r}, offset {offset}, rules version {step.result.decision['rules_version']}, "
+        f"appended at {step.append_ms}:\n  {record}"
+    )

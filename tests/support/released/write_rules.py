@@ -1,0 +1,282 @@
+"""Records the rules versions that have no recording yet: `make released-rules NAME=0.7.0`.
+
+Many logs are decided under each version. Those are kept that add to the coverage: a branch of the domain for
+a kind of command, a refusal, a fact, or a field in which the version differs from the one before or after it.
+"""
+
+from __future__ import annotations
+
+import argparse
+import heapq
+import itertools
+import re
+import sys
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+from random import Random
+from types import FrameType
+from typing import Any, Final
+
+import msgspec
+
+from tests.support.released import rules_sources as sources
+from tests.support.released.rules_replay import (
+    RECORDINGS,
+    RecordedLog,
+    Recording,
+    Result,
+    Step,
+    compress,
+    decide,
+    differences,
+    path_of,
+)
+from tests.support.released.rules_sources import Log
+from veltrix import domain
+from veltrix.domain.decider import RULES
+from veltrix.domain.state import PartitionState
+from veltrix.lab.simulator.explore import features_of, seeds_with
+from veltrix.processing.batch import Poisoned
+
+API_TOPICS: Final = (
+    "booking_invoices", "cards", "corrected_addresses", "course_money", "course_transfers", "invoices",
+    "passes", "payer", "payment_races", "refunds", "replaced_dates",
+)  # fmt: skip
+TESTS: Final = (
+    "tests/fast/domain",
+    "--ignore=tests/fast/domain/test_machine.py",
+    *(f"tests/fast/registration/test_{topic}.py" for topic in API_TOPICS),
+)
+"""The arguments of pytest for the tests whose commands are candidates."""
+
+CONFERENCE_RULES: Final = 7
+"""The simulator's conferences need this rules version."""
+
+SEEDS_OF_A_KIND: Final = 3
+SIMULATED_RECORDS: Final = 300
+"""A recording has at least this many records of simulator runs."""
+
+LONG_LOG_RECORDS: Final = 100
+LONG_LOGS: Final = 8
+"""Longer logs of tests are random and much alike, so only this many are candidates."""
+
+WALKS: Final = 20
+VARIATIONS: Final = 600
+EVENT_VARIATIONS: Final = 1_500
+UPGRADES: Final = 2
+VARIED_LOG_RECORDS: Final = 30
+LOG_MAX_RECORDS: Final = 250
+_DOMAIN: Final = str(Path(domain.__file__).parent)
+
+
+@dataclass
+class Candidate:
+    """A decided log. `features` maps what it covers to the number of records that are needed for that."""
+
+    log: Log
+    results: list[Result]
+    features: dict[Hashable, int]
+
+    def shortened(self, length: int) -> Candidate:
+        """Return the candidate with only its first records."""
+        features = {feature: needed for feature, needed in self.features.items() if needed <= length}
+        return Candidate(
+            replace(self.log, records=self.log.records[:length]), self.results[:length], features
+        )
+
+
+def _traced(state: PartitionState, append_ms: int, value: bytes) -> tuple[Result, set[Hashable]]:
+    """Decide a record, and return its result with the steps from line to line that the domain took."""
+    branches: set[Hashable] = set()
+
+    def on_call(frame: FrameType, event: str, argument: object) -> Callable[..., Any] | None:
+        filename, previous = frame.f_code.co_filename, 0
+        if not filename.startswith(_DOMAIN):
+            return None
+
+        def on_line(frame: FrameType, event: str, argument: object) -> Callable[..., Any]:
+            nonlocal previous
+            line = -1 if event == "return" else frame.f_lineno
+            branches.add((filename, previous, line))
+            previous = line
+            return on_line
+
+        return on_line
+
+    tracer = sys.gettrace()
+    sys.settrace(on_call)
+    try:
+        return decide(state, append_ms, value), branches
+    finally:
+        sys.settrace(tracer)
+
+
+def _results(log: Log) -> Iterator[Result]:
+    """Yield the results of a log, up to a record that would be quarantined."""
+    state = PartitionState(log.partition)
+    for append_ms, value in log.records:
+        try:
+            yield decide(state, append_ms, value)
+        except Poisoned:
+            return
+
+
+def measure(log: Log, rules_version: int) -> Candidate:
+    """Decide a log up to a record that would be quarantined, and note what it covers under this version."""
+    state, results = PartitionState(log.partition), list[Result]()
+    features: dict[Hashable, int] = {}
+    for append_ms, value in log.records[:LOG_MAX_RECORDS]:
+        is_under_version = state.rules_version == rules_version
+        try:
+            result, covered = _traced(state, append_ms, value)
+        except Poisoned:
+            break
+        results.append(result)
+        if is_under_version:
+            decision = result.decision
+            covered.add((decision["outcome"], decision["refusal"]))
+            for fact in map(msgspec.json.decode, result.facts):
+                covered.add((fact["type"], fact["data"].get("reason")))
+            for feature in covered:
+                features.setdefault((decision["kind"], feature), len(results))
+    return Candidate(log, results, features).shortened(len(results))
+
+
+def measure_with_neighbours(log: Log, rules_version: int) -> Candidate:
+    """Measure a log that has no adoptions, and add where the neighbouring versions decide it differently.
+
+    Branches alone miss a comparison of versions that is only a part of an expression.
+    """
+    candidate = measure(sources.adopting(log, rules_version), rules_version)
+    for neighbour in RULES.keys() & {rules_version - 1, rules_version + 1}:
+        pairs = zip(candidate.results, _results(sources.adopting(log, neighbour)), strict=False)
+        for length, (own, other) in itertools.islice(enumerate(pairs, 1), 1, None):
+            other.decision["rules_version"] = rules_version
+            if own == other:
+                continue
+            for path, _, _ in differences(own, other):
+                feature = (own.decision["kind"], neighbour, re.sub(r"\d+", "", path))
+                candidate.features.setdefault(feature, length)
+            if own.decision != other.decision:
+                break  # what follows differs because of this decision
+    return candidate
+
+
+def choose(candidates: Sequence[Candidate], covered: set[Hashable]) -> Iterator[Candidate]:
+    """Yield the candidates with the most new features for each record, and add those to `covered`.
+
+    Each one ends with the last record that adds a feature.
+    """
+    queue = [(-float("inf"), index) for index in range(len(candidates))]
+    while queue:
+        _, index = heapq.heappop(queue)
+        candidate = candidates[index]
+        lengths = [length for feature, length in candidate.features.items() if feature not in covered]
+        if not lengths:
+            continue
+        priority = -len(lengths) / max(lengths)
+        if queue and priority > queue[0][0]:
+            heapq.heappush(queue, (priority, index))
+            continue
+        covered.update(candidate.features)
+        yield candidate.shortened(max(lengths))
+
+
+def _simulated(rules_version: int) -> list[Candidate]:
+    """Return the logs of several simulator runs under a rules version."""
+    kinds: list[Iterable[int]] = [
+        (
+            seed
+            for seed in seeds_with({"holders"}, 100 * rules_version)
+            if "conference" not in features_of(seed)
+        )
+    ]
+    if rules_version >= CONFERENCE_RULES:
+        kinds.append(seeds_with({"invoices", "bookings", "cards"}, 100 * rules_version))
+    seeds = [seed for kind in kinds for seed in itertools.islice(kind, SEEDS_OF_A_KIND)]
+    logs = [log for seed in seeds for log in sources.simulated_logs(rules_version, seed)]
+    return [measure(log, rules_version) for log in logs]
+
+
+def _simulated_sample(simulated: list[Candidate], covered: set[Hashable]) -> Iterator[Candidate]:
+    """Take whole simulator logs out of the list, those with the most new features first."""
+    records = 0
+    while simulated and records < SIMULATED_RECORDS:
+        simulated.sort(key=lambda candidate: len(candidate.features.keys() - covered))
+        candidate = simulated.pop()
+        covered.update(candidate.features)
+        records += len(candidate.results)
+        yield candidate
+
+
+def _other_logs(rules_version: int, test_logs: Sequence[Log], random: Random) -> list[Log]:
+    """Return the distinct logs of tests and random walks, without adoptions."""
+    short_logs = [log for log in test_logs if len(log.records) <= LONG_LOG_RECORDS]
+    long_logs = [log for log in test_logs if len(log.records) > LONG_LOG_RECORDS]
+    long_logs = random.sample(long_logs, min(LONG_LOGS, len(long_logs)))
+    walks = [sources.random_walk(rules_version, seed) for seed in range(WALKS)]
+    logs = map(sources.without_adoptions, (*short_logs, *long_logs, *walks))
+    return list({log.records: log for log in logs if log.records}.values())
+
+
+def record(rules_version: int, release: str, test_logs: Sequence[Log]) -> Recording:
+    """Choose the logs for a rules version."""
+    random, covered = Random(rules_version), set[Hashable]()
+    simulated = _simulated(rules_version)
+    chosen = list(_simulated_sample(simulated, covered))
+    for log in (sources.unusual_records(rules_version), *sources.logs_at_limits(rules_version)):
+        chosen.append(measure(sources.adopting(log, rules_version), rules_version))
+        covered.update(chosen[-1].features)
+    logs = _other_logs(rules_version, test_logs, random)
+    chosen += choose([*simulated, *(measure_with_neighbours(log, rules_version) for log in logs)], covered)
+    originals = [sources.without_adoptions(candidate.log) for candidate in chosen]
+    originals = [log for log in originals if 2 < len(log.records) <= VARIED_LOG_RECORDS]
+    variations = [sources.variation(random.choice(originals), random) for _ in range(VARIATIONS)]
+    variations += itertools.islice(sources.event_variations(originals, random), EVENT_VARIATIONS)
+    chosen += choose([measure_with_neighbours(log, rules_version) for log in variations], covered)
+    if rules_version > 1:
+        upgrades = [_upgraded(log, rules_version, random) for log in originals for _ in range(UPGRADES)]
+        chosen += choose([measure(log, rules_version) for log in upgrades], covered)
+    return Recording(rules_version, release, [_recorded(candidate) for candidate in chosen])
+
+
+def _upgraded(log: Log, rules_version: int, random: Random) -> Log:
+    """Return a log that begins under an older version, so that the new one meets what the old one left."""
+    offset, older_version = random.randrange(2, len(log.records)), random.randrange(1, rules_version)
+    upgraded = sources.adopting(sources.adopting(log, rules_version, offset), older_version)
+    return replace(upgraded, source=f"upgrade in {log.source}")
+
+
+def _recorded(candidate: Candidate) -> RecordedLog:
+    pairs = zip(candidate.log.records, candidate.results, strict=True)
+    steps = [Step(append_ms, value.decode("latin-1"), result) for (append_ms, value), result in pairs]
+    return RecordedLog(candidate.log.source, candidate.log.partition, steps)
+
+
+def main(arguments: Sequence[str], folder: Path = RECORDINGS) -> None:
+    """Write the recordings that are asked for; never overwrite one."""
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("release", help="the release that makes the decisions, such as 0.7.0")
+    parser.add_argument("versions", nargs="*", type=int, help="default: all that have no recording")
+    options = parser.parse_args(arguments)
+    versions = options.versions or [version for version in RULES if not path_of(version, folder).exists()]
+    for version in versions:
+        if version not in RULES:
+            raise SystemExit(f"There is no rules version {version}.")
+        if path_of(version, folder).exists():
+            raise SystemExit(f"Rules version {version} is released, and its recording never changes.")
+    if not versions:
+        sys.stdout.write("Every rules version has its recording.\n")
+        return
+    test_logs = sources.logs_of_tests(TESTS)
+    folder.mkdir(exist_ok=True)
+    for version in versions:
+        recording, path = record(version, options.release, test_logs), path_of(version, folder)
+        path.write_bytes(compress(recording))
+        records = sum(len(log.steps) for log in recording.logs)
+        sys.stdout.write(f"{path.name}: {records:,} records, {path.stat().st_size:,} bytes\n")
+
+
+if __name__ == "__main__":
+    main(sys.argv[1:])
