@@ -30,17 +30,17 @@ from veltrix.adapters.system import SystemEntropy
 from veltrix.adapters.webhook import WebhookPoster
 from veltrix.domain.event import Event
 from veltrix.domain.notices import NoticeKind
+from veltrix.encoding.encryption import Person, decrypt_payload
+from veltrix.encoding.public_facts import encode_public_fact
+from veltrix.messaging.webhook_endpoints import new_secret
 from veltrix.notification.mail.built_in_texts import built_in_texts
 from veltrix.notification.mail.prepared_template import SenderIdentity
 from veltrix.notification.mail.renderer import Renderer
 from veltrix.notification.notice_data import NoticeData
 from veltrix.notification.service import NotificationService
-from veltrix.ports.channel import Mail, Post, Sent
-from veltrix.ports.notices import Notice, NoticeStatus
-from veltrix.ports.notification_settings import Scheme
-from veltrix.public import encode_public_fact
-from veltrix.registration.organizer.webhook_endpoints import new_secret
-from veltrix.sealing import Person, decrypt_payload
+from veltrix.ports.notification.channel import Mail, Post, Sent
+from veltrix.ports.notification.notices import Notice, NoticeStatus
+from veltrix.ports.notification.settings import Scheme
 
 MAILS_GOAL: Final = 2_000
 WEBHOOKS_GOAL: Final = 4_000

@@ -20,18 +20,18 @@ from veltrix.domain.event import Category, EventSpec, PoolSpec, Text
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.state import PartitionState
+from veltrix.encoding.encryption import KeyedHashes, Person, seal, seal_secret
+from veltrix.encoding.wire import encode_command
+from veltrix.messaging.webhook_endpoints import new_secret
 from veltrix.notification.config import NotificationConfig, OptionalStores
 from veltrix.notification.mail.built_in_texts import built_in_texts
 from veltrix.notification.metrics import NoMetrics
 from veltrix.notification.service import NotificationService
-from veltrix.ports.channel import MailTransport
 from veltrix.ports.ledger import Term
 from veltrix.ports.log import LogIdentity, LogRecord
-from veltrix.ports.notification_settings import Endpoint, Scheme, SigningSecret
+from veltrix.ports.notification.channel import MailTransport
+from veltrix.ports.notification.settings import Endpoint, Scheme, SigningSecret
 from veltrix.processing.batch import Entry, decide_batch
-from veltrix.registration.organizer.webhook_endpoints import new_secret
-from veltrix.sealing import KeyedHashes, Person, seal, seal_secret
-from veltrix.wire import encode_command
 
 ORGANIZER = "acme"
 TERM = Term(1, 1)

@@ -19,7 +19,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.lab.load.client import Target, request_bytes
 from veltrix.lab.load.command import execute
 from veltrix.lab.load.options import SINGLES_ONLY, LoadOptions
-from veltrix.registration.links import OFFSET_UNKNOWN, Links
+from veltrix.web.links import OFFSET_UNKNOWN, Links
 
 _OFFSET = rb'"offset":\s*(\d+)'
 _STATUS = rb"HTTP/1\.1 (\d+)"

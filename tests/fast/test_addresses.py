@@ -9,7 +9,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from veltrix.addresses import (
+from veltrix.formatting.email_addresses import (
     PRIVATE_ENDINGS,
     InvalidAddress,
     accepted_email,

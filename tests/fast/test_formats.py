@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.domain.partition import event_spec
 from veltrix.domain.event import instant_ms
-from veltrix.formats import amount, language_of, minute, money, span, zone_label
+from veltrix.formatting.formats import amount, language_of, minute, money, span, zone_label
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from veltrix.formatted_text import as_html, as_plain
+from veltrix.formatting.markdown import as_html, as_plain
 
 LINK = 'target="_blank" rel="noopener nofollow"'
 

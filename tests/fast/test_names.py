@@ -7,7 +7,7 @@ from itertools import combinations
 import pytest
 
 from tests.support.names import EXAMPLES
-from veltrix.names import by_last_name, folded, same, search_words, sounding
+from veltrix.formatting.name_matching import by_last_name, folded, same, search_words, sounding
 
 
 @pytest.mark.parametrize("names", EXAMPLES["same"], ids=lambda names: names[0])

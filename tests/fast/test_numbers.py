@@ -5,8 +5,8 @@ import random
 import pytest
 
 from veltrix.domain.currencies import MINOR_DIGITS
-from veltrix.formats import amount, money, percent, plain_amount
-from veltrix.numbers import Unread, decimal_sign, read_amount, read_percent, read_whole
+from veltrix.formatting.formats import amount, money, percent, plain_amount
+from veltrix.formatting.number_parsing import Unread, decimal_sign, read_amount, read_percent, read_whole
 from veltrix.texts import LANGUAGES
 
 

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from veltrix.sealing import (
+from veltrix.encoding.encryption import (
     Attendee,
     Consent,
     KeyedHashes,

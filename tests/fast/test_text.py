@@ -9,7 +9,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from veltrix.text import (
+from veltrix.formatting.sanitizing import (
     code_spellings,
     code_variants,
     composed,

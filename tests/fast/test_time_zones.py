@@ -4,7 +4,7 @@ from zoneinfo import available_timezones
 
 import pytest
 
-from veltrix.time_zones import time_zone_of
+from veltrix.formatting.time_zones import time_zone_of
 
 
 @pytest.mark.parametrize(

@@ -3,8 +3,8 @@
 import pytest
 
 from veltrix.domain import limits
-from veltrix.registration.organizer import message_sending
-from veltrix.registration.pages import series_page
+from veltrix.messaging import message_sending
+from veltrix.site.event import series_page
 
 
 @pytest.fixture

@@ -30,6 +30,7 @@ from veltrix.adapters.memory import (
     MemoryVault,
 )
 from veltrix.adapters.system import SystemClock, SystemEntropy
+from veltrix.commands.settings import Settings
 from veltrix.domain.credentials import Signer
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.notices import NoticeKind, addressees
@@ -38,13 +39,12 @@ from veltrix.notification.mail.prepared_template import SenderIdentity
 from veltrix.notification.mail.previews import TemplatePreviews
 from veltrix.observability.metrics import NullMetrics
 from veltrix.ports.access import Scope
-from veltrix.ports.channel import Finding, Unfit
 from veltrix.ports.log import Appended, LogRecord, Record
+from veltrix.ports.notification.channel import Finding, Unfit
+from veltrix.ports.registration import NotificationPorts
 from veltrix.processing.service import ProcessingService
-from veltrix.registration.http.authentication import new_api_key
-from veltrix.registration.ports import NotificationPorts
-from veltrix.registration.service import RegistrationService
-from veltrix.registration.settings import Settings
+from veltrix.server.service import RegistrationService
+from veltrix.web.authentication import new_api_key
 
 EVENT: dict[str, Any] = {
     "slug": "party",

@@ -9,10 +9,10 @@ import veltrix.app.serving
 import veltrix.cli.app
 import veltrix.cli.serve
 import veltrix.console.service
-import veltrix.registration.service  # noqa: F401 - that they are loaded is all
+import veltrix.server.service  # noqa: F401 - that they are loaded is all
 from veltrix.cli.app import app
+from veltrix.formatting.qr_codes import prepare_ticket_qr_codes
 from veltrix.notification.mail.built_in_texts import built_in_texts
-from veltrix.qr_codes import prepare_ticket_qr_codes
 
 built_in_texts().load()
 prepare_ticket_qr_codes("http://127.0.0.1:40000")

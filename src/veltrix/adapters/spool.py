@@ -21,9 +21,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from veltrix.ports.channel import Attempt, Mail, Sent
 from veltrix.ports.errors import Unavailable
-from veltrix.ports.notices import EMAIL
+from veltrix.ports.notification.channel import Attempt, Mail, Sent
+from veltrix.ports.notification.notices import EMAIL
 
 SUFFIX: Final = ".eml"
 _PARTIAL: Final = ".partial"

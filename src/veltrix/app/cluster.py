@@ -55,8 +55,10 @@ from veltrix.app.telemetry import (
     watch_engines,
     watch_registration,
 )
+from veltrix.commands.settings import Settings
 from veltrix.config import Config
 from veltrix.domain import limits
+from veltrix.invoices.attachments import MailedInvoices
 from veltrix.notification.service import NotificationService
 from veltrix.observability.checker import RESOURCE, Checker
 from veltrix.observability.diagnosis import Diagnosis
@@ -65,9 +67,7 @@ from veltrix.observability.metrics import Metrics
 from veltrix.ports.errors import Unavailable
 from veltrix.processing.service import ProcessingService
 from veltrix.processing.ticker import Ticker
-from veltrix.registration.invoices.mailed import MailedInvoices
-from veltrix.registration.records.brandings import BrandingStore
-from veltrix.registration.settings import Settings
+from veltrix.records.brandings import BrandingStore
 
 _log = get_logger("cluster")
 

@@ -16,7 +16,7 @@ from veltrix.domain import limits
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.logging import get_logger
 from veltrix.observability.metrics import Metrics
-from veltrix.registration.http.rate_limits import household, is_in
+from veltrix.web.rate_limits import household, is_in
 
 _log = get_logger("http")
 

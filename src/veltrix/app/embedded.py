@@ -45,7 +45,7 @@ from veltrix.app.registration import RegistrationPorts, registration_of
 from veltrix.app.service_settings import channel_of, passes_of, registration_settings
 from veltrix.app.telemetry import embedded_metrics, tracer_of, watch_bounds, watch_registration, watch_storage
 from veltrix.config import Config
-from veltrix.console.common.sign_in import SignIns
+from veltrix.console.common.sessions import SignIns
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.identifiers import first_offset
@@ -53,15 +53,15 @@ from veltrix.notification.service import NotificationService
 from veltrix.observability.checker import Checker
 from veltrix.observability.metrics import Metrics
 from veltrix.observability.tracing import Tracer
-from veltrix.ports.channel import MailTransport
 from veltrix.ports.feed import Feed, Replies
 from veltrix.ports.log import Appended, Log, Record
+from veltrix.ports.notification.channel import MailTransport
 from veltrix.ports.people_search import PeopleSearch
 from veltrix.ports.system import Clock, Entropy
 from veltrix.processing.service import ProcessingService
 
 if TYPE_CHECKING:
-    from veltrix.registration.service import RegistrationService
+    from veltrix.server.service import RegistrationService
 
 
 @dataclass(slots=True)

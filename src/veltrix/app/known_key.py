@@ -8,7 +8,7 @@ from typing import Any, Final
 from veltrix.adapters.master_key import derive
 from veltrix.adapters.sqlite.database import rows_of
 from veltrix.adapters.sqlite.tables import MembersFile, OutreachFile
-from veltrix.sealing import PayloadBroken, members_key, open_secret
+from veltrix.encoding.encryption import PayloadBroken, members_key, open_secret
 
 _SECRETS: Final = "SELECT endpoint, id, sealed FROM secrets ORDER BY created_ms DESC LIMIT 100"
 _MEMBERS: Final = """

@@ -14,18 +14,18 @@ from veltrix.app.telemetry import watch_bounds
 from veltrix.app.throttle import MailThrottle
 from veltrix.config import Config
 from veltrix.domain.credentials import Signer
+from veltrix.invoices.attachments import MailedInvoices
 from veltrix.notification.service import NotificationService
 from veltrix.observability.metrics import Metrics
 from veltrix.observability.tracing import Tracer
-from veltrix.ports.channel import MailTransport
 from veltrix.ports.documents import Documents
 from veltrix.ports.feed import Feed
-from veltrix.ports.notification_settings import NotificationSettingsStore
+from veltrix.ports.notification.channel import MailTransport
+from veltrix.ports.notification.settings import NotificationSettingsStore
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock, Entropy
 from veltrix.ports.vault import Vault
-from veltrix.registration.invoices.mailed import MailedInvoices
-from veltrix.registration.records.brandings import BrandingStore
+from veltrix.records.brandings import BrandingStore
 
 
 @dataclass(frozen=True, slots=True)

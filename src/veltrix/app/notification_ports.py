@@ -14,10 +14,10 @@ from veltrix.app.cluster_extra import require_extra
 from veltrix.app.data_directory import DataDirectory, master_key_of
 from veltrix.config import Config
 from veltrix.notification.config import NotificationConfig, OptionalStores
-from veltrix.ports.admin_actions import ActionProgress
-from veltrix.ports.notices import Deliveries
-from veltrix.ports.notification_settings import NotificationSettingsStore
-from veltrix.registration.ports import NotificationPorts
+from veltrix.ports.notification.admin_actions import ActionProgress
+from veltrix.ports.notification.notices import Deliveries
+from veltrix.ports.notification.settings import NotificationSettingsStore
+from veltrix.ports.registration import NotificationPorts
 
 if TYPE_CHECKING:
     from veltrix.adapters.postgres import PostgresNotices  # the base install has no asyncpg

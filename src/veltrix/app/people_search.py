@@ -26,8 +26,8 @@ from veltrix.ports.errors import PortError, Unavailable
 from veltrix.ports.people_search import Counts, Movements, PeopleFound, PeopleQuery, ReportQuery, Totals
 from veltrix.ports.queries import Queries
 from veltrix.ports.vault import Vault
-from veltrix.registration.records.notes import Notes
-from veltrix.registration.registrations.people_index import PeopleIndex
+from veltrix.records.notes import Notes
+from veltrix.registrations.people_index import PeopleIndex
 
 _LENGTH_BYTES: Final = 8
 _QUESTION_MAX_BYTES: Final = 1024 * 1024

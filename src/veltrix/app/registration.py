@@ -9,19 +9,19 @@ from typing import TYPE_CHECKING
 from veltrix.adapters.isolation import Processes
 from veltrix.app.notification_ports import NoticeReads, notification_ports_of
 from veltrix.app.service_settings import identity_provider_of, notification_config, payment_providers_of
+from veltrix.commands.settings import Settings
 from veltrix.config import Config
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.observability.metrics import Metrics
 from veltrix.observability.tracing import Tracer
 from veltrix.ports.members import Members
-from veltrix.ports.notification_settings import NotificationSettingsStore
+from veltrix.ports.notification.settings import NotificationSettingsStore
 from veltrix.ports.people_search import PeopleSearch
-from veltrix.registration.ports import Ports
-from veltrix.registration.settings import Settings
+from veltrix.ports.registration import Ports
 
 if TYPE_CHECKING:
-    from veltrix.registration.service import RegistrationService
+    from veltrix.server.service import RegistrationService
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +47,7 @@ def registration_of(
     """The service, which listens on `port`."""
     # Only here: `veltrix serve` starts faster if it need not load what its HTTP processes load anyway.
     from veltrix.console.service import console_of
-    from veltrix.registration.service import RegistrationService
+    from veltrix.server.service import RegistrationService
 
     notification_ports = notification_ports_of(
         config,

@@ -16,21 +16,21 @@ from veltrix.adapters.spool import Spool
 from veltrix.adapters.system import SystemClock
 from veltrix.adapters.wallets.apple import ApplePushes
 from veltrix.adapters.wallets.google import GoogleObjects
-from veltrix.addresses import mailable_email
+from veltrix.commands.settings import Settings
 from veltrix.config import Config, Smtp
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
+from veltrix.formatting.email_addresses import mailable_email
 from veltrix.notification.config import NotificationConfig
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.metrics import Metrics
-from veltrix.ports.channel import MailTransport
 from veltrix.ports.errors import Rejected
 from veltrix.ports.identity import IdentityProvider
+from veltrix.ports.notification.channel import MailTransport
 from veltrix.ports.payment_books import BookedProvider
 from veltrix.ports.system import Clock
 from veltrix.ports.wallets import PassObjects, PassPushes
-from veltrix.registration.passes.content import PassFiles, PassLinks, Unusable
-from veltrix.registration.settings import Settings
+from veltrix.wallets.pass_content import PassFiles, PassLinks, Unusable
 
 
 def registration_settings(
@@ -99,7 +99,7 @@ def passes_of(config: Config) -> tuple[PassFiles | None, PassLinks | None]:
 # Files are read once, because settings are made again whenever one changes while the service runs.
 @lru_cache(maxsize=1)
 def _apple_passes(certificates: Path, key: Path) -> PassFiles:
-    from veltrix.registration.passes.apple import ApplePasses  # few need it, and it takes long to import
+    from veltrix.wallets.apple import ApplePasses  # few need it, and it takes long to import
 
     try:
         return ApplePasses(certificates.read_bytes(), key.read_bytes())
@@ -109,7 +109,7 @@ def _apple_passes(certificates: Path, key: Path) -> PassFiles:
 
 @lru_cache(maxsize=1)
 def _google_passes(issuer: str, account: Path) -> PassLinks:
-    from veltrix.registration.passes.google import GooglePasses  # likewise
+    from veltrix.wallets.google import GooglePasses  # likewise
 
     try:
         return GooglePasses(issuer, account.read_bytes())

@@ -23,7 +23,7 @@ from veltrix.ports.system import Clock, Entropy
 if TYPE_CHECKING:
     from veltrix.adapters.etcd import EtcdCoordinator
     from veltrix.app.engines import EngineChecks
-    from veltrix.registration.service import RegistrationService
+    from veltrix.server.service import RegistrationService
 
 _log = get_logger("metrics")
 

@@ -16,9 +16,9 @@ from typing import Annotated, Any, Final, NamedTuple
 import typer
 
 from veltrix.cli.commit import named
-from veltrix.cli.exit_codes import ExitCode, table
+from veltrix.cli.common.exit_codes import ExitCode, table
+from veltrix.cli.common.options import Json
 from veltrix.cli.help import Commands
-from veltrix.cli.options import Json
 
 
 class Place(NamedTuple):
@@ -122,7 +122,7 @@ def version(as_json: Json = False) -> None:
 
     from veltrix import __version__
     from veltrix.cli.commit import commit
-    from veltrix.cli.output import print_json, print_text
+    from veltrix.cli.common.output import print_json, print_text
 
     if as_json:
         about = {"version": __version__, "commit": commit(), "python": platform.python_version()}
@@ -133,7 +133,7 @@ def version(as_json: Json = False) -> None:
 
 def run() -> int:
     """Run the command line; every error becomes a message and an exit code."""
-    from veltrix.cli import failures
+    from veltrix.cli.common import failures
 
     # A command explains its errors itself. Services replace this handler when they configure their log.
     logging.getLogger().addHandler(logging.NullHandler())

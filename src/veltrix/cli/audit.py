@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 
 import typer
 
-from veltrix.cli.exit_codes import ExitCode
-from veltrix.cli.options import ConfigFile, DataDirectory, Json, configured
+from veltrix.cli.common.exit_codes import ExitCode
+from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, configured
 
 if TYPE_CHECKING:
     from veltrix.ops.audit import AuditReport
@@ -20,14 +20,14 @@ def audit(file: ConfigFile = None, data: DataDirectory = None, as_json: Json = F
     Exit code 1 if they differ; the first difference is shown.
     """
     config = configured(file, data=data).config
-    from veltrix.cli.failures import no_data
-    from veltrix.cli.output import print_json
+    from veltrix.cli.common.failures import no_data
+    from veltrix.cli.common.output import print_json
 
     if not config.clustered and not (config.data.directory / "log.db").is_file():
         raise no_data(config.data.directory, "log.db")
     started_s = time.monotonic()
     from veltrix.app.process import run_on_fast_loop
-    from veltrix.cli.output import Progress
+    from veltrix.cli.common.output import Progress
     from veltrix.ops.stores import audit as run
 
     with Progress("Replaying", quiet=as_json) as progress:
@@ -45,7 +45,7 @@ def _print(report: AuditReport, seconds: float) -> None:
     """Print what was compared, and the verdict."""
     from rich.text import Text
 
-    from veltrix.cli.output import console
+    from veltrix.cli.common.output import console
 
     out = console()
     rows = ", ".join(f"{count:,} {table}" for table, count in report.rows.items())

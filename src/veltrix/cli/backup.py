@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from veltrix.cli.exit_codes import ExitCode
-from veltrix.cli.options import ConfigFile, DataDirectory, Json, configured
+from veltrix.cli.common.exit_codes import ExitCode
+from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, configured
 
 if TYPE_CHECKING:
     from veltrix.ops.backup import BackupReport
@@ -44,7 +44,7 @@ def backup(
     Exit code 1 if the audit finds a difference; then no older backup is removed.
     """
     config = configured(file, data=data).config
-    from veltrix.cli.failures import Failure, no_data
+    from veltrix.cli.common.failures import Failure, no_data
 
     if config.clustered:
         raise Failure(
@@ -55,7 +55,7 @@ def backup(
     if not (config.data.directory / "log.db").is_file():
         raise no_data(config.data.directory, "log.db")
     from veltrix.app.process import run_on_fast_loop
-    from veltrix.cli.output import Progress, print_json
+    from veltrix.cli.common.output import Progress, print_json
     from veltrix.ops.backup import back_up
 
     os.nice(_NICE)
@@ -71,7 +71,7 @@ def backup(
 def _print(report: BackupReport) -> None:
     from rich.text import Text
 
-    from veltrix.cli.output import console
+    from veltrix.cli.common.output import console
 
     out = console()
     out.print(f"Copied {report.size_bytes / 1e6:,.1f} MB to {report.directory}", soft_wrap=True)

@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from veltrix.cli import cluster_settings
-from veltrix.cli.exit_codes import ExitCode
-from veltrix.cli.options import ConfigFile, Json, configured
+from veltrix.cli.common.exit_codes import ExitCode
+from veltrix.cli.common.options import ConfigFile, Json, configured
 
 if TYPE_CHECKING:
     from veltrix.config import Config
@@ -100,7 +100,7 @@ def up(
     as_json: Json = False,
 ) -> None:
     """Start a test cluster here, or what is missing of it. Waits until it is ready."""
-    from veltrix.cli.output import warn
+    from veltrix.cli.common.output import warn
     from veltrix.lab.cluster.monitoring import Monitoring
 
     with told():
@@ -251,7 +251,7 @@ def heal(
 @contextmanager
 def told() -> Iterator[None]:
     """Convert errors of the cluster to `Failure`."""
-    from veltrix.cli.failures import Failure
+    from veltrix.cli.common.failures import Failure
     from veltrix.lab.cluster.local import ClusterError
     from veltrix.lab.cluster.network import NetworkError
     from veltrix.lab.cluster.tools import EngineMissing
@@ -278,7 +278,7 @@ def _opened(directory: Path) -> Iterator[LocalCluster]:
 @contextmanager
 def _steps() -> Iterator[Callable[[str, int, int], None]]:
     """Show the current step: on a terminal in place, elsewhere as a line when it has changed."""
-    from veltrix.cli.output import console, escape
+    from veltrix.cli.common.output import console, escape
 
     errors = console(stderr=True)
     if errors.is_terminal:
@@ -328,7 +328,7 @@ def _apply_to(
 
 
 def _done(as_json: bool, document: dict[str, Any], text: str) -> None:
-    from veltrix.cli.output import console, print_json
+    from veltrix.cli.common.output import console, print_json
 
     if as_json:
         print_json(document)
@@ -338,7 +338,7 @@ def _done(as_json: bool, document: dict[str, Any], text: str) -> None:
 
 def _show(it: LocalCluster, shown: Sequence[Status], as_json: bool) -> None:
     """Print all processes."""
-    from veltrix.cli.output import print_json, print_table
+    from veltrix.cli.common.output import print_json, print_table
     from veltrix.lab.cluster.monitoring import Monitoring
     from veltrix.lab.cluster.plan import Kind
 
@@ -379,7 +379,7 @@ def _show(it: LocalCluster, shown: Sequence[Status], as_json: bool) -> None:
         state = Text(watcher.state, style=colours.get(watcher.state, "dim"))
         table.add_row(watcher.name, "", str(watcher.pid or ""), watcher.url, state, "watches")
     print_table(table)
-    from veltrix.cli.output import console
+    from veltrix.cli.common.output import console
 
     console().print(
         f"\nRegister at {' and '.join(doors)}; logs in {it.directory}/logs", soft_wrap=True, markup=False
@@ -429,9 +429,9 @@ def prepare(
     """
     config = configured(file).config
     from veltrix.app.cluster_extra import require_extra
-    from veltrix.cli.exit_codes import ExitCode
-    from veltrix.cli.failures import Failure
-    from veltrix.cli.output import console, print_json
+    from veltrix.cli.common.exit_codes import ExitCode
+    from veltrix.cli.common.failures import Failure
+    from veltrix.cli.common.output import console, print_json
 
     if not config.clustered:
         raise Failure(

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Annotated, Any, TypeVar
 
 import typer
 
-from veltrix.cli.exit_codes import ExitCode
-from veltrix.cli.options import ConfigFile, Json, configured
+from veltrix.cli.common.exit_codes import ExitCode
+from veltrix.cli.common.options import ConfigFile, Json, configured
 
 if TYPE_CHECKING:
     from veltrix.adapters.etcd import EtcdClient
@@ -42,7 +42,7 @@ def get(
         return await settings.get()
 
     document = _with_settings(config, read)
-    from veltrix.cli.output import console, escape, print_json, print_table
+    from veltrix.cli.common.output import console, escape, print_json, print_table
     from veltrix.config.runtime import CHANGEABLE
 
     _refuse_unknown(keys or [])
@@ -100,7 +100,7 @@ def history(file: ConfigFile = None, as_json: Json = False) -> None:
         return await settings.history()
 
     documents = _with_settings(config, read)
-    from veltrix.cli.output import console, escape, print_json, print_table
+    from veltrix.cli.common.output import console, escape, print_json, print_table
 
     if as_json:
         print_json([{**_head(document), "values": dict(document.values)} for document in documents])
@@ -137,7 +137,7 @@ def rollback(
     from veltrix.config.runtime import checked
 
     async def roll_back(settings: ClusterSettings) -> SettingsDocument:
-        from veltrix.cli.failures import Failure
+        from veltrix.cli.common.failures import Failure
 
         current = await settings.get()
         old = await settings.version(version)
@@ -159,7 +159,7 @@ def rollback(
 def show_epoch(file: ConfigFile = None, as_json: Json = False) -> None:
     """Print the epoch and the newest term."""
     config = configured(file).config
-    from veltrix.cli.output import print_json, print_text
+    from veltrix.cli.common.output import print_json, print_text
 
     async def read(client: EtcdClient) -> Term:
         from veltrix.adapters.etcd import newest_term
@@ -185,7 +185,7 @@ def raise_(
 ) -> None:
     """Raise the epoch after etcd was restored or replaced. Running processes continue."""
     config = configured(file).config
-    from veltrix.cli.output import print_json, print_text
+    from veltrix.cli.common.output import print_json, print_text
 
     async def raise_it(client: EtcdClient) -> int:
         from veltrix.adapters.etcd import raise_epoch
@@ -221,7 +221,7 @@ def _refuse_unknown(keys: list[str]) -> None:
 @contextmanager
 def _checked_values() -> Iterator[None]:
     """Report invalid values as a `Failure`."""
-    from veltrix.cli.failures import Failure
+    from veltrix.cli.common.failures import Failure
     from veltrix.config import ConfigError
 
     try:
@@ -232,7 +232,7 @@ def _checked_values() -> Iterator[None]:
 
 
 def _require_version(current: SettingsDocument, version: int | None) -> None:
-    from veltrix.cli.failures import Failure
+    from veltrix.cli.common.failures import Failure
 
     if version is not None and version != current.version:
         raise Failure(
@@ -248,7 +248,7 @@ async def _put(
 ) -> SettingsDocument:
     """Write the next version. A concurrent change is an error."""
     from veltrix.adapters.system import SystemClock
-    from veltrix.cli.failures import Failure
+    from veltrix.cli.common.failures import Failure
     from veltrix.ports.errors import Rejected
     from veltrix.ports.settings import SettingsDocument
 
@@ -276,7 +276,7 @@ def _who() -> str:
 
 
 def _print_version(document: SettingsDocument, as_json: bool) -> None:
-    from veltrix.cli.output import print_json, print_text
+    from veltrix.cli.common.output import print_json, print_text
 
     if as_json:
         print_json({**_head(document), "values": dict(document.values)})
@@ -318,7 +318,7 @@ def _with_etcd(config: Config, use: Callable[[EtcdClient], Awaitable[T]]) -> T:
     """Call `use` with an etcd client."""
     import asyncio
 
-    from veltrix.cli.failures import Failure
+    from veltrix.cli.common.failures import Failure
 
     if not config.etcd.endpoints:
         raise Failure(

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
-from veltrix.cli.exit_codes import ExitCode
-from veltrix.cli.options import ConfigFile, Json, configured
+from veltrix.cli.common.exit_codes import ExitCode
+from veltrix.cli.common.options import ConfigFile, Json, configured
 
 if TYPE_CHECKING:
     from veltrix.config import Loaded
@@ -51,7 +51,7 @@ def _values(loaded: Loaded) -> list[dict[str, Any]]:
 @app.command("show")
 def show(file: ConfigFile = None, as_json: Json = False) -> None:
     """Print all settings with value and source. Secrets are hidden."""
-    from veltrix.cli.output import console, escape, print_json, print_table, warn
+    from veltrix.cli.common.output import console, escape, print_json, print_table, warn
     from veltrix.config.model import SETTINGS
 
     loaded = configured(file)
@@ -98,8 +98,8 @@ def check(
     """
     from dataclasses import asdict
 
-    from veltrix.cli.failures import listed
-    from veltrix.cli.output import console, escape, print_json, print_text, warn
+    from veltrix.cli.common.failures import listed
+    from veltrix.cli.common.output import console, escape, print_json, print_text, warn
     from veltrix.config import ConfigError
 
     try:
@@ -126,7 +126,7 @@ def _examine(loaded: Loaded, processes: int | None, *, as_json: bool) -> None:
     import asyncio
     from dataclasses import asdict
 
-    from veltrix.cli.output import print_json
+    from veltrix.cli.common.output import print_json
     from veltrix.ops.preflight import examine
 
     verdict = asyncio.run(examine(loaded, processes=processes))
@@ -143,7 +143,7 @@ def _examine(loaded: Loaded, processes: int | None, *, as_json: bool) -> None:
 def _print_verdict(verdict: Verdict, loaded: Loaded) -> None:
     from rich.table import Table
 
-    from veltrix.cli.output import escape, print_table, print_text
+    from veltrix.cli.common.output import escape, print_table, print_text
 
     if verdict.findings:
         table = Table(box=None, pad_edge=False, header_style="bold", show_lines=False, padding=(0, 2, 1, 0))
@@ -163,7 +163,7 @@ def _print_verdict(verdict: Verdict, loaded: Loaded) -> None:
 @app.command("reference")
 def reference() -> None:
     """Print the reference of all settings (docs/configuration.md)."""
-    from veltrix.cli.output import print_text
+    from veltrix.cli.common.output import print_text
     from veltrix.config.reference import reference as rendered
 
     print_text(rendered().rstrip("\n"))

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
 
-from veltrix.cli.exit_codes import ExitCode
-from veltrix.cli.options import ConfigFile, DataDirectory, Json, configured
+from veltrix.cli.common.exit_codes import ExitCode
+from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, configured
 
 if TYPE_CHECKING:
     from veltrix.ops.findings import CheckResult
@@ -50,7 +50,7 @@ def doctor(
     import asyncio
     from dataclasses import asdict
 
-    from veltrix.cli.output import print_json
+    from veltrix.cli.common.output import print_json
     from veltrix.ops.doctor import DoctorOptions, examine_all
     from veltrix.ops.findings import State
 
@@ -72,7 +72,7 @@ def _quiet(result: CheckResult) -> None:
 def _print(result: CheckResult) -> None:
     from rich.text import Text
 
-    from veltrix.cli.output import console
+    from veltrix.cli.common.output import console
 
     mark, style, _ = _MARKS[result.state]
     out = console()
@@ -84,7 +84,7 @@ def _print(result: CheckResult) -> None:
 def _verdict(results: list[CheckResult], *, good: bool) -> None:
     from rich.text import Text
 
-    from veltrix.cli.output import console
+    from veltrix.cli.common.output import console
 
     counts = Counter(result.state.value for result in results)
     told = ", ".join(f"{counts[state]} {word}" for state, (_, _, word) in _MARKS.items() if counts[state])

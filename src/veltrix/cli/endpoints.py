@@ -7,16 +7,16 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, configured, of_platform
+from veltrix.cli.common.stores import BY, request_body, store_exists, with_notification_ports
 from veltrix.cli.keys import check_organizer
-from veltrix.cli.options import ConfigFile, DataDirectory, Json, configured, of_platform
-from veltrix.cli.stores import BY, request_body, store_exists, with_notification_ports
-from veltrix.ports.admin_actions import AdminActionKind
-from veltrix.ports.notification_settings import OnUnknown, Scheme
+from veltrix.ports.notification.admin_actions import AdminActionKind
+from veltrix.ports.notification.settings import OnUnknown, Scheme
 
 if TYPE_CHECKING:
-    from veltrix.ports.notification_settings import Endpoint
-    from veltrix.registration.organizer.webhook_endpoints import EndpointService, EndpointWithSecret
-    from veltrix.registration.ports import NotificationPorts
+    from veltrix.messaging.webhook_endpoints import EndpointService, EndpointWithSecret
+    from veltrix.ports.notification.settings import Endpoint
+    from veltrix.ports.registration import NotificationPorts
 
 Name = Annotated[
     str, typer.Argument(metavar="ID", help="The endpoint's id, as `veltrix endpoint list` shows it.")
@@ -65,7 +65,7 @@ def create(
 
     async def make(ports: NotificationPorts) -> dict[str, Any]:
         from veltrix.adapters.system import SystemEntropy
-        from veltrix.registration.organizer.webhook_endpoints import EndpointIn
+        from veltrix.messaging.webhook_endpoints import EndpointIn
 
         body = request_body(EndpointIn, wish)
         request = SystemEntropy().token(16).hex()
@@ -95,7 +95,7 @@ def list_(
         ]
 
     found = with_notification_ports(config, read) if store_exists(config) else []
-    from veltrix.cli.output import console, print_json, print_table
+    from veltrix.cli.common.output import console, print_json, print_table
 
     if as_json:
         print_json(found)
@@ -150,7 +150,7 @@ def change(
     }  # fmt: skip
 
     async def use(service: EndpointService, found: Endpoint) -> dict[str, Any]:
-        from veltrix.registration.organizer.webhook_endpoints import EndpointChange
+        from veltrix.messaging.webhook_endpoints import EndpointChange
 
         wish = request_body(
             EndpointChange, {name: value for name, value in given.items() if value is not None}
@@ -195,7 +195,7 @@ def rotate(
 
     async def make(ports: NotificationPorts) -> dict[str, Any]:
         from veltrix.adapters.system import SystemEntropy
-        from veltrix.registration.organizer.webhook_endpoints import RotateBody
+        from veltrix.messaging.webhook_endpoints import RotateBody
 
         body = request_body(RotateBody, {"overlap_s": overlap_s} | ({"scheme": scheme} if scheme else {}))
         service = _service(ports)
@@ -247,7 +247,7 @@ def _on_endpoint(
 
 def _print(made: dict[str, Any], as_json: bool = True, text: str = "") -> None:
     """Print the result as JSON or as text."""
-    from veltrix.cli.output import print_json, print_text
+    from veltrix.cli.common.output import print_json, print_text
 
     if as_json:
         print_json(made)
@@ -256,7 +256,7 @@ def _print(made: dict[str, Any], as_json: bool = True, text: str = "") -> None:
 
 
 async def _found(ports: NotificationPorts, name: str) -> Endpoint:
-    from veltrix.registration.http.problems import Problem
+    from veltrix.web.problems import Problem
 
     found = await ports.notification_settings.endpoint(name)
     if found is None:
@@ -266,7 +266,7 @@ async def _found(ports: NotificationPorts, name: str) -> Endpoint:
 
 def _service(ports: NotificationPorts) -> EndpointService:
     from veltrix.adapters.system import SystemClock, SystemEntropy
-    from veltrix.registration.organizer.webhook_endpoints import EndpointService
+    from veltrix.messaging.webhook_endpoints import EndpointService
 
     return EndpointService(ports, SystemClock(), SystemEntropy())
 
@@ -302,7 +302,7 @@ def _plain(value: Any) -> dict[str, Any]:
 
 def _print_secret(made: dict[str, Any], as_json: bool) -> None:
     """Print the secret on its own line, and the next step."""
-    from veltrix.cli.output import console, print_json
+    from veltrix.cli.common.output import console, print_json
 
     if as_json:
         print_json(made)

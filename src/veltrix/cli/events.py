@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
-from veltrix.cli.options import ConfigFile, DataDirectory, Json, of_platform
+from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, of_platform
 
 if TYPE_CHECKING:
     from veltrix.config import Config
@@ -26,7 +26,7 @@ def list_(
 ) -> None:
     """List events by organizer and start, with their tickets."""
     config = of_platform(file, data)
-    from veltrix.cli.output import console, print_json, print_table
+    from veltrix.cli.common.output import console, print_json, print_table
 
     rows = [_shown(view) for view in _events(config, organizer)]
     if as_json:
@@ -49,7 +49,7 @@ def list_(
 
 
 def _shown(view: EventView) -> dict[str, Any]:
-    from veltrix.formats import local_time
+    from veltrix.formatting.formats import local_time
 
     event = view.event
     return {

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Annotated, Any, Final, TypeVar
 
 import typer
 
-from veltrix.cli.exit_codes import ExitCode
-from veltrix.cli.options import ConfigFile, DataDirectory, Json, configured, of_platform, running_at
+from veltrix.cli.common.exit_codes import ExitCode
+from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, configured, of_platform, running_at
 from veltrix.ports.access import Scope
 
 if TYPE_CHECKING:
@@ -55,7 +55,7 @@ def create(
         )
     config = of_platform(file, data)
     from veltrix.adapters.system import SystemClock, SystemEntropy
-    from veltrix.registration.http.authentication import new_api_key
+    from veltrix.web.authentication import new_api_key
 
     stored, key = new_api_key(organizer, scope or [Scope.WRITE], SystemEntropy(), SystemClock(), label)
 
@@ -64,7 +64,7 @@ def create(
 
     _with_access(config, add)
     if as_json:
-        from veltrix.cli.output import print_json
+        from veltrix.cli.common.output import print_json
 
         print_json({**_shown(stored), "key": key})
     else:
@@ -76,7 +76,7 @@ def _print_key(stored: ApiKey, key: str, url: str, where: str) -> None:
     """Print the key on its own line, and the next steps. `where` has the options that select the store."""
     from rich.text import Text
 
-    from veltrix.cli.output import console
+    from veltrix.cli.common.output import console
 
     may = ", ".join(sorted(stored.scopes))
     out = console()
@@ -95,7 +95,7 @@ def _print_key(stored: ApiKey, key: str, url: str, where: str) -> None:
 def list_(file: ConfigFile = None, data: DataDirectory = None, as_json: Json = False) -> None:
     """List keys by id. The keys themselves are not stored."""
     config = configured(file, data=data).config
-    from veltrix.cli.output import console, print_json, print_table
+    from veltrix.cli.common.output import console, print_json, print_table
 
     async def read(access: Access) -> list[ApiKey]:
         return await access.keys()
@@ -131,7 +131,7 @@ def revoke(
 ) -> None:
     """Revoke a key. A running platform rejects it within a few seconds."""
     config = of_platform(file, data)
-    from veltrix.cli.output import console, print_json
+    from veltrix.cli.common.output import console, print_json
 
     async def remove(access: Access) -> bool:
         return await access.revoke(key)

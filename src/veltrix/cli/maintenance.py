@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from veltrix.cli.exit_codes import ExitCode
-from veltrix.cli.options import ConfigFile, DataDirectory, Json, configured
+from veltrix.cli.common.exit_codes import ExitCode
+from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, configured
 
 if TYPE_CHECKING:
     from veltrix.config import Config
@@ -40,7 +40,7 @@ def move(
     started.
     """
     loaded = configured(file)
-    from veltrix.cli.failures import Failure
+    from veltrix.cli.common.failures import Failure
 
     if not loaded.config.clustered:
         raise Failure(
@@ -53,7 +53,7 @@ def move(
 
     require_extra()
     from veltrix.app.process import run_on_fast_loop
-    from veltrix.cli.output import Progress, print_json
+    from veltrix.cli.common.output import Progress, print_json
     from veltrix.ops.move import move as run
 
     source = data.absolute()
@@ -109,7 +109,7 @@ def restore(
 
         require_extra()
     elif not any((config.data.directory / name).is_file() for name in ("log.db", "ledger.db", "restoring")):
-        from veltrix.cli.failures import NAME_THE_DATA, Failure
+        from veltrix.cli.common.failures import NAME_THE_DATA, Failure
 
         raise Failure(
             f"there is neither log nor ledger in {config.data.directory}", NAME_THE_DATA, ExitCode.USAGE
@@ -117,7 +117,7 @@ def restore(
     if held is not None:
         _decide_held(config, held, as_json=as_json)
         return
-    from veltrix.cli.output import print_json
+    from veltrix.cli.common.output import print_json
 
     report = _repair(config, new_log=new_log, new_keys=new_keys, quiet=as_json)
     if as_json:
@@ -129,7 +129,7 @@ def restore(
 
 def _check_options(config: Config, *, new_log: bool, new_keys: bool, held: Held | None) -> None:
     """Refuse options that do not go together."""
-    from veltrix.cli.failures import Failure
+    from veltrix.cli.common.failures import Failure
 
     if (new_log or new_keys) and held is not None:
         raise Failure(
@@ -148,7 +148,7 @@ def _check_options(config: Config, *, new_log: bool, new_keys: bool, held: Held 
 def _repair(config: Config, *, new_log: bool, new_keys: bool, quiet: bool) -> RestoreReport:
     """Replace what is lost, and make the stores consistent."""
     from veltrix.app.process import run_on_fast_loop
-    from veltrix.cli.output import Progress
+    from veltrix.cli.common.output import Progress
     from veltrix.ops import restore as restoring
 
     with Progress("Checking the stores", quiet=quiet) as progress:
@@ -164,7 +164,7 @@ def _repair(config: Config, *, new_log: bool, new_keys: bool, quiet: bool) -> Re
 def _decide_held(config: Config, held: Held, *, as_json: bool) -> None:
     """Show, send or drop held notices."""
     from veltrix.app.process import run_on_fast_loop
-    from veltrix.cli.output import console, print_json
+    from veltrix.cli.common.output import console, print_json
     from veltrix.ops.restore import held_notices
 
     count = run_on_fast_loop(held_notices(config, None if held is Held.SHOW else held is Held.SEND))
@@ -178,8 +178,8 @@ def _decide_held(config: Config, held: Held, *, as_json: bool) -> None:
 def _put_back(config: Config, backup: Path, keys: Path | None, *, quiet: bool) -> None:
     """Copy a backup of `veltrix backup` into the data directory."""
     from veltrix.app.data_directory import DataDirectory
-    from veltrix.cli.failures import Failure
-    from veltrix.cli.output import Progress
+    from veltrix.cli.common.failures import Failure
+    from veltrix.cli.common.output import Progress
     from veltrix.ops.put_back import put_back
 
     if config.clustered:
@@ -196,7 +196,7 @@ def _print_move(report: MoveReport, seconds: float) -> None:
     """Print what was moved, and the verdict."""
     from rich.text import Text
 
-    from veltrix.cli.output import console
+    from veltrix.cli.common.output import console
 
     out = console()
     if report.before:
@@ -225,7 +225,7 @@ def _print_restore(report: RestoreReport) -> None:
     """Print what was done, the next steps, and the verdict."""
     from rich.text import Text
 
-    from veltrix.cli.output import console
+    from veltrix.cli.common.output import console
 
     out = console()
     if report.generation:

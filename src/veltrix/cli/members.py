@@ -8,14 +8,14 @@ from typing import TYPE_CHECKING, Annotated, Any, TypeVar
 
 import typer
 
-from veltrix.cli.exit_codes import ExitCode
+from veltrix.cli.common.exit_codes import ExitCode
+from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, configured, of_platform, running_at
 from veltrix.cli.keys import check_organizer
-from veltrix.cli.options import ConfigFile, DataDirectory, Json, configured, of_platform, running_at
 from veltrix.ports.members import Role
 
 if TYPE_CHECKING:
     from veltrix.config import Config
-    from veltrix.console.common.sign_in import SignIns
+    from veltrix.console.common.sessions import SignIns
 
 T = TypeVar("T")
 
@@ -39,8 +39,8 @@ def invite(
     """
     check_organizer(organizer)
     config = of_platform(file, data)
-    from veltrix.addresses import InvalidAddress, accepted_email
-    from veltrix.console.common.sign_in import Profile
+    from veltrix.console.common.sessions import Profile
+    from veltrix.formatting.email_addresses import InvalidAddress, accepted_email
 
     try:
         address = accepted_email(email, config.notification.private_domains) if email else ""
@@ -58,7 +58,7 @@ def invite(
         return await sign_ins.link(member.id)
 
     url = f"{running_at(config)[0]}/console/sign-in/{_with(config, add)}"
-    from veltrix.cli.output import console, print_json
+    from veltrix.cli.common.output import console, print_json
 
     if as_json:
         print_json({"organizer": organizer, "role": role.value, "url": url})
@@ -74,7 +74,7 @@ def list_(
 ) -> None:
     """List an organizer's members."""
     config = configured(file, data=data).config
-    from veltrix.cli.output import console, print_json
+    from veltrix.cli.common.output import console, print_json
 
     async def read(sign_ins: SignIns) -> list[dict[str, Any]]:
         found = await sign_ins.members.members(organizer)
@@ -104,7 +104,7 @@ def remove(
 ) -> None:
     """Remove a member, and sign them out everywhere."""
     config = of_platform(file, data)
-    from veltrix.cli.output import console
+    from veltrix.cli.common.output import console
 
     async def take_out(sign_ins: SignIns) -> bool:
         return await sign_ins.members.remove(member)
@@ -119,7 +119,7 @@ def _with(config: Config, action: Callable[[SignIns], Awaitable[T]]) -> T:
     import asyncio
 
     from veltrix.adapters.system import SystemClock, SystemEntropy
-    from veltrix.console.common.sign_in import SignIns
+    from veltrix.console.common.sessions import SignIns
     from veltrix.ops.stores import links_signer, members
 
     async def run() -> T:

@@ -6,15 +6,15 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from veltrix.cli.exit_codes import ExitCode
-from veltrix.cli.options import ConfigFile, DataDirectory, Json, configured, of_platform
-from veltrix.cli.stores import BY, request_body, store_exists, with_notification_ports
-from veltrix.ports.channel import Sent
+from veltrix.cli.common.exit_codes import ExitCode
+from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, configured, of_platform
+from veltrix.cli.common.stores import BY, request_body, store_exists, with_notification_ports
+from veltrix.ports.notification.channel import Sent
 
 if TYPE_CHECKING:
-    from veltrix.ports.admin_actions import AdminActionKind
-    from veltrix.ports.notices import Delivery, Wanted
-    from veltrix.registration.ports import NotificationPorts
+    from veltrix.ports.notification.admin_actions import AdminActionKind
+    from veltrix.ports.notification.notices import Delivery, Wanted
+    from veltrix.ports.registration import NotificationPorts
 
 Organizer = Annotated[
     str | None, typer.Option("--organizer", metavar="NAME", help="Only notices of this organizer.")
@@ -82,7 +82,7 @@ def list_(  # noqa: PLR0913 - an argument an option
         return await ports.deliveries.search(wanted, None, limit)
 
     found = with_notification_ports(config, read) if store_exists(config, "notices.db") else []
-    from veltrix.cli.output import console, print_json, print_table
+    from veltrix.cli.common.output import console, print_json, print_table
 
     if as_json:
         print_json([_plain(each) for each in found])
@@ -119,8 +119,8 @@ def show(
     async def read(ports: NotificationPorts) -> dict[str, Any] | None:
         import msgspec
 
-        from veltrix.ports.notices import Wanted
-        from veltrix.registration.organizer.notices import attempt_out
+        from veltrix.messaging.notices import attempt_out
+        from veltrix.ports.notification.notices import Wanted
 
         found = await ports.deliveries.search(Wanted(ids=(notice,)), None, 1)
         if not found:
@@ -129,7 +129,7 @@ def show(
         return {"notice": _plain(found[0]), "attempts": msgspec.to_builtins(attempts)}
 
     shown = with_notification_ports(config, read) if store_exists(config, "notices.db") else None
-    from veltrix.cli.output import console, print_json
+    from veltrix.cli.common.output import console, print_json
 
     if shown is None:
         text = f"There is no notice {notice}. veltrix notice list shows the ids."
@@ -158,7 +158,7 @@ def replay(  # noqa: PLR0913 - an argument an option
     Without --status, this selects all notices given by id, --endpoint or --registration, otherwise only dead
     ones.
     """
-    from veltrix.ports.admin_actions import AdminActionKind
+    from veltrix.ports.notification.admin_actions import AdminActionKind
 
     given = {
         "ids": notices, "endpoint": endpoint, "event": event, "registration": registration,
@@ -179,7 +179,7 @@ def release(
     as_json: Json = False,
 ) -> None:
     """Send or drop held notices. They are held because they may have been delivered."""
-    from veltrix.ports.admin_actions import AdminActionKind
+    from veltrix.ports.notification.admin_actions import AdminActionKind
 
     given = {"ids": notices, "endpoint": endpoint, "event": event}
     _request(AdminActionKind.DROP if drop else AdminActionKind.RELEASE, organizer, given, file, data, as_json)
@@ -194,14 +194,14 @@ def _request(
     as_json: bool,
 ) -> None:
     """Request an admin action for the selected notices, one for each organizer."""
-    from veltrix.cli.output import print_json, print_text
+    from veltrix.cli.common.output import print_json, print_text
 
     config = of_platform(file, data)
 
     async def request(ports: NotificationPorts) -> list[dict[str, Any]]:
         from veltrix.adapters.system import SystemClock
-        from veltrix.ports.admin_actions import AdminActionKind
-        from veltrix.registration.organizer.notices import action_on, replayed
+        from veltrix.messaging.notices import action_on, replayed
+        from veltrix.ports.notification.admin_actions import AdminActionKind
 
         wanted = _wanted(organizer, given, anything=organizer is not None)
         if kind is AdminActionKind.REPLAY:
@@ -224,7 +224,7 @@ def _request(
 async def _organizers(ports: NotificationPorts, wanted: Wanted) -> list[str]:
     """The organizers of the selected notices."""
     from veltrix.domain import limits
-    from veltrix.registration.http.problems import Problem
+    from veltrix.web.problems import Problem
 
     if wanted.target is not None:
         endpoint = await ports.notification_settings.endpoint(wanted.target)
@@ -243,8 +243,8 @@ async def _organizers(ports: NotificationPorts, wanted: Wanted) -> list[str]:
 
 def _wanted(organizer: str | None, given: dict[str, Any], *, anything: bool = False) -> Wanted:
     """The selected notices, checked by the API's rules. With `anything`, an empty selection means all."""
-    from veltrix.ports.notices import NoticeStatus, Wanted
-    from veltrix.registration.organizer.notices import NoticesChosen, chosen
+    from veltrix.messaging.notices import NoticesChosen, chosen
+    from veltrix.ports.notification.notices import NoticeStatus, Wanted
 
     named = {name: value for name, value in given.items() if value}
     for status in set(named.get("statuses", ())) - set(NoticeStatus):
@@ -265,7 +265,7 @@ def _minute(time: str | None) -> str:
 def _plain(delivery: Delivery) -> dict[str, Any]:
     import msgspec
 
-    from veltrix.registration.organizer.notices import notice_out
+    from veltrix.messaging.notices import notice_out
 
     plain: dict[str, Any] = msgspec.to_builtins(notice_out(delivery))
     return {"organizer": delivery.notice.organizer, **plain}

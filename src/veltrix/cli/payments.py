@@ -7,9 +7,9 @@ from urllib.parse import urlencode
 
 import typer
 
-from veltrix.cli.api_client import URL_DEFAULT, Key, Url, ask_lines
-from veltrix.cli.exit_codes import ExitCode
-from veltrix.cli.options import Json
+from veltrix.cli.common.api_client import URL_DEFAULT, Key, Url, ask_lines
+from veltrix.cli.common.exit_codes import ExitCode
+from veltrix.cli.common.options import Json
 
 app = typer.Typer(help="Check online payments.", no_args_is_help=True)
 
@@ -39,7 +39,7 @@ def check(
 
     Days are in UTC. Exit code 1 if there are differences.
     """
-    from veltrix.cli.output import print_json, print_text
+    from veltrix.cli.common.output import print_json, print_text
 
     query = {"event": event, "since": _midnight(since), "until": _midnight(until)}
     path = f"/v1/payment-comparison?{urlencode({name: text for name, text in query.items() if text})}"
@@ -67,7 +67,7 @@ def _midnight(day: str | None) -> str:
 
 def _told(line: dict[str, Any]) -> str:
     """A difference in three lines."""
-    from veltrix.formats import amount
+    from veltrix.formatting.formats import amount
 
     ours, theirs = (amount(line[each], line["currency"], "en") for each in ("ours_minor", "theirs_minor"))
     where = f"\n  registration {line['registration']} of event {line['event']}" if line["event"] else ""

@@ -8,8 +8,8 @@ from urllib.parse import quote
 
 import typer
 
-from veltrix.cli.api_client import URL_DEFAULT, Key, Url, ask
-from veltrix.cli.options import Json
+from veltrix.cli.common.api_client import URL_DEFAULT, Key, Url, ask
+from veltrix.cli.common.options import Json
 
 app = typer.Typer(help="Export or erase the data of a person.", no_args_is_help=True)
 
@@ -24,7 +24,7 @@ def export(
     email: Email, event: OfEvent = None, url: Url = URL_DEFAULT, key: Key = "", as_json: Json = False
 ) -> None:
     """Print all data about a person as JSON."""
-    from veltrix.cli.output import print_json
+    from veltrix.cli.common.output import print_json
 
     print_json(_exported(email, event, url, key))
 
@@ -42,7 +42,7 @@ def erase(
 
     This includes the guests whom they registered. If others registered the person, only the person is erased.
     """
-    from veltrix.cli.output import print_json, print_text
+    from veltrix.cli.common.output import print_json, print_text
 
     found = _exported(email, event, url, key)["events"]
     if found and not yes:
@@ -82,7 +82,7 @@ def _owed_to(email: str, events: list[dict[str, Any]]) -> Iterator[dict[str, Any
 
 def _sums(amounts: Iterable[dict[str, Any]]) -> str:
     """The sum in each currency as text; empty if there is none."""
-    from veltrix.formats import amount
+    from veltrix.formatting.formats import amount
 
     sums: dict[str, int] = {}
     for each in amounts:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from veltrix.cli.options import ConfigFile, DataDirectory, Json, configured
+from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, configured
 
 if TYPE_CHECKING:
     from veltrix.config import Config
@@ -20,7 +20,7 @@ def list_(file: ConfigFile = None, data: DataDirectory = None, as_json: Json = F
     """List records that were set aside, with the reason."""
     config = _with_data(configured(file, data=data).config)
     from veltrix.app.process import run_on_fast_loop
-    from veltrix.cli.output import console, print_json, print_table
+    from veltrix.cli.common.output import console, print_json, print_table
     from veltrix.ops.records import set_aside
 
     found = run_on_fast_loop(set_aside(config))
@@ -56,7 +56,7 @@ def skip(
     """
     config = _with_data(configured(file, data=data).config)
     from veltrix.app.process import run_on_fast_loop
-    from veltrix.cli.output import print_json, print_text
+    from veltrix.cli.common.output import print_json, print_text
     from veltrix.ops.records import skip as run
 
     decision = run_on_fast_loop(run(config, partition, offset, reason))
@@ -72,7 +72,7 @@ def skip(
 
 def _with_data(config: Config) -> Config:
     """The same configuration; raises a failure if there is no data."""
-    from veltrix.cli.failures import no_data
+    from veltrix.cli.common.failures import no_data
 
     if not config.clustered and not (config.data.directory / "log.db").is_file():
         raise no_data(config.data.directory, "log.db")

@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
 
-from veltrix.cli.exit_codes import ExitCode
-from veltrix.cli.options import ConfigFile, DataDirectory, configured
+from veltrix.cli.common.exit_codes import ExitCode
+from veltrix.cli.common.options import ConfigFile, DataDirectory, configured
 from veltrix.observability.logging import get_logger
 
 if TYPE_CHECKING:
@@ -47,8 +47,8 @@ def serve(file: ConfigFile = None, host: Host = None, port: Port = None, data: D
     started_s = time.monotonic()
     loaded = configured(file, data=data, host=host, port=port)
     from veltrix.app.process import raise_file_limit, tell_service_manager
-    from veltrix.cli.failures import Failure
-    from veltrix.cli.output import console
+    from veltrix.cli.common.failures import Failure
+    from veltrix.cli.common.output import console
     from veltrix.observability.logging import configure, wants_json
 
     if loaded.config.clustered:
@@ -207,7 +207,7 @@ def run(kind: Which, file: ConfigFile = None) -> None:
     loaded = configured(file)
     from veltrix.app.cluster_extra import require_extra
     from veltrix.app.process import raise_file_limit
-    from veltrix.cli.output import console
+    from veltrix.cli.common.output import console
     from veltrix.cli.serve import run_until_signal
     from veltrix.observability.logging import configure, wants_json
 

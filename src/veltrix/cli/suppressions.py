@@ -6,14 +6,14 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from veltrix.cli.exit_codes import ExitCode
-from veltrix.cli.options import ConfigFile, DataDirectory, Json, configured, of_platform
-from veltrix.cli.stores import BY, failure_of, request_body, store_exists, with_notification_ports
+from veltrix.cli.common.exit_codes import ExitCode
+from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, configured, of_platform
+from veltrix.cli.common.stores import BY, failure_of, request_body, store_exists, with_notification_ports
 
 if TYPE_CHECKING:
     from veltrix.config import Config
-    from veltrix.registration.organizer.bounces import Taken
-    from veltrix.registration.ports import NotificationPorts
+    from veltrix.messaging.bounces import Taken
+    from veltrix.ports.registration import NotificationPorts
 
 Organizer = Annotated[str, typer.Option(metavar="NAME", help="Organizer.")]
 Address = Annotated[str, typer.Argument(metavar="EMAIL", help="The e-mail address.")]
@@ -38,8 +38,8 @@ def add(
     config = of_platform(file, data)
 
     async def suppress(ports: NotificationPorts) -> tuple[dict[str, Any], bool]:
+        from veltrix.messaging.suppressions import SuppressBody, suppression_out
         from veltrix.ops.returned_mail import suppression_book
-        from veltrix.registration.organizer.suppressions import SuppressBody, suppression_out
 
         body = request_body(SuppressBody, {"email": email, "category": category, "detail": detail})
         kept, new = await suppression_book(config, ports).add(organizer, body)
@@ -66,8 +66,8 @@ def list_(
 
     async def read(ports: NotificationPorts) -> list[dict[str, Any]]:
         from veltrix.domain import limits
+        from veltrix.messaging.suppressions import suppression_out
         from veltrix.ops.returned_mail import suppression_book
-        from veltrix.registration.organizer.suppressions import suppression_out
 
         service = suppression_book(config, ports)
         found: list[Any] = []
@@ -88,7 +88,7 @@ def list_(
         return
     from rich.table import Table
 
-    from veltrix.cli.output import print_table
+    from veltrix.cli.common.output import print_table
 
     table = Table(box=None, pad_edge=False, header_style="bold")
     for column in ("Address (hash)", "Category", "Why", "Since", "Detail"):
@@ -152,13 +152,13 @@ def bounce(file: ConfigFile = None, data: DataDirectory = None, as_json: Json = 
 def _taken(config: Config, raw: bytes) -> Taken:
     import asyncio
 
-    from veltrix.cli.failures import Failure
+    from veltrix.cli.common.failures import Failure
+    from veltrix.messaging.bounce_parser import Unusable
+    from veltrix.messaging.bounces import FAULTS
     from veltrix.ops.returned_mail import opened_returns
     from veltrix.ports.errors import PortError
-    from veltrix.registration.http.problem_codes import fault_words
-    from veltrix.registration.http.problems import Problem
-    from veltrix.registration.organizer.bounce_parser import Unusable
-    from veltrix.registration.organizer.bounces import FAULTS
+    from veltrix.web.problem_codes import fault_words
+    from veltrix.web.problems import Problem
 
     async def main() -> Taken:
         async with opened_returns(config) as returns:
@@ -185,12 +185,12 @@ def _plain(value: Any) -> Any:
 
 
 def _print(value: Any) -> None:
-    from veltrix.cli.output import print_json
+    from veltrix.cli.common.output import print_json
 
     print_json(value)
 
 
 def _say(text: str) -> None:
-    from veltrix.cli.output import console
+    from veltrix.cli.common.output import console
 
     console().print(text, markup=False, soft_wrap=True)

@@ -7,8 +7,8 @@ from typing import Annotated, Any
 
 import typer
 
-from veltrix.cli.api_client import URL_DEFAULT, Key, Url, ask
-from veltrix.cli.options import Json
+from veltrix.cli.common.api_client import URL_DEFAULT, Key, Url, ask
+from veltrix.cli.common.options import Json
 
 app = typer.Typer(help="Manage mail templates.", no_args_is_help=True)
 
@@ -38,7 +38,7 @@ OfEvent = Annotated[
 def list_(url: Url = URL_DEFAULT, key: Key = "", as_json: Json = False) -> None:
     """List your templates. Other kinds use the built-in texts."""
     found = ask("GET", "/v1/templates", url, key)
-    from veltrix.cli.output import console, print_json, print_table
+    from veltrix.cli.common.output import console, print_json, print_table
 
     if as_json:
         print_json(found)
@@ -63,7 +63,7 @@ def list_(url: Url = URL_DEFAULT, key: Key = "", as_json: Json = False) -> None:
 def variables(url: Url = URL_DEFAULT, key: Key = "", as_json: Json = False) -> None:
     """List the variables of templates."""
     found = ask("GET", "/v1/templates", url, key)["variables"]
-    from veltrix.cli.output import print_json, print_text
+    from veltrix.cli.common.output import print_json, print_text
 
     if as_json:
         print_json(found)
@@ -77,7 +77,7 @@ def variables(url: Url = URL_DEFAULT, key: Key = "", as_json: Json = False) -> N
 def show(kind: Kind, locale: Locale, url: Url = URL_DEFAULT, key: Key = "", as_json: Json = False) -> None:
     """Print a template."""
     found = ask("GET", _path(kind, locale), url, key)
-    from veltrix.cli.output import print_json, print_text
+    from veltrix.cli.common.output import print_json, print_text
 
     if as_json:
         print_json(found)
@@ -105,7 +105,7 @@ def save(
 ) -> None:
     """Check and save a template. It is used for all further mails in this locale."""
     saved = ask("PUT", _path(kind, locale), url, key, _body(subject, text, html, None))
-    from veltrix.cli.output import print_json, print_text, warn
+    from veltrix.cli.common.output import print_json, print_text, warn
 
     for each in saved["warnings"]:
         warn(each)
@@ -119,7 +119,7 @@ def save(
 def remove(kind: Kind, locale: Locale, url: Url = URL_DEFAULT, key: Key = "", as_json: Json = False) -> None:
     """Remove a template, so that the built-in text is used again."""
     ask("DELETE", _path(kind, locale), url, key)
-    from veltrix.cli.output import print_json, print_text
+    from veltrix.cli.common.output import print_json, print_text
 
     if as_json:
         print_json({"kind": kind, "locale": locale, "removed": True})
@@ -142,7 +142,7 @@ def preview(
 ) -> None:
     """Print an example mail with these files or the current text."""
     found = ask("POST", f"{_path(kind, locale)}/preview", url, key, _body(subject, text, html, event))
-    from veltrix.cli.output import print_json, print_text, warn
+    from veltrix.cli.common.output import print_json, print_text, warn
 
     for each in found["warnings"]:
         warn(each)
@@ -170,7 +170,7 @@ def test(
     """Send an example mail to yourself."""
     body = {**_body(subject, text, html, event), "to": to}
     found = ask("POST", f"{_path(kind, locale)}/test", url, key, body)
-    from veltrix.cli.output import print_json, print_text
+    from veltrix.cli.common.output import print_json, print_text
 
     if as_json:
         print_json(found)
@@ -193,8 +193,8 @@ def _body(subject: str | None, text: Path | None, html: Path | None, event: str 
 
 
 def _read(file: Path) -> str:
-    from veltrix.cli.exit_codes import ExitCode
-    from veltrix.cli.failures import Failure
+    from veltrix.cli.common.exit_codes import ExitCode
+    from veltrix.cli.common.failures import Failure
 
     try:
         return file.read_text(encoding="utf-8")

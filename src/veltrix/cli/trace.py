@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from veltrix.cli.exit_codes import ExitCode
-from veltrix.cli.options import ConfigFile, DataDirectory, Json, configured
+from veltrix.cli.common.exit_codes import ExitCode
+from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, configured
 
 if TYPE_CHECKING:
     from veltrix.cli.trace_path import Path, Sources
@@ -31,8 +31,8 @@ def trace(which: Which, file: ConfigFile = None, data: DataDirectory = None, as_
     config = configured(file, data=data).config
     import asyncio
 
-    from veltrix.cli.failures import Failure, no_data
-    from veltrix.cli.output import print_json
+    from veltrix.cli.common.failures import Failure, no_data
+    from veltrix.cli.common.output import print_json
 
     text = which.strip().rstrip("/").rpartition("/")[2]  # also accepts a URL that ends with it
     if not config.clustered and not (config.data.directory / "ledger.db").is_file():
@@ -53,7 +53,7 @@ def trace(which: Which, file: ConfigFile = None, data: DataDirectory = None, as_
 async def _find(config: Config, text: str) -> Path | None:
     import re
 
-    from veltrix.cli.failures import Failure
+    from veltrix.cli.common.failures import Failure
     from veltrix.cli.trace_path import Sources, path_of
     from veltrix.ops.stores import opened_paths
 
@@ -75,9 +75,9 @@ async def _find(config: Config, text: str) -> Path | None:
 
 
 async def _of_receipt(sources: Sources, command: str, partition: int, offset: int) -> Path:
-    from veltrix.cli.failures import Failure
+    from veltrix.cli.common.failures import Failure
     from veltrix.cli.trace_path import path_of_command
-    from veltrix.registration.links import OFFSET_UNKNOWN
+    from veltrix.web.links import OFFSET_UNKNOWN
 
     if not 0 <= partition < sources.log.identity.partitions:
         raise Failure(
@@ -95,7 +95,7 @@ async def _of_receipt(sources: Sources, command: str, partition: int, offset: in
 def _print(path: Path) -> None:
     from rich.text import Text
 
-    from veltrix.cli.output import console
+    from veltrix.cli.common.output import console
     from veltrix.cli.trace_path import CURRENT_STATE, timed
 
     out = console()

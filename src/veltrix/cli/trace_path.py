@@ -10,13 +10,13 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Envelope
 from veltrix.domain.identifiers import REGISTRATION, partition_of
 from veltrix.domain.outcomes import Decision
+from veltrix.encoding.wire import WireError, decode_command
 from veltrix.observability.tracing import trace_id_of
 from veltrix.ports.errors import Mismatch
 from veltrix.ports.ledger import Head
 from veltrix.ports.log import Log, LogRecord
-from veltrix.ports.notices import AttemptRow, Deliveries, Delivery, Wanted
+from veltrix.ports.notification.notices import AttemptRow, Deliveries, Delivery, Wanted
 from veltrix.ports.queries import Queries
-from veltrix.wire import WireError, decode_command
 
 NOTICES_MAX: Final = 200
 CURRENT_STATE: Final = frozenset({"undecided", "unpublished", "stands"})

@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import Any, Final, Protocol
 from urllib.parse import urlsplit
 
-from veltrix.addresses import InvalidAddress, ascii_domain, mailable_email
 from veltrix.config import units
+from veltrix.formatting.email_addresses import InvalidAddress, ascii_domain, mailable_email
 
 type_names = {bool: "a boolean", int: "a whole number", float: "a number", str: "text", list: "a list"}
 

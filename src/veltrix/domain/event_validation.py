@@ -28,7 +28,7 @@ from veltrix.domain.event import (
     Window,
     instant_ms,
 )
-from veltrix.domain.refunds import check_steps
+from veltrix.domain.money.refunds import check_steps
 
 
 class Fault(NamedTuple):

@@ -15,17 +15,21 @@ from veltrix.notification.mail.one_off_mails import notice_for_test_mail
 from veltrix.notification.shared_clock import SharedClock
 from veltrix.notification.wait import wait_for_wakeup
 from veltrix.observability.logging import get_logger
-from veltrix.ports.admin_actions import (
+from veltrix.ports.errors import Fenced, PortError
+from veltrix.ports.notification.admin_actions import (
     ActionExecutor,
     AdminAction,
     AdminActionKind,
     Progress,
     ping_id,
 )
-from veltrix.ports.errors import Fenced, PortError
-from veltrix.ports.notice_partitions import ACTION_PARTITION, MESSAGE_PARTITION, TICKETS_PARTITION
-from veltrix.ports.notices import WEBHOOK, Notice
-from veltrix.ports.notification_settings import NotificationSettingsStore
+from veltrix.ports.notification.notice_partitions import (
+    ACTION_PARTITION,
+    MESSAGE_PARTITION,
+    TICKETS_PARTITION,
+)
+from veltrix.ports.notification.notices import WEBHOOK, Notice
+from veltrix.ports.notification.settings import NotificationSettingsStore
 from veltrix.ports.queries import Filter, Queries
 
 _log = get_logger("notification")

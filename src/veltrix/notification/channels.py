@@ -19,10 +19,10 @@ from veltrix.notification.mail.renderer import Renderer
 from veltrix.notification.notice_data import NoticeDataLoader
 from veltrix.notification.sender import Sender
 from veltrix.notification.webhook_sender import WebhookEndpoints, WebhookSender
-from veltrix.ports.attachments import Attachments
 from veltrix.ports.branding import Brandings
-from veltrix.ports.channel import MailTransport
-from veltrix.ports.notices import WEBHOOK
+from veltrix.ports.notification.attachments import Attachments
+from veltrix.ports.notification.channel import MailTransport
+from veltrix.ports.notification.notices import WEBHOOK
 from veltrix.ports.system import Clock
 
 

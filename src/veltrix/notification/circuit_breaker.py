@@ -13,13 +13,13 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 
 from veltrix.domain import limits
-from veltrix.domain.targets import Target, TargetState, unprobed
+from veltrix.domain.circuit_breakers import Target, TargetState, unprobed
 from veltrix.notification.retry import TargetChange, target_change
 from veltrix.observability.logging import get_logger
-from veltrix.ports.admin_actions import ActionExecutor
-from veltrix.ports.channel import Attempt
-from veltrix.ports.notices import ConcurrencyLimit, ConcurrencyLimits, Deliveries, Notice
-from veltrix.ports.notification_settings import Endpoint, OnUnknown
+from veltrix.ports.notification.admin_actions import ActionExecutor
+from veltrix.ports.notification.channel import Attempt
+from veltrix.ports.notification.notices import ConcurrencyLimit, ConcurrencyLimits, Deliveries, Notice
+from veltrix.ports.notification.settings import Endpoint, OnUnknown
 from veltrix.ports.system import Clock
 
 _log = get_logger("notification")

@@ -5,15 +5,15 @@ from __future__ import annotations
 from dataclasses import dataclass
 from email.utils import parseaddr
 
-from veltrix.addresses import mailable_email
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
+from veltrix.formatting.email_addresses import mailable_email
 from veltrix.notification.mail.mime import mailbox
 from veltrix.notification.mail.prepared_template import SenderIdentity
-from veltrix.ports.admin_actions import ActionExecutor
-from veltrix.ports.channel import WebhookTransport
-from veltrix.ports.notices import Deliveries
-from veltrix.ports.notification_settings import NotificationSettingsStore
+from veltrix.ports.notification.admin_actions import ActionExecutor
+from veltrix.ports.notification.channel import WebhookTransport
+from veltrix.ports.notification.notices import Deliveries
+from veltrix.ports.notification.settings import NotificationSettingsStore
 
 
 @dataclass(frozen=True, slots=True)

@@ -25,9 +25,9 @@ from veltrix.notification.wait import wait_for_wakeup
 from veltrix.notification.webhook_sender import WebhookEndpoints
 from veltrix.observability.logging import get_logger
 from veltrix.observability.tracing import OFF, Tracer
-from veltrix.ports.channel import Attempt, Sent
 from veltrix.ports.errors import PortError
-from veltrix.ports.notices import Claimed, ConcurrencyLimits, Notices, NoticeStatus, Result
+from veltrix.ports.notification.channel import Attempt, Sent
+from veltrix.ports.notification.notices import Claimed, ConcurrencyLimits, Notices, NoticeStatus, Result
 from veltrix.ports.simulated import LATE_S, buggify, sometimes
 from veltrix.ports.spans import SpanKind
 from veltrix.ports.system import Entropy

@@ -14,7 +14,7 @@ from veltrix.notification.planner import NoticeMaker
 from veltrix.notification.wait import wait_for_wakeup
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import Fenced, PortError, Unavailable
-from veltrix.ports.notices import FanOut, Notice, Notices
+from veltrix.ports.notification.notices import FanOut, Notice, Notices
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.simulated import buggify, sometimes
 

@@ -8,7 +8,7 @@ from typing import Final, Protocol
 
 from veltrix.domain import limits
 from veltrix.notification.circuit_breaker import CircuitBreakers
-from veltrix.ports.notices import Deliveries, Notices, NoticeStatus
+from veltrix.ports.notification.notices import Deliveries, Notices, NoticeStatus
 from veltrix.ports.system import Clock
 
 _TIME_SHARE_MAX: Final = 0.02

@@ -16,12 +16,12 @@ from veltrix.domain.facts import ADDRESS_CORRECTED, Fact, FactKind, NumberedFact
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.notices import NoticeKind, awaits_transfer
 from veltrix.domain.registration import ACTIVE, EncryptedPayload, Registration, RegistrationStatus, Seat
+from veltrix.encoding.encryption import PayloadBroken, Person, decrypt_payload
 from veltrix.notification.sender import NoMessage
-from veltrix.ports.notices import BOOKED_TOGETHER, Claimed, Notice, NoticeStatus
+from veltrix.ports.notification.notices import BOOKED_TOGETHER, Claimed, Notice, NoticeStatus
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
-from veltrix.sealing import PayloadBroken, Person, decrypt_payload
 
 _KINDS = frozenset(NoticeKind)
 _NEW = frozenset(

@@ -38,9 +38,9 @@ from veltrix.observability.logging import get_logger
 from veltrix.observability.tracing import OFF, Tracer
 from veltrix.ports.errors import Fenced, PortError
 from veltrix.ports.feed import Feed, Published
-from veltrix.ports.notice_partitions import follow_up_partition
-from veltrix.ports.notices import WEBHOOK, FanOut, Notice, Notices, NoticeStatus, Planned
-from veltrix.ports.notification_settings import Endpoint
+from veltrix.ports.notification.notice_partitions import follow_up_partition
+from veltrix.ports.notification.notices import WEBHOOK, FanOut, Notice, Notices, NoticeStatus, Planned
+from veltrix.ports.notification.settings import Endpoint
 from veltrix.ports.queries import Queries
 from veltrix.ports.simulated import buggify, sometimes
 from veltrix.ports.spans import SpanKind

@@ -3,7 +3,7 @@
 Adapters only say what happened, as an `Attempt`: `adapters/smtp/answers.py` reads SMTP replies,
 `adapters/webhook/answers.py` HTTP statuses. Whether to try again is decided here:
 
-| attempt | notice | target (`domain/targets.py`) |
+| attempt | notice | target (`domain/circuit_breakers.py`) |
 |---|---|---|
 | accepted | accepted | works |
 | refused | refused | works |
@@ -24,11 +24,19 @@ from dataclasses import dataclass
 from typing import Final
 
 from veltrix.domain import limits
-from veltrix.domain.targets import Target, disabled, disabled_detail, failed, succeeded, throttled, unprobed
+from veltrix.domain.circuit_breakers import (
+    Target,
+    disabled,
+    disabled_detail,
+    failed,
+    succeeded,
+    throttled,
+    unprobed,
+)
 from veltrix.observability.logging import get_logger
 from veltrix.observability.tracing import trace_id_of
-from veltrix.ports.channel import Attempt, Sent
-from veltrix.ports.notices import HELD_UNKNOWN, Claimed, Notice, NoticeStatus, Result
+from veltrix.ports.notification.channel import Attempt, Sent
+from veltrix.ports.notification.notices import HELD_UNKNOWN, Claimed, Notice, NoticeStatus, Result
 from veltrix.ports.system import Entropy
 
 _log = get_logger("notification")

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from veltrix.notification.retry import Schedule
-from veltrix.ports.channel import Attempt
-from veltrix.ports.notices import Claimed, NoticeStatus
+from veltrix.ports.notification.channel import Attempt
+from veltrix.ports.notification.notices import Claimed, NoticeStatus
 
 
 @dataclass(slots=True)

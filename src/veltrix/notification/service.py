@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 
 from veltrix.domain import limits
+from veltrix.formatting.qr_codes import prepare_ticket_qr_codes
 from veltrix.notification.admin_actions import AdminActionRunner
 from veltrix.notification.channels import all_channels
 from veltrix.notification.circuit_breaker import CircuitBreakers
@@ -19,15 +20,14 @@ from veltrix.notification.planner import NoticeMaker, Planner
 from veltrix.notification.shared_clock import SharedClock
 from veltrix.notification.webhook_sender import WebhookEndpoints
 from veltrix.observability.tracing import OFF, Tracer
-from veltrix.ports.attachments import Attachments
 from veltrix.ports.branding import Brandings
-from veltrix.ports.channel import MailTransport
 from veltrix.ports.feed import Feed
-from veltrix.ports.notices import OPEN, Notices
+from veltrix.ports.notification.attachments import Attachments
+from veltrix.ports.notification.channel import MailTransport
+from veltrix.ports.notification.notices import OPEN, Notices
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock, Entropy
 from veltrix.ports.vault import Vault
-from veltrix.qr_codes import prepare_ticket_qr_codes
 
 
 async def _yield() -> None:

@@ -7,16 +7,16 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from veltrix.domain.facts import NumberedFact
+from veltrix.encoding.encryption import PayloadBroken, open_secret
+from veltrix.encoding.public_facts import PUBLIC_KINDS, encode_ping, encode_public_fact
 from veltrix.notification.notice_data import NoticeDataLoader
 from veltrix.notification.retry import WEBHOOKS, Schedule
 from veltrix.notification.sender import NoMessage, PreparedMessage
-from veltrix.ports.channel import Attempt, Post, Sent, WebhookTransport
-from veltrix.ports.notice_partitions import ACTION_PARTITION
-from veltrix.ports.notices import Claimed, Notice, NoticeStatus
-from veltrix.ports.notification_settings import Endpoint, NotificationSettingsStore, OnUnknown, SigningSecret
+from veltrix.ports.notification.channel import Attempt, Post, Sent, WebhookTransport
+from veltrix.ports.notification.notice_partitions import ACTION_PARTITION
+from veltrix.ports.notification.notices import Claimed, Notice, NoticeStatus
+from veltrix.ports.notification.settings import Endpoint, NotificationSettingsStore, OnUnknown, SigningSecret
 from veltrix.ports.system import Clock
-from veltrix.public import PUBLIC_KINDS, encode_ping, encode_public_fact
-from veltrix.sealing import PayloadBroken, open_secret
 
 
 @dataclass(slots=True)

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
+from veltrix.domain.circuit_breakers import TargetState
 from veltrix.domain.commands import KINDS
 from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.targets import TargetState
 from veltrix.observability.instruments import (
     FINE_S,
     MINUTES_S,
@@ -17,7 +17,7 @@ from veltrix.observability.instruments import (
     gauge,
     histogram,
 )
-from veltrix.ports.notices import NoticeStatus
+from veltrix.ports.notification.notices import NoticeStatus
 
 __all__ = ["CATALOGUE", "FINE_S", "MINUTES_S", "OWN_METRICS", "Metric", "Type"]
 

@@ -19,7 +19,7 @@ from veltrix.observability.logging import get_logger
 from veltrix.ports.coordinator import Coordinator, Grant
 from veltrix.ports.errors import PortError
 from veltrix.ports.ledger import Head
-from veltrix.ports.notices import Notices
+from veltrix.ports.notification.notices import Notices
 from veltrix.ports.queries import Queries
 from veltrix.ports.samples import Balance, Run, Samples
 from veltrix.ports.system import Clock

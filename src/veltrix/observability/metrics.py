@@ -15,8 +15,8 @@ from veltrix.observability import catalogue
 from veltrix.observability.hot_events import HotEvents
 from veltrix.observability.instruments import Family, Histogram, Metric, Number, histograms, numbers
 from veltrix.observability.logging import get_logger
-from veltrix.ports.channel import Sent
 from veltrix.ports.client_statistics import ClientFigures, PoolFigures
+from veltrix.ports.notification.channel import Sent
 
 if TYPE_CHECKING:
     from veltrix.observability.exposition import Page

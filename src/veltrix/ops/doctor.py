@@ -332,7 +332,7 @@ async def _key(config: Config) -> AsyncIterator[str]:
     """An API key for the canary: from the environment, or a temporary one."""
     from veltrix.ops.stores import api_keys
     from veltrix.ports.access import Scope
-    from veltrix.registration.http.authentication import new_api_key
+    from veltrix.web.authentication import new_api_key
 
     given = os.environ.get(_KEY_VARIABLE)
     if given:
@@ -349,7 +349,7 @@ async def _key(config: Config) -> AsyncIterator[str]:
 
 async def _told(config: Config, registration: str) -> CheckResult:
     from veltrix.ops.stores import opened_paths
-    from veltrix.ports.notices import Wanted
+    from veltrix.ports.notification.notices import Wanted
 
     async with opened_paths(config) as (_, _, deliveries, _):
 

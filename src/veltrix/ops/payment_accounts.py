@@ -14,10 +14,10 @@ from veltrix.config import Config
 from veltrix.domain import limits
 from veltrix.ops.findings import CheckResult, failed, ok, skipped, warning
 from veltrix.ops.stores import documents, links_signer
+from veltrix.payments.online.accounts import KIND, StoredAccount
 from veltrix.ports.errors import OutcomeUnknown, PortError, Rejected, Unavailable
 from veltrix.ports.payment_books import BookedProvider
-from veltrix.registration.online_payment.accounts import KIND, StoredAccount
-from veltrix.registration.records.records import Record, Records
+from veltrix.records.store import Record, Records
 
 _TIMEOUT_S: Final = 5.0
 _PAGE: Final = "Organization → Payment"

@@ -34,6 +34,7 @@ from veltrix.app.log_check import LogCheck
 from veltrix.config import Config
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import generation_of
+from veltrix.encoding.wire import encode_fact
 from veltrix.observability.metrics import NullMetrics
 from veltrix.ops.audit import Step, audit
 from veltrix.ports.coordinator import Coordinator, Grant
@@ -41,11 +42,10 @@ from veltrix.ports.errors import Mismatch, Unavailable
 from veltrix.ports.feed import Feed, Published
 from veltrix.ports.ledger import Head, Ledger, LedgerRows
 from veltrix.ports.log import Log, LogIdentity
-from veltrix.ports.notices import Notices
+from veltrix.ports.notification.notices import Notices
 from veltrix.ports.vault import Vault
 from veltrix.processing.erasures import erased_keys
 from veltrix.processing.service import ProcessingService
-from veltrix.wire import encode_fact
 
 _POLL_S: Final = 0.02
 _SILENT_S: Final = 30.0

@@ -11,13 +11,13 @@ from veltrix.app.cluster_extra import require_extra
 from veltrix.app.data_directory import DataDirectory
 from veltrix.app.notification_ports import opened_notification_ports
 from veltrix.config import Config
+from veltrix.encoding.encryption import AddressHashes
+from veltrix.messaging.bounces import BounceHandler
+from veltrix.messaging.suppressions import SuppressionService
 from veltrix.ops.stores import links_signer
 from veltrix.ports.queries import Queries
+from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.vault import Vault
-from veltrix.registration.organizer.bounces import BounceHandler
-from veltrix.registration.organizer.suppressions import SuppressionService
-from veltrix.registration.ports import NotificationPorts
-from veltrix.sealing import AddressHashes
 
 
 def suppression_book(config: Config, notification_ports: NotificationPorts) -> SuppressionService:

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from veltrix.ports.documents import Documents
     from veltrix.ports.log import Log
     from veltrix.ports.members import Members
-    from veltrix.ports.notices import Deliveries
+    from veltrix.ports.notification.notices import Deliveries
     from veltrix.ports.queries import Queries
 
 

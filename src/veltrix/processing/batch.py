@@ -22,11 +22,11 @@ from veltrix.domain.identifiers import partition_of
 from veltrix.domain.outcomes import Decision, Refusal, split_keys
 from veltrix.domain.outcomes import Outcome as Decided
 from veltrix.domain.state import EventState, Needs, PartitionState, collect_needs
+from veltrix.encoding.wire import WireError, decode_command, wrong_value
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.feed import Reply
 from veltrix.ports.ledger import Changes, EventRow, Loaded, PoolRow, Term
 from veltrix.ports.log import LogRecord
-from veltrix.wire import WireError, decode_command, wrong_value
 
 VALUES_CHECKED: Final = 3
 """From this rules version on, commands with a `wrong_value` are refused before they are decided."""

@@ -11,10 +11,10 @@ from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.commands import ErasePerson
+from veltrix.encoding.wire import WireError, decode_command
 from veltrix.ports.ledger import Ledger
 from veltrix.ports.log import Log
 from veltrix.ports.vault import Vault
-from veltrix.wire import WireError, decode_command
 
 _PAGE: Final = 500
 

@@ -13,6 +13,7 @@ from veltrix.domain.decider import RULES, RulesUnknown
 from veltrix.domain.identifiers import command_id, first_offset
 from veltrix.domain.outcomes import Refusal, split_keys
 from veltrix.domain.state import PartitionState
+from veltrix.encoding.wire import encode_command
 from veltrix.observability.logging import DEBUG, get_logger
 from veltrix.observability.tracing import OFF, Tracer, trace_id_of
 from veltrix.ports.coordinator import Grant
@@ -36,7 +37,6 @@ from veltrix.processing.batch import (
 from veltrix.processing.loading import load_state
 from veltrix.processing.relay import Relay
 from veltrix.processing.spans import Times, trace_batch
-from veltrix.wire import encode_command
 
 _log = get_logger("processing")
 

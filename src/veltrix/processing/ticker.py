@@ -16,6 +16,7 @@ from veltrix.domain.commands import Actor, AdoptRules, Command, EndEvent, Envelo
 from veltrix.domain.decider import NEWEST_RULES, REMINDING_RULES
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.seating import HOLDS_END_WITH_EVENT
+from veltrix.encoding.wire import encode_command
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.logging import get_logger
 from veltrix.ports.coordinator import Coordinator, Grant
@@ -26,7 +27,6 @@ from veltrix.ports.simulated import buggify
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
 from veltrix.processing.time_correction import TimeCorrection, TimeMetrics
-from veltrix.wire import encode_command
 
 _log = get_logger("ticker")
 

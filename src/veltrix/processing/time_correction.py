@@ -16,12 +16,12 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Actor, CorrectHold, CorrectTime, Envelope
 from veltrix.domain.decider import CORRECTING_RULES
 from veltrix.domain.identifiers import command_id
+from veltrix.encoding.wire import WireError, decode_command, encode_command
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.logging import get_logger
 from veltrix.ports.ledger import Head, Ledger
 from veltrix.ports.log import Appended, Log, Record
 from veltrix.ports.system import Clock
-from veltrix.wire import WireError, decode_command, encode_command
 
 _log = get_logger("ticker")
 

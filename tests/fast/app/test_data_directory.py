@@ -8,8 +8,8 @@ import pytest
 
 from tests.support.released.stored import RELEASES, Release
 from veltrix.app.data_directory import DataDirectory, Moved, Restoring
-from veltrix.cli.failures import no_data
-from veltrix.cli.stores import store_exists
+from veltrix.cli.common.failures import no_data
+from veltrix.cli.common.stores import store_exists
 from veltrix.config import load
 from veltrix.ports.errors import Mismatch
 

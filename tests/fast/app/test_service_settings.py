@@ -8,8 +8,8 @@ from tests.support.notification.mail_server import MailServer, certificate, serv
 from veltrix.app.service_settings import channel_of, registration_settings
 from veltrix.config import Config, ConfigError, load
 from veltrix.observability.metrics import Metrics
-from veltrix.ports.channel import Attempt, Mail, Sent
 from veltrix.ports.errors import Rejected
+from veltrix.ports.notification.channel import Attempt, Mail, Sent
 
 MAIL = Mail("ntc_" + "a" * 32, "tickets@example.org", "ada@example.org", b"Subject: x\r\n\r\nbody\r\n")
 

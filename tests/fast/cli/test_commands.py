@@ -9,7 +9,7 @@ from typer.testing import CliRunner
 
 from veltrix import __version__
 from veltrix.cli.app import app
-from veltrix.cli.exit_codes import MEANINGS
+from veltrix.cli.common.exit_codes import MEANINGS
 from veltrix.config import load
 
 COMMANDS = [

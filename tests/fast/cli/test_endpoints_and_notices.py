@@ -10,12 +10,12 @@ import pytest
 from tests.support.messaging.notices import a_notice
 from veltrix.adapters.sql.notification_settings import SqlNotificationSettings
 from veltrix.adapters.sqlite import OutreachFile, SqliteNotices
-from veltrix.cli.exit_codes import ExitCode
+from veltrix.cli.common.exit_codes import ExitCode
+from veltrix.domain.circuit_breakers import Target, TargetState
 from veltrix.domain.identifiers import notice_id
-from veltrix.domain.targets import Target, TargetState
-from veltrix.ports.admin_actions import AdminActionKind
-from veltrix.ports.notice_partitions import ACTION_PARTITION
-from veltrix.ports.notices import WEBHOOK, NoticeStatus, Planned, Result
+from veltrix.ports.notification.admin_actions import AdminActionKind
+from veltrix.ports.notification.notice_partitions import ACTION_PARTITION
+from veltrix.ports.notification.notices import WEBHOOK, NoticeStatus, Planned, Result
 
 URL = "https://127.0.0.2/hooks"
 PLACE = ("--data", "data")

@@ -6,8 +6,8 @@ import sqlite3
 import pytest
 
 from veltrix.adapters.sqlite import SqliteLedger
-from veltrix.cli.exit_codes import ExitCode
-from veltrix.cli.failures import Failure, explain
+from veltrix.cli.common.exit_codes import ExitCode
+from veltrix.cli.common.failures import Failure, explain
 from veltrix.config import ConfigError, Problem
 from veltrix.ports.errors import Mismatch, Unavailable
 

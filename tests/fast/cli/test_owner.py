@@ -20,7 +20,7 @@ def test_commands_find_the_configuration_of_the_service(tmp_path):
 @pytest.mark.parametrize("command", ["key create", "member invite"])
 def test_no_second_data_directory_is_made_by_accident(tmp_path, command, here, monkeypatch):
     """Beside a platform that the system starts, keys and links of a new one would not work."""
-    monkeypatch.setattr("veltrix.cli.options.SERVED_FROM", (tmp_path,))
+    monkeypatch.setattr("veltrix.cli.common.options.SERVED_FROM", (tmp_path,))
     done = here(*command.split(), "--organizer", "acme")
     assert done.returncode == 2
     assert "there is no data" in done.stderr

@@ -5,9 +5,9 @@ import io
 import pytest
 from rich.console import Console
 
-from veltrix.cli import output
 from veltrix.cli.cluster import _steps
-from veltrix.cli.output import Progress
+from veltrix.cli.common import output
+from veltrix.cli.common.output import Progress
 
 
 @pytest.fixture

@@ -10,9 +10,9 @@ import pytest
 
 from tests.support.domain.partition import Partition, event_spec
 from veltrix.adapters.sqlite import DataDirectoryLock, SqliteLedger, SqliteLog
+from veltrix.encoding.wire import encode_command
 from veltrix.ports.ledger import Term
 from veltrix.ports.log import Record
-from veltrix.wire import encode_command
 
 
 @pytest.fixture

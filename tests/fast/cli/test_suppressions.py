@@ -17,17 +17,17 @@ from veltrix.adapters.sqlite import (
     SqliteNotices,
     SqliteVault,
 )
-from veltrix.cli.exit_codes import ExitCode
+from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.domain.commands import Actor, Command, CreateEvent, Envelope, OpenEvent, Register
 from veltrix.domain.credentials import Signer
 from veltrix.domain.identifiers import command_id, notice_id
 from veltrix.domain.state import PartitionState
+from veltrix.encoding.encryption import AddressHashes, Person, seal
+from veltrix.encoding.wire import encode_command
 from veltrix.ports.ledger import Term
 from veltrix.ports.log import LogIdentity, LogRecord
-from veltrix.ports.notices import Notice, Planned
+from veltrix.ports.notification.notices import Notice, Planned
 from veltrix.processing.batch import Entry, decide_batch
-from veltrix.sealing import AddressHashes, Person, seal
-from veltrix.wire import encode_command
 
 TERM = Term(1, 1)
 

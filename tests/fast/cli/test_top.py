@@ -7,8 +7,8 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
-from veltrix.cli.top_pages import Page, fetch, parsed
-from veltrix.cli.top_view import View, quantile
+from veltrix.cli.top.scraping import Page, fetch, parsed
+from veltrix.cli.top.view import View, quantile
 from veltrix.observability import catalogue
 from veltrix.observability.catalogue import FINE_S
 from veltrix.observability.diagnosis import Diagnosis

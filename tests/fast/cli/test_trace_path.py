@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from veltrix.cli.trace_path import Step, Told, Walk, timed
 from veltrix.domain.outcomes import Decision, Outcome
-from veltrix.ports.notices import AttemptRow
+from veltrix.ports.notification.notices import AttemptRow
 
 
 def walk(*told: Told, committed_ms: int | None = 110, published_ms: int | None = 120) -> Walk:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from tests.support.conformance.adapters import Subject
 from veltrix.adapters.memory import MemoryMailbox
-from veltrix.ports.channel import Attempt, Mail, MailTransport, Sent
+from veltrix.ports.notification.channel import Attempt, Mail, MailTransport, Sent
 
 CONTENT = (
     b"From: Conference <conf@example.org>\r\nTo: Anna <anna@example.org>\r\nSubject: You are in\r\n"

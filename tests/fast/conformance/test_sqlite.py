@@ -46,7 +46,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import CreateEvent
 from veltrix.ports.errors import Mismatch, OutcomeUnknown, PortError, Rejected, Unavailable
 from veltrix.ports.log import Record
-from veltrix.ports.notices import NoticeStatus, Planned
+from veltrix.ports.notification.notices import NoticeStatus, Planned
 
 STORES: list[Any] = [SqliteLog, SqliteLedger, SqliteNotices, SqliteVault, AccessFile, SqliteCoordinator]
 stores = pytest.mark.parametrize("store", STORES, ids=lambda store: store.__name__)

@@ -6,8 +6,8 @@ from tests.support.console.browsing import Browser, a_console
 from tests.support.console.door import a_phone
 from tests.support.house import person
 from veltrix.domain.credentials import ticket_url
+from veltrix.door.access import DoorAccess
 from veltrix.ports.members import Role
-from veltrix.registration.organizer.door_access import DoorAccess
 
 
 async def test_door_staff_check_tickets_in_and_undo_it():

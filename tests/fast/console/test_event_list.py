@@ -4,7 +4,7 @@ from datetime import UTC, datetime, timedelta
 
 from tests.support.console.browsing import a_console
 from tests.support.house import person
-from veltrix.console.common.sale import room_of, sale_of
+from veltrix.console.common.sale_status import room_of, sale_of
 from veltrix.domain import limits
 
 TICKET = {"addon_to": None, "opens_at": None, "closes_at": None}

@@ -8,7 +8,7 @@ import pytest
 from tests.support.console.browsing import a_console
 from tests.support.console.opening import SELLER
 from veltrix.console.common.forms import short_name
-from veltrix.console.setup.event_kinds import KINDS, kept_translations
+from veltrix.console.setup.event_presets import KINDS, kept_translations
 from veltrix.console.setup.new_event import event_of, from_earlier_form, times_of
 from veltrix.texts import LANGUAGES, texts
 

@@ -11,7 +11,7 @@ from tests.support.console.browsing import Browser, a_console, link_in, mails
 from tests.support.console.identity_provider import CLIENT, SECRET, a_provider
 from veltrix.adapters.openid import OpenIdProvider
 from veltrix.adapters.system import SystemClock
-from veltrix.console.common.sign_in import Profile
+from veltrix.console.common.sessions import Profile
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.identity import Request
 from veltrix.ports.members import Role

@@ -7,7 +7,7 @@ from tests.support.console.browsing import a_console
 from tests.support.house import EVENT, person
 from veltrix.console.common.api import MemberApi
 from veltrix.console.event import overview
-from veltrix.console.event.chart import HOUR_MS, Curve, chart_of
+from veltrix.console.event.sales_chart import HOUR_MS, Curve, chart_of
 
 PRICED = {
     "pools": [{"key": "main", "capacity": 3}],

@@ -25,11 +25,11 @@ from tests.support.series.date_changes import registration as registration_of
 from tests.support.series.series import a_series
 from veltrix.console.common.failed_refunds import why_failed
 from veltrix.domain.identifiers import received_id
-from veltrix.formats import calendar_day
+from veltrix.formatting.formats import calendar_day
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
+from veltrix.payments.online import lifecycle as payments
 from veltrix.ports.errors import Rejected
 from veltrix.ports.members import Role
-from veltrix.registration.online_payment import payments
 
 
 async def test_payments_are_settled_on_a_page():

@@ -10,11 +10,11 @@ from tests.support.house import local_today, person
 from tests.support.invoices.business import SELLER, TAXED, paid
 from tests.support.registrations.history import mail
 from veltrix.adapters.system import SystemClock
-from veltrix.console.common.sign_in import Profile, SignIns
+from veltrix.console.common.sessions import Profile, SignIns
 from veltrix.domain.facts import FactKind
 from veltrix.domain.notices import addressees
 from veltrix.ports.members import Role
-from veltrix.ports.notices import BOOKED_TOGETHER, NoticeStatus, Result
+from veltrix.ports.notification.notices import BOOKED_TOGETHER, NoticeStatus, Result
 from veltrix.texts import LANGUAGES, texts
 
 

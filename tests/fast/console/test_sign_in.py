@@ -5,7 +5,7 @@ import re
 import pytest
 
 from tests.support.console.browsing import Browser, a_console
-from veltrix.console.common.sign_in import Profile
+from veltrix.console.common.sessions import Profile
 from veltrix.ports.members import Role
 
 

@@ -7,11 +7,11 @@ import json
 from tests.support.console.browsing import a_console
 from tests.support.house import person
 from veltrix.console.common.api import MemberApi
-from veltrix.console.common.sign_in import Profile
+from veltrix.console.common.sessions import Profile
 from veltrix.ports.access import Scope
 from veltrix.ports.members import Role
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.http.requests import Call
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Call
 
 ABOUT_ALL = ("replayNotices", "releaseNotices")
 """These are refused without the name of an event."""

@@ -7,7 +7,7 @@ import pytest
 
 from tests.support.console.browsing import Browser, a_console, link_in, mails
 from tests.support.house import until
-from veltrix.console.common.sign_in import Profile
+from veltrix.console.common.sessions import Profile
 from veltrix.domain import limits
 from veltrix.ports.members import Role
 

@@ -9,7 +9,7 @@ import pytest
 
 from tests.support.console.browsing import a_console
 from tests.support.house import EVENT, person
-from veltrix.console.tickets.fields import fields_of
+from veltrix.console.tickets.form_fields import fields_of
 from veltrix.ports.members import Role
 
 CONFERENCE: dict[str, Any] = {

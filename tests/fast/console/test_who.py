@@ -1,6 +1,6 @@
 """Every route and page with every kind of visitor: who is let in, and whose data they see.
 
-What is expected follows from the declarations (`registration/http/who.py`), so a new route is tried without a
+What is expected follows from the declarations (`web/authorization.py`), so a new route is tried without a
 change here. Everybody in the house has a name that nobody else's data contains. Whatever somebody gets, it
 has only the names that they may know.
 """
@@ -24,11 +24,11 @@ from veltrix.domain.credentials import short_event
 from veltrix.ports.access import Scope
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.members import Role
-from veltrix.registration.http.authentication import has_scope, new_api_key
-from veltrix.registration.http.operations import Operation
-from veltrix.registration.http.who import Who
-from veltrix.registration.pages.pages import FORM
-from veltrix.registration.printing.typesetting import write_pdf
+from veltrix.printing.typesetting import write_pdf
+from veltrix.site.common.pages import FORM
+from veltrix.web.authentication import has_scope, new_api_key
+from veltrix.web.authorization import Who
+from veltrix.web.operations import Operation
 
 pytestmark = pytest.mark.timeout(300)  # so that this long file begins early
 CONTACT, GUEST, OTHER_GUEST, RECEIVER, NOTE = "Adalind", "Gustave", "Halfdan", "Rosalba", "Notabene"

@@ -6,8 +6,8 @@ import re
 
 from tests.support.console.browsing import a_console
 from tests.support.docs import pages
-from veltrix.registration.http.operations import Operation
-from veltrix.registration.http.who import Who
+from veltrix.web.authorization import Who
+from veltrix.web.operations import Operation
 
 
 def who(operation: Operation) -> str:

@@ -12,7 +12,7 @@ import yaml
 from tests.support.docs import pages
 from tests.support.docs.asyncapi import document, types
 from tests.support.wire.examples import FACTS
-from veltrix.public import PING, PUBLIC_KINDS, encode_ping, encode_public_fact
+from veltrix.encoding.public_facts import PING, PUBLIC_KINDS, encode_ping, encode_public_fact
 
 FILE = pages.DOCS / "asyncapi.yaml"
 BASE = "https://tickets.example"

@@ -6,7 +6,7 @@ import re
 
 from tests.support.docs import pages
 from tests.support.docs.log_messages import logged
-from veltrix.cli.exit_codes import MEANINGS
+from veltrix.cli.common.exit_codes import MEANINGS
 from veltrix.observability.catalogue import CATALOGUE
 
 OPERATIONS = pages.DOCS / "operations.md"

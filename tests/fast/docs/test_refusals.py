@@ -8,7 +8,7 @@ import pytest
 
 from tests.support.docs import pages
 from veltrix.domain.outcomes import Refusal
-from veltrix.registration.http.problem_codes import REFUSALS, REJECTIONS
+from veltrix.web.problem_codes import REFUSALS, REJECTIONS
 
 LISTS = {
     "Refusals": {refusal.value: REFUSALS[refusal] for refusal in Refusal},

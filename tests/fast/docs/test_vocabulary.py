@@ -12,7 +12,7 @@ from veltrix.domain.event import EventStatus
 from veltrix.domain.facts import FactKind
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import RegistrationStatus
-from veltrix.ports.notices import NoticeStatus
+from veltrix.ports.notification.notices import NoticeStatus
 
 LISTS: list[tuple[str, Iterable[str]]] = [
     ("Of an event", EventStatus),

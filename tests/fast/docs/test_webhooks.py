@@ -13,8 +13,8 @@ from tests.support.docs.webhooks import code
 from tests.support.notification.stage import Dice
 from tests.support.webhook.receiver import SECRET
 from veltrix.adapters.webhook.signing import signatures
-from veltrix.ports.notification_settings import Scheme
-from veltrix.registration.organizer.webhook_endpoints import for_receiver, new_secret
+from veltrix.messaging.webhook_endpoints import for_receiver, new_secret
+from veltrix.ports.notification.settings import Scheme
 
 BODY = b'{"type":"x"}'
 ENDPOINT = "ep_00112233445566778899aabbccddeeff"

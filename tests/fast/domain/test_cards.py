@@ -9,12 +9,12 @@ from tests.support.domain.conference import by_contact, of_decision
 from tests.support.domain.partition import Partition, category, event_spec, under_rules
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
-from veltrix.domain.cards import has_visit, valid_until_ms, visits_left, withdrawal_ends_ms
 from veltrix.domain.commands import Actor
 from veltrix.domain.event import CardTerms, PaymentTerms, RefundStep, Waitlist
 from veltrix.domain.facts import WITHDRAWN, FactKind
 from veltrix.domain.notices import NoticeKind, addressees
 from veltrix.domain.outcomes import Refusal
+from veltrix.domain.passes import has_visit, valid_until_ms, visits_left, withdrawal_ends_ms
 from veltrix.domain.registration import CardVisit, MoneySource, PaymentState, RegistrationStatus
 from veltrix.domain.rules.cards import CARDS
 

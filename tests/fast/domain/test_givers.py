@@ -13,15 +13,15 @@ from veltrix.domain import commands as ask
 from veltrix.domain.commands import Actor
 from veltrix.domain.event import FullRefund
 from veltrix.domain.identifiers import received_id
+from veltrix.domain.money.bank_refunds import owed_by_transfer
+from veltrix.domain.money.payers import is_owed_by_organizer
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.payers import is_owed_by_organizer
 from veltrix.domain.registration import MoneySource
 from veltrix.domain.rules.version_7 import VERSION_7
 from veltrix.domain.rules.version_8 import VERSION_8
 from veltrix.domain.rules.version_9 import VERSION_9
 from veltrix.domain.rules.version_10 import VERSION_10
-from veltrix.domain.transfers_back import owed_by_transfer
-from veltrix.registration.online_payment.refunds import surplus_of
+from veltrix.payments.online.refunds import surplus_of
 
 
 @pytest.mark.parametrize(("version", "back_minor"), [(VERSION_7, 0), (VERSION_8, 30_000)])

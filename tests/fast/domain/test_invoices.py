@@ -22,7 +22,7 @@ from veltrix.domain.commands import Actor
 from veltrix.domain.decider import Judgement
 from veltrix.domain.event import OnlinePayment, PaymentTerms, PoolSpec, TaxPart, Waitlist
 from veltrix.domain.identifiers import received_id
-from veltrix.domain.invoicing import (
+from veltrix.domain.money.invoicing import (
     invoice_lines,
     line_nets,
     net_total,
@@ -31,9 +31,9 @@ from veltrix.domain.invoicing import (
     rate_sums,
     says_the_same,
 )
+from veltrix.domain.money.refunds import undecided_minor
 from veltrix.domain.notices import NoticeKind, addressees
 from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.refunds import undecided_minor
 from veltrix.domain.registration import (
     Invoice,
     InvoiceLine,
@@ -46,7 +46,7 @@ from veltrix.domain.registration import (
 from veltrix.domain.rules.version_7 import VERSION_7
 from veltrix.domain.rules.version_8 import VERSION_8
 from veltrix.domain.rules.version_9 import VERSION_9
-from veltrix.registration.invoices.content import title_of
+from veltrix.invoices.content import title_of
 
 BOX = sealed("cmd_" + "7" * 32)
 WISH = InvoiceWish("HC27-", "en", BOX)

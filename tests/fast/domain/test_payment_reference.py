@@ -7,7 +7,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from veltrix.domain.event import BankTransfer
-from veltrix.domain.payment_reference import (
+from veltrix.domain.money.payment_reference import (
     find_payment_references,
     payment_reference,
     read_payment_reference,

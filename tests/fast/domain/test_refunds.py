@@ -13,16 +13,16 @@ from veltrix.domain.commands import Actor
 from veltrix.domain.event import FullRefund, PaymentTerms, RefundStep
 from veltrix.domain.event_validation import check_spec
 from veltrix.domain.facts import REFUND, REFUND_FAILED
+from veltrix.domain.money.bank_refunds import owed_by_transfer
+from veltrix.domain.money.refunds import refund_minor, returnable_minor, sure_minor, undecided_minor
 from veltrix.domain.notices import NoticeKind, addressees
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.refunds import refund_minor, returnable_minor, sure_minor, undecided_minor
 from veltrix.domain.registration import MoneySource, PaymentMethod, PaymentState
 from veltrix.domain.rules.version_7 import VERSION_7
 from veltrix.domain.rules.version_8 import VERSION_8
-from veltrix.domain.transfers_back import owed_by_transfer
-from veltrix.registration.online_payment.records import PaymentRecord
-from veltrix.registration.online_payment.refunds import surplus_of
-from veltrix.registration.online_payment.unsent import Unsent
+from veltrix.payments.online.records import PaymentRecord
+from veltrix.payments.online.refunds import surplus_of
+from veltrix.payments.online.unsent_refunds import Unsent
 
 
 @pytest.fixture

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from veltrix.domain import limits
-from veltrix.domain.targets import (
+from veltrix.domain.circuit_breakers import (
     Target,
     TargetState,
     disabled,

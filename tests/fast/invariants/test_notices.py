@@ -14,7 +14,7 @@ from veltrix.lab.invariants.notices import (
     wrong_deliveries,
     wrong_notice_counts,
 )
-from veltrix.ports.notices import Claimed, Notice, NoticeStatus, Result
+from veltrix.ports.notification.notices import Claimed, Notice, NoticeStatus, Result
 
 REGISTRATION = Registration(
     "reg_1",

@@ -13,8 +13,8 @@ from tests.support.wire.examples import FACTS
 from veltrix.adapters.kafka import KafkaSettings, published_facts
 from veltrix.adapters.kafka.published_facts import Tail
 from veltrix.domain.facts import FactKind
+from veltrix.encoding.wire import encode_fact
 from veltrix.ports.errors import Unavailable
-from veltrix.wire import encode_fact
 
 FACT = FACTS[FactKind.PERSON_ERASED]
 

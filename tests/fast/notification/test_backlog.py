@@ -9,7 +9,7 @@ import pytest
 from tests.support.notification.stage import NOW_MS, StillClock
 from veltrix.adapters.memory import MemoryNotices
 from veltrix.notification.metrics import BacklogGauges, NoMetrics
-from veltrix.ports.notices import Notice, Planned
+from veltrix.ports.notification.notices import Notice, Planned
 
 
 class Counted(MemoryNotices):

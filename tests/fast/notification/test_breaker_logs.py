@@ -9,11 +9,11 @@ from tests.support.notification.stage import StillClock
 from tests.support.notification.webhooks import DOWN, OK, WebhookStage, endpoint
 from veltrix.adapters.memory import MemoryNotices
 from veltrix.domain import limits
-from veltrix.domain.targets import Target, TargetState
+from veltrix.domain.circuit_breakers import Target, TargetState
 from veltrix.notification.circuit_breaker import CircuitBreakers
 from veltrix.observability.logging import captured
-from veltrix.ports.channel import Attempt, Sent
-from veltrix.ports.notices import Notice
+from veltrix.ports.notification.channel import Attempt, Sent
+from veltrix.ports.notification.notices import Notice
 
 GONE = Attempt(Sent.REFUSED, "410 Gone", code=410, gone=True)
 

@@ -10,13 +10,13 @@ from tests.support.notification.stage import Stage
 from tests.support.notification.webhooks import Poster
 from veltrix.adapters.memory import MemoryNotices, MemoryNotificationSettings
 from veltrix.domain import limits
-from veltrix.domain.targets import TargetState
+from veltrix.domain.circuit_breakers import TargetState
 from veltrix.notification.config import OptionalStores
 from veltrix.notification.notice_data import NoticeData, NoticeDataLoader
 from veltrix.notification.retry import MAIL, Schedule
 from veltrix.notification.sender import NoMessage, PreparedMessage
-from veltrix.ports.channel import Attempt, Sent
-from veltrix.ports.notices import Claimed, NoticeStatus, Wanted
+from veltrix.ports.notification.channel import Attempt, Sent
+from veltrix.ports.notification.notices import Claimed, NoticeStatus, Wanted
 
 DOWN = Attempt(Sent.NOT_SENT, "connection refused")
 

@@ -18,15 +18,15 @@ from tests.support.notification.stage import ORGANIZER, SENDER, SIGNER, TEXTS
 from veltrix.adapters.memory import MemoryNotificationSettings
 from veltrix.domain import limits
 from veltrix.domain.notices import TEMPLATED, NoticeKind
-from veltrix.formats import language_of
+from veltrix.encoding.encryption import Person
+from veltrix.formatting.formats import language_of
 from veltrix.notification.mail.custom_text_language import TemplateFault, compiled
 from veltrix.notification.mail.custom_text_language import rendered as said
 from veltrix.notification.mail.custom_texts import KNOWN, CustomText, CustomTextCache, samples
 from veltrix.notification.mail.previews import TemplatePreviews
 from veltrix.notification.mail.renderer import Renderer
-from veltrix.ports.notification_settings import NoticeTemplate
-from veltrix.ports.previews import Draft, Letter
-from veltrix.sealing import Person
+from veltrix.ports.notification.previews import Draft, Letter
+from veltrix.ports.notification.settings import NoticeTemplate
 from veltrix.texts import texts
 
 PREVIEWS = TemplatePreviews(SENDER, TEXTS)

@@ -19,9 +19,9 @@ from veltrix.domain.event import Holds, PoolSpec
 from veltrix.notification.retry import delay_ms
 from veltrix.notification.shared_clock import SharedClock
 from veltrix.observability.logging import captured
-from veltrix.ports.channel import Attempt, Mail, Sent
 from veltrix.ports.errors import Unavailable
-from veltrix.ports.notices import BOOKED_TOGETHER, NoticeStatus, Planned
+from veltrix.ports.notification.channel import Attempt, Mail, Sent
+from veltrix.ports.notification.notices import BOOKED_TOGETHER, NoticeStatus, Planned
 
 
 class Meters:

@@ -10,10 +10,10 @@ from tests.support.notification.mail_server import MailServer
 from tests.support.notification.stage import SIGNER, address_of
 from veltrix.adapters.memory import MemoryNotices
 from veltrix.domain.commands import Cancel, Move
+from veltrix.encoding.encryption import AddressHashes
 from veltrix.notification.config import OptionalStores
-from veltrix.ports.notices import NoticeStatus
-from veltrix.ports.notification_settings import Reason, Suppression
-from veltrix.sealing import AddressHashes
+from veltrix.ports.notification.notices import NoticeStatus
+from veltrix.ports.notification.settings import Reason, Suppression
 
 HASHES = AddressHashes.under(SIGNER.secret)
 

@@ -32,13 +32,13 @@ from veltrix.domain.event import BankTransfer, CardTerms, Category, Holds, OfSer
 from veltrix.domain.facts import FactKind
 from veltrix.domain.notices import TEMPLATED, NoticeKind, category_of
 from veltrix.domain.registration import CardVisit, Payment, PaymentMethod, RegistrationStatus, Seat
+from veltrix.encoding.encryption import AddressHashes, DateBefore, Person
+from veltrix.formatting.qr_codes import ticket_qr_code
 from veltrix.notification.mail.branding import MailBrandings
 from veltrix.notification.mail.built_in_texts import BuiltInTexts
 from veltrix.notification.mail.prepared_template import LAYOUTS, locale_of
 from veltrix.notification.mail.renderer import MailImpossible, Renderer
 from veltrix.ports.branding import NO_BRANDING, Branding
-from veltrix.qr_codes import ticket_qr_code
-from veltrix.sealing import AddressHashes, DateBefore, Person
 
 ADA = Person("Ada Lovelace", "ada@example.org")
 ANNA = Person("Anna Müller", "anna@example.org", "de-AT")

@@ -13,23 +13,23 @@ from tests.support.notification.stage import ORGANIZER, SENDER, SIGNER, TEXTS, S
 from tests.support.webhook.delivering import KEY
 from veltrix.adapters.memory import MemoryNotificationSettings
 from veltrix.domain.notices import NoticeKind
+from veltrix.encoding.encryption import AddressHashes, seal_secret
 from veltrix.notification.admin_actions import AdminActionRunner
 from veltrix.notification.config import OptionalStores
 from veltrix.notification.mail.branding import MailBrandings
 from veltrix.notification.mail.messages import MessageTexts
 from veltrix.notification.mail.renderer import Renderer
-from veltrix.ports.admin_actions import (
+from veltrix.ports.branding import Branding
+from veltrix.ports.notification.admin_actions import (
     AdminAction,
     AdminActionKind,
     MessageContent,
     MessageText,
 )
-from veltrix.ports.branding import Branding
-from veltrix.ports.notice_partitions import MESSAGE_PARTITION
-from veltrix.ports.notices import NoticeStatus, Wanted
-from veltrix.ports.notification_settings import Reason, Suppression
-from veltrix.ports.previews import Draft
-from veltrix.sealing import AddressHashes, seal_secret
+from veltrix.ports.notification.notice_partitions import MESSAGE_PARTITION
+from veltrix.ports.notification.notices import NoticeStatus, Wanted
+from veltrix.ports.notification.previews import Draft
+from veltrix.ports.notification.settings import Reason, Suppression
 
 WORDS = (
     MessageText("en", "News about {{ title }}", "Hello {{ name }},\n\nbring a <b>cup</b>.\n{{ link }}"),

@@ -7,10 +7,10 @@ from dataclasses import replace
 import msgspec
 
 from veltrix.adapters.memory import MemoryNotificationSettings
+from veltrix.encoding.encryption import seal_secret
 from veltrix.notification.mail.one_off_mails import is_test_mail, notice_for_test_mail, open_test_mail
-from veltrix.ports.admin_actions import AdminAction, AdminActionKind
-from veltrix.ports.notices import INVITATION, SIGN_IN
-from veltrix.sealing import seal_secret
+from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
+from veltrix.ports.notification.notices import INVITATION, SIGN_IN
 
 KEY = b"s" * 32
 

@@ -33,9 +33,9 @@ from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.event import PoolSpec
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.notices import addressees
+from veltrix.encoding.encryption import Person
 from veltrix.ports.errors import Unavailable
-from veltrix.ports.notices import NoticeStatus
-from veltrix.sealing import Person
+from veltrix.ports.notification.notices import NoticeStatus
 
 ADA, BOB, EVE = (person_of(name) for name in ("Ada", "Bob", "Eve"))
 

@@ -15,7 +15,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import CancelEvent
 from veltrix.domain.event import PoolSpec
 from veltrix.notification.service import NotificationService
-from veltrix.ports.channel import Attempt, Mail
+from veltrix.ports.notification.channel import Attempt, Mail
 
 
 class Watched(MemoryMailbox):

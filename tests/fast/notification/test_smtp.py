@@ -18,9 +18,9 @@ from veltrix.adapters.smtp import Security, SmtpChannel
 from veltrix.adapters.smtp.conversation import Conversation
 from veltrix.adapters.smtp.hello import address_literal
 from veltrix.domain.notices import NoticeKind
+from veltrix.encoding.encryption import Person
 from veltrix.notification.mail.renderer import Renderer
-from veltrix.ports.channel import Attempt, Sent
-from veltrix.sealing import Person
+from veltrix.ports.notification.channel import Attempt, Sent
 
 MAIL = Renderer(SENDER, SIGNER, TEXTS).mail(notice_data(NoticeKind.CONFIRMED))
 

@@ -11,7 +11,7 @@ import uvloop
 
 from tests.support.notification.smtp import ACCEPTED, plain
 from veltrix.adapters.smtp import Security, SmtpChannel
-from veltrix.ports.channel import Sent
+from veltrix.ports.notification.channel import Sent
 
 Script = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
 BIG = b"Subject: big\r\n\r\n" + b"x" * 76 + b"\r\n" + (b"y" * 76 + b"\r\n") * 400_000

@@ -8,8 +8,8 @@ import os
 import pytest
 
 from veltrix.adapters.spool import Spool
-from veltrix.ports.channel import Attempt, Mail, Sent
 from veltrix.ports.errors import Unavailable
+from veltrix.ports.notification.channel import Attempt, Mail, Sent
 
 
 def mail(number: int = 1, content: bytes = b"Subject: x\r\n\r\nbody\r\n") -> Mail:

@@ -12,14 +12,14 @@ from tests.support.notification.stage import SIGNER, StillClock
 from tests.support.notification.webhooks import DOWN, OK, WebhookStage, endpoint
 from veltrix.adapters.memory import MemoryMailbox, MemoryNotices, MemoryNotificationSettings
 from veltrix.domain import limits
-from veltrix.domain.targets import TargetState
+from veltrix.domain.circuit_breakers import TargetState
+from veltrix.encoding.encryption import AddressHashes
 from veltrix.notification.admin_actions import AdminActionRunner
 from veltrix.notification.circuit_breaker import CircuitBreakers
-from veltrix.ports.admin_actions import AdminAction, AdminActionKind
-from veltrix.ports.channel import Attempt, Mail, Post, Sent
-from veltrix.ports.notices import NoticeStatus, Wanted
-from veltrix.ports.notification_settings import Reason, Suppression
-from veltrix.sealing import AddressHashes
+from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
+from veltrix.ports.notification.channel import Attempt, Mail, Post, Sent
+from veltrix.ports.notification.notices import NoticeStatus, Wanted
+from veltrix.ports.notification.settings import Reason, Suppression
 
 
 async def test_a_fact_is_posted_without_personal_data():

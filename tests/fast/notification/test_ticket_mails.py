@@ -44,16 +44,16 @@ from veltrix.domain.event import (
     Waitlist,
 )
 from veltrix.domain.identifiers import received_id
-from veltrix.domain.payment_reference import payment_reference, transfer_code
+from veltrix.domain.money.payment_reference import payment_reference, transfer_code
 from veltrix.domain.registration import MoneySource, PaymentMethod, Registration
 from veltrix.domain.rules.version_7 import VERSION_7
 from veltrix.domain.rules.version_8 import VERSION_8
 from veltrix.domain.seating import TICKETING
+from veltrix.encoding.encryption import Person
+from veltrix.formatting.qr_codes import qr_code
 from veltrix.notification.admin_actions import AdminActionRunner
-from veltrix.ports.admin_actions import AdminAction, AdminActionKind
-from veltrix.ports.notices import NoticeStatus, Wanted
-from veltrix.qr_codes import qr_code
-from veltrix.sealing import Person
+from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
+from veltrix.ports.notification.notices import NoticeStatus, Wanted
 
 DAY_MS = 24 * 3_600_000
 ACCOUNT = BankTransfer(

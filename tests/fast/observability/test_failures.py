@@ -38,8 +38,8 @@ from veltrix.app.connections import ConnectionLimits, Connections
 from veltrix.app.disk_check import DiskCheck
 from veltrix.app.engines import EngineChecks, StartupWait
 from veltrix.app.operations_server import OperationsApp, Status
-from veltrix.cli.top_pages import Page, parsed
-from veltrix.cli.top_view import View
+from veltrix.cli.top.scraping import Page, parsed
+from veltrix.cli.top.view import View
 from veltrix.domain import limits
 from veltrix.observability import catalogue
 from veltrix.observability.diagnosis import Diagnosis

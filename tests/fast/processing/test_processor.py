@@ -21,11 +21,11 @@ from veltrix.domain.decider import RulesUnknown
 from veltrix.domain.event import Waitlist
 from veltrix.domain.facts import FactKind
 from veltrix.domain.outcomes import Outcome, Refusal
+from veltrix.encoding.wire import decode_command
 from veltrix.observability.logging import captured
 from veltrix.ports.errors import Fenced, Mismatch, OutcomeUnknown, Rejected, Unavailable
 from veltrix.ports.ledger import Changes, Term
 from veltrix.ports.log import LogIdentity, LogRecord, Record
-from veltrix.wire import decode_command
 
 
 @pytest.fixture

@@ -16,9 +16,9 @@ from veltrix.domain import limits
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.event import BankTransfer, EventStatus, Holds, PaymentTerms, PoolSpec, Waitlist
 from veltrix.domain.registration import AddOnStatus, RegistrationStatus
+from veltrix.encoding.wire import decode_command
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
 from veltrix.ports.ledger import Due
-from veltrix.wire import decode_command
 
 
 async def held(bench: Bench, people: int = 2) -> tuple[str, list[str]]:

@@ -13,8 +13,8 @@ from veltrix.domain.commands import Actor
 from veltrix.domain.decider import CORRECTING_RULES
 from veltrix.domain.event import Holds
 from veltrix.domain.registration import RegistrationStatus
+from veltrix.encoding.wire import decode_command
 from veltrix.processing.ticker import Ticker
-from veltrix.wire import decode_command
 
 DAY_MS = 24 * 3600 * 1000
 

@@ -11,7 +11,7 @@ import pytest
 
 from tests.support.paths import ROOT
 from tests.support.project import rules
-from veltrix.registration.http.public_path import URL_ATTRIBUTES
+from veltrix.web.public_path import URL_ATTRIBUTES
 
 SRC = ROOT / "src"
 FILE_MAX_BYTES = 500_000
@@ -22,7 +22,7 @@ PORT_METHODS = rules.port_methods(
 )
 
 # A file or function that is longer than the house allows, and why that is right. Keys are paths below the
-# checkout, for a function with its name: "src/veltrix/wire.py:decode". An entry that is not needed fails.
+# checkout, for a function with its name: "src/veltrix/encoding/wire.py:decode". An entry that is not needed fails.
 LONG_FILES: dict[str, str] = {}
 LONG_FUNCTIONS: dict[str, str] = {}
 

@@ -11,10 +11,10 @@ from veltrix.adapters.memory import MemoryAccess
 from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.domain import limits
 from veltrix.ports.access import Scope
-from veltrix.registration.http.authentication import Authenticator, new_api_key, require_scope
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.http.rate_limits import OwnTimes, RateLimits
-from veltrix.registration.http.requests import Call
+from veltrix.web.authentication import Authenticator, new_api_key, require_scope
+from veltrix.web.problems import Problem
+from veltrix.web.rate_limits import OwnTimes, RateLimits
+from veltrix.web.requests import Call
 
 
 class Watch:

@@ -12,12 +12,12 @@ from tests.support.house import House, a_house, person, quick, strong_key
 from tests.support.site.links import link_in
 from veltrix.domain import limits
 from veltrix.domain.notices import addressees
+from veltrix.messaging.suppressions import hashes_of
 from veltrix.notification.mail.one_off_mails import notice_for_test_mail
-from veltrix.ports.admin_actions import Progress
-from veltrix.ports.notices import EMAIL, FAILED, NoticeStatus, Result
-from veltrix.ports.notification_settings import EVERY_CATEGORY, Reason, Suppression
-from veltrix.registration.bodies.mail_domains import meant
-from veltrix.registration.organizer.suppressions import hashes_of
+from veltrix.ports.notification.admin_actions import Progress
+from veltrix.ports.notification.notices import EMAIL, FAILED, NoticeStatus, Result
+from veltrix.ports.notification.settings import EVERY_CATEGORY, Reason, Suppression
+from veltrix.schemas.email_typos import meant
 
 
 @pytest.mark.parametrize(

@@ -6,10 +6,10 @@ import pytest
 
 from tests.support.house import a_house, quick
 from tests.support.processing.bench import HandClock
+from veltrix.commands.append_health import AppendHealth
 from veltrix.domain.limits import APPENDS_FAIL_S, APPENDS_RETRY_S
 from veltrix.observability.logging import captured
 from veltrix.ports.errors import Unavailable
-from veltrix.registration.commands.append_health import AppendHealth
 
 
 @pytest.fixture

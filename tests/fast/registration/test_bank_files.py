@@ -9,14 +9,14 @@ import msgspec
 import pytest
 
 from tests.support.imports.sheets import xlsx
-from veltrix.domain.payment_reference import payment_reference
-from veltrix.registration.spreadsheets.bank_reader import (
+from veltrix.domain.money.payment_reference import payment_reference
+from veltrix.payments.bank.statements.reader import (
     BankFile,
     BankOrder,
     look_at_bank_file,
     read_bank_file,
 )
-from veltrix.registration.spreadsheets.reader_protocol import Overview
+from veltrix.spreadsheets.reader_protocol import Overview
 
 EVENT = "evt_" + "a" * 32
 ADA, BOB = (

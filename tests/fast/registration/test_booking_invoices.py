@@ -14,7 +14,7 @@ from tests.support.series.series import a_series
 from tests.support.series.series import dates as dates_of
 from veltrix.domain import limits
 from veltrix.domain.identifiers import received_id
-from veltrix.registration.invoices.sheet import sheet_of
+from veltrix.invoices.layout import sheet_of
 
 CARD = 2500
 

@@ -16,7 +16,7 @@ from hypothesis import strategies as st
 from tests.support.messaging.bounces import NOTICE, arf, dsn, failed
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.registration.organizer.bounce_parser import Fault, Report, Said, Unusable, read_report
+from veltrix.messaging.bounce_parser import Fault, Report, Said, Unusable, read_report
 
 SIGNER = Signer(b"s" * 32)
 TOKEN = SIGNER.bounce(NOTICE)

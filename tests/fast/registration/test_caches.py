@@ -6,6 +6,7 @@ import asyncio
 from dataclasses import replace
 
 from tests.support.house import a_house, person, until
+from veltrix.commands.waitlist_positions import WaitlistPositions
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.identifiers import EVENT, REGISTRATION, entity_id
 from veltrix.domain.registration import (
@@ -16,7 +17,6 @@ from veltrix.domain.registration import (
     RegistrationStatus,
     Seat,
 )
-from veltrix.registration.commands.waitlist_positions import WaitlistPositions
 
 EVENT_ID = entity_id(EVENT, 0, 0, "x")
 WAITING, CONFIRMED = RegistrationStatus.WAITLISTED, RegistrationStatus.CONFIRMED

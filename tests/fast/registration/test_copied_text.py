@@ -7,7 +7,7 @@ import json
 import pytest
 
 from tests.support.house import a_house, person, strong_key
-from veltrix.registration.spreadsheets.csv_lines import csv_line
+from veltrix.spreadsheets.csv_writer import csv_line
 
 FORM = {"questions": [{"key": "note", "label": "Any\u200bthing?\n"}]}
 

@@ -16,9 +16,9 @@ from tests.support.series.passes import book as visit
 from tests.support.series.priced_dates import PRICED, a_course
 from tests.support.series.series import dates as dates_of
 from tests.support.site.links import link_in
+from veltrix.jobs.runner import Jobs
 from veltrix.ports.access import Scope
-from veltrix.registration.http.authentication import new_api_key
-from veltrix.registration.organizer.jobs import Jobs
+from veltrix.web.authentication import new_api_key
 
 RIGHT = "ada@example.com"
 

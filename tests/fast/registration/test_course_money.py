@@ -16,7 +16,7 @@ from tests.support.series.priced_dates import PRICED
 from tests.support.series.series import jump
 from veltrix.domain import limits
 from veltrix.domain.event import instant_ms
-from veltrix.formats import calendar_day
+from veltrix.formatting.formats import calendar_day
 from veltrix.ports.members import Role
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")

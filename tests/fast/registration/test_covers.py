@@ -6,7 +6,7 @@ from xml.etree import ElementTree
 
 from tests.support.console.browsing import a_console
 from tests.support.house import EVENT
-from veltrix.registration.pages.covers import cover
+from veltrix.site.common.cover_images import cover
 
 
 def test_each_event_has_a_picture_of_its_own():

@@ -1,7 +1,7 @@
 """Links and devices of helpers, and people who come without a ticket."""
 
 from tests.support.house import a_house, quick
-from veltrix.registration.organizer.door_access import DEVICE, DoorAccess
+from veltrix.door.access import DEVICE, DoorAccess
 
 
 async def test_a_link_makes_phones_doors_until_it_ends():

@@ -12,7 +12,7 @@ import saxonche
 
 from tests.support.invoices.random_invoices import any_invoice
 from veltrix.domain.registration import InvoiceLine
-from veltrix.registration.invoices.sheet import electronic_of
+from veltrix.invoices.layout import electronic_of
 
 PROFILE = Path(facturx.__file__).parent / "xsd_and_schematron" / "facturx-en16931"
 

@@ -10,8 +10,8 @@ import pytest
 from tests.support.domain.partition import event_spec
 from tests.support.house import EVENT, a_house, person, strong_key
 from veltrix.domain.identifiers import partition_of
-from veltrix.registration.bodies.plausible import check_plausible
-from veltrix.registration.events.events import Events
+from veltrix.events.operations import Events
+from veltrix.schemas.plausibility import check_plausible
 
 
 async def test_an_event_reads_back_as_it_was_sent():

@@ -16,7 +16,7 @@ from python_calamine import CalamineWorkbook
 from tests.support.house import a_house, lines, person
 from tests.support.imports.sheets import XLSX
 from tests.support.payments.transfers import TERMS, paid_by_transfer
-from veltrix.registration.spreadsheets.xlsx_writer import Column, Kind, WriteOrder, write_export
+from veltrix.spreadsheets.xlsx_writer import Column, Kind, WriteOrder, write_export
 
 QUESTIONS = [{"key": "phone", "label": "Phone"}, {"key": "zip", "label": "Post code"}]
 ANSWERS = {"phone": "01701234567", "zip": "01067"}

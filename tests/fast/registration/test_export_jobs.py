@@ -8,7 +8,7 @@ from python_calamine import CalamineWorkbook
 
 from tests.support.house import a_house, lines
 from tests.support.organizers.bulk_actions import PAID, registered
-from veltrix.registration.organizer import job_files
+from veltrix.jobs import files as job_files
 
 
 async def exported(house, event, **body):

@@ -14,10 +14,10 @@ from tests.support.house import a_house, person
 from tests.support.wire.examples import FACTS
 from veltrix.domain.facts import FactKind
 from veltrix.domain.limits import FACTS_CURSOR_MAX_CHARS, PARTITIONS_MAX
-from veltrix.public import PUBLIC_KINDS, CloudEvent, encode_public_fact, public_fact
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.organizer.fact_feed import Place, read_place, write_place
-from veltrix.wire import encode_fact
+from veltrix.encoding.public_facts import PUBLIC_KINDS, CloudEvent, encode_public_fact, public_fact
+from veltrix.encoding.wire import encode_fact
+from veltrix.messaging.fact_feed import Place, read_place, write_place
+from veltrix.web.problems import Problem
 
 PRIVATE = ("person", "box", "hash_key", "sealed", "key_id", "access_code", "fingerprint")
 

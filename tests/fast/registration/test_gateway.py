@@ -8,10 +8,10 @@ import pytest
 
 from tests.support.house import QuickLog, a_house, person, quick, strong_key, until
 from veltrix.adapters.memory import MemoryReplies, MemoryVault
+from veltrix.commands.gateway import SWEEP_S, OffsetWaiters
+from veltrix.commands.progress import Progress
 from veltrix.domain import limits
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
-from veltrix.registration.commands.gateway import SWEEP_S, OffsetWaiters
-from veltrix.registration.commands.progress import Progress
 
 
 class LossyReplies(MemoryReplies):

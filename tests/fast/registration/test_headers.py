@@ -7,10 +7,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from veltrix.domain.event import Text
-from veltrix.registration.http import headers
-from veltrix.registration.http.headers import HeaderFault, Preference
-from veltrix.registration.http.rate_limits import bare_address, forwarded_for
 from veltrix.texts import LANGUAGES
+from veltrix.web import headers
+from veltrix.web.headers import HeaderFault, Preference
+from veltrix.web.rate_limits import bare_address, forwarded_for
 
 BARE = st.text(st.characters(min_codepoint=0x21, max_codepoint=0x7E), min_size=1, max_size=60).filter(
     lambda text: not text.startswith('"')

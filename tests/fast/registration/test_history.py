@@ -4,8 +4,8 @@ import pytest
 
 from tests.support.house import a_house, person
 from tests.support.registrations.history import mail
-from veltrix.ports.notice_partitions import follow_up_partition
-from veltrix.ports.notices import Notice, Planned
+from veltrix.ports.notification.notice_partitions import follow_up_partition
+from veltrix.ports.notification.notices import Notice, Planned
 
 
 async def history(house, registration):

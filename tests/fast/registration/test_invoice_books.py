@@ -10,10 +10,10 @@ from tests.support.payments.shop import eventually
 from tests.support.series.bookings import book, booking
 from veltrix.domain import limits
 from veltrix.domain.event import EventStatus
-from veltrix.domain.invoicing import open_invoice
+from veltrix.domain.money.invoicing import open_invoice
+from veltrix.invoices.content import owed_minor
+from veltrix.invoices.monthly_report import Month
 from veltrix.ports.queries import Filter
-from veltrix.registration.invoices.content import owed_minor
-from veltrix.registration.invoices.month import Month
 
 SEEDS = 5
 STEPS = 14

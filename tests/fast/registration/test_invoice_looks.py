@@ -3,7 +3,7 @@
 import msgspec
 
 from tests.support.invoices.business import ADDRESS, a_business, invoiced, registered
-from veltrix.registration.invoices.sheet import sheet_of
+from veltrix.invoices.layout import sheet_of
 
 
 async def test_a_buyer_abroad_reads_the_sellers_country():

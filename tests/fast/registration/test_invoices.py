@@ -30,11 +30,11 @@ from veltrix.adapters.system import SystemClock
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, AdoptRules, Envelope
 from veltrix.domain.identifiers import received_id
-from veltrix.formats import calendar_day
+from veltrix.formatting.formats import calendar_day
+from veltrix.invoices import number_prefixes
+from veltrix.invoices.content import read_wish
+from veltrix.invoices.layout import sheet_of
 from veltrix.notification.mail.seat_lines import balance_of
-from veltrix.registration.invoices import series
-from veltrix.registration.invoices.content import read_wish
-from veltrix.registration.invoices.sheet import sheet_of
 
 
 async def test_a_company_gets_its_invoice():
@@ -844,7 +844,7 @@ async def test_every_date_of_a_long_series_has_numbers_of_its_own(monkeypatch):
             answer = await house.organizer.get(f"/v1/events/{event}/invoice-prefix")
             prefixes.add(answer.json()["prefix"])
         assert prefixes == {f"POTTERY-F-31030{number}-" for number in range(1, 5)}
-        monkeypatch.setattr(series, "_TRIES", 2)
+        monkeypatch.setattr(number_prefixes, "_TRIES", 2)
         for slug in ("a-very-long-address-here", "a-very-long-address-there"):
             event = await house.open_event(**(TAXED | {"slug": slug}))
             prefix = (await house.organizer.get(f"/v1/events/{event}/invoice-prefix")).json()["prefix"]

@@ -8,10 +8,10 @@ import pytest
 
 from tests.support.house import a_house, until
 from veltrix.domain import limits
+from veltrix.jobs.runner import Jobs, JobStatus
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.errors import Unavailable
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.organizer.jobs import Jobs, JobStatus
+from veltrix.web.problems import Problem
 
 KEY = ApiKey("key_1", "acme", frozenset({Scope.WRITE}), "", 0)
 

@@ -11,8 +11,8 @@ from tests.support.house import a_house
 from tests.support.imports.files import people, send
 from tests.support.imports.sheets import ODS, XLSX, delimited, ods
 from veltrix.domain.event import QuestionKind
-from veltrix.registration.spreadsheets.dates import Ambiguous, DateColumn
-from veltrix.registration.spreadsheets.people import last_names_first
+from veltrix.spreadsheets.date_parsing import Ambiguous, DateColumn
+from veltrix.spreadsheets.registration_rows import last_names_first
 
 ROOM = {"pools": [{"key": "main", "capacity": 100}]}
 DAYS = {"fri": "Friday", "sat": "Saturday", "eve": "Saturday, from 8 pm", "both": "Food and drinks"}

@@ -12,10 +12,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.support.house import a_house, lines, person
-from veltrix.registration.http.cursors import read_cursor, write_cursor
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.spreadsheets.csv_lines import csv_line
-from veltrix.text import prose
+from veltrix.formatting.sanitizing import prose
+from veltrix.spreadsheets.csv_writer import csv_line
+from veltrix.web.cursors import read_cursor, write_cursor
+from veltrix.web.problems import Problem
 
 BIG = {"pools": [{"key": "main", "capacity": 5}], "waitlist": {"size": 50}}
 

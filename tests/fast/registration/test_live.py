@@ -7,7 +7,7 @@ import asyncio
 from tests.support.house import a_house, person, quick, until
 from tests.support.registrations.streams import Listener
 from veltrix.domain.identifiers import partition_of
-from veltrix.registration.http.event_streams import is_disconnected
+from veltrix.web.event_streams import is_disconnected
 
 FAST = quick(stream_coalesce_s=0.01, stream_heartbeat_s=0.02)
 

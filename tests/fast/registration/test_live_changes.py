@@ -13,8 +13,8 @@ from tests.support.registrations.streams import Listener
 from veltrix.domain import limits
 from veltrix.ports.access import Scope
 from veltrix.ports.errors import Unavailable
-from veltrix.ports.notices import Notice, NoticeStatus, Planned, Result
-from veltrix.registration.live.changes import EventFactSource, EventUpdates
+from veltrix.ports.notification.notices import Notice, NoticeStatus, Planned, Result
+from veltrix.registrations.live.changes import EventFactSource, EventUpdates
 
 FAST = quick(stream_coalesce_s=0.01, stream_heartbeat_s=0.02)
 
@@ -167,7 +167,7 @@ async def test_a_screen_is_its_organizers():
 @pytest.mark.parametrize("problem", ["unauthorized", "forbidden"])
 async def test_a_key_that_counts_no_more_ends_its_streams(problem: str, monkeypatch: pytest.MonkeyPatch):
     """Revoked, or without the scope: nothing comes after it, and each says why. A link needs no key."""
-    monkeypatch.setattr("veltrix.registration.http.authentication._KNOWN_FOR_S", 0.0)
+    monkeypatch.setattr("veltrix.web.authentication._KNOWN_FOR_S", 0.0)
     async with a_house(FAST) as house:
         event = await house.open_event()
         made = await registered(house, event)
@@ -201,8 +201,8 @@ async def test_a_key_that_counts_no_more_ends_its_streams(problem: str, monkeypa
 
 async def test_nothing_is_told_while_nobody_can_say_whether_the_key_counts(monkeypatch: pytest.MonkeyPatch):
     """The store of keys is away for longer than keys are believed: the stream waits, and goes on."""
-    monkeypatch.setattr("veltrix.registration.http.authentication._KNOWN_FOR_S", 0.0)
-    monkeypatch.setattr("veltrix.registration.http.authentication._KNOWN_WITHOUT_STORE_S", -1.0)
+    monkeypatch.setattr("veltrix.web.authentication._KNOWN_FOR_S", 0.0)
+    monkeypatch.setattr("veltrix.web.authentication._KNOWN_WITHOUT_STORE_S", -1.0)
     async with a_house(FAST) as house:
         event = await house.open_event()
         screen = Screen(house, f"/v1/events/{event}/stream")
@@ -268,7 +268,7 @@ async def test_a_holder_sees_the_registration_as_it_changes():
 
 async def test_a_holder_sees_how_notices_stand(monkeypatch: pytest.MonkeyPatch):
     """Those about the registration, as they go out; nothing is looked at any more once all are over."""
-    monkeypatch.setattr("veltrix.registration.live.changes._LOOK_S", (0.01,) * 500)
+    monkeypatch.setattr("veltrix.registrations.live.changes._LOOK_S", (0.01,) * 500)
     async with a_house(FAST) as house:
         made = await registered(house, await house.open_event())
         registration, event = made["registration"]["id"], made["registration"]["event"]
@@ -362,7 +362,7 @@ async def test_a_link_that_no_longer_counts_shows_nothing():
 
 async def test_a_ledger_that_is_away_ends_no_stream(monkeypatch: pytest.MonkeyPatch):
     """Who watches waits, and goes on when it is back."""
-    monkeypatch.setattr("veltrix.registration.live.changes._AGAIN_S", 0.01)
+    monkeypatch.setattr("veltrix.registrations.live.changes._AGAIN_S", 0.01)
     async with a_house(FAST) as house:
         event = await house.open_event()
         honest, fail = house.ledger.head, [True]

@@ -7,11 +7,11 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from tests.support.messaging.office import NOW, WORDS, Office, an_office
+from veltrix.commands import rules_versions
 from veltrix.domain import limits
 from veltrix.domain.seating import TICKETING
+from veltrix.jobs.runner import Jobs
 from veltrix.ports.errors import Unavailable
-from veltrix.registration.commands import rules_in_force
-from veltrix.registration.organizer.jobs import Jobs
 
 pytestmark = pytest.mark.usefixtures("frequent_polls")
 
@@ -251,7 +251,7 @@ async def test_nothing_is_sent_while_older_processes_run(monkeypatch):
 
         monkeypatch.setattr(rules, "_versions", {})
         monkeypatch.setattr(rules, "_read", older)
-        monkeypatch.setattr(rules_in_force, "_FIRST_START_S", 0)
+        monkeypatch.setattr(rules_versions, "_FIRST_START_S", 0)
         assert (await office.write(503, send=NOW))["type"].endswith("upgrade_in_progress")
         await office.write()
         assert await office.house.notification_settings.actions(0, 10) == []

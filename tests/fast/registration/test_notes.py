@@ -3,7 +3,7 @@
 from tests.support.house import a_house, person
 from tests.support.registrations.erasure import erase
 from veltrix.ports.documents import Selection
-from veltrix.registration.registrations.people_index import PeopleIndex
+from veltrix.registrations.people_index import PeopleIndex
 
 
 async def changed(house, registration, **body):

@@ -8,10 +8,10 @@ import pytest
 
 from tests.support.house import a_house
 from tests.support.messaging.notices import ENDPOINT, EVENT, MS, a_notice
-from veltrix.ports.admin_actions import AdminActionKind
-from veltrix.ports.channel import Sent
-from veltrix.ports.notice_partitions import ACTION_PARTITION
-from veltrix.ports.notices import NoticeStatus, Planned, Result
+from veltrix.ports.notification.admin_actions import AdminActionKind
+from veltrix.ports.notification.channel import Sent
+from veltrix.ports.notification.notice_partitions import ACTION_PARTITION
+from veltrix.ports.notification.notices import NoticeStatus, Planned, Result
 
 
 @pytest.fixture

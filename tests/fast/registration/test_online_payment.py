@@ -19,8 +19,8 @@ from tests.support.printing import pages_of, text_of
 from veltrix.domain import limits
 from veltrix.domain.identifiers import received_id
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
-from veltrix.registration.online_payment import payments
-from veltrix.registration.online_payment.records import Stage
+from veltrix.payments.online import lifecycle
+from veltrix.payments.online.records import Stage
 
 
 async def test_whoever_pays_has_the_ticket():
@@ -164,7 +164,7 @@ async def test_a_lost_notice_costs_minutes_however_often_people_come_back():
 
 async def test_whoever_opens_their_page_has_the_ticket_although_the_notice_is_lost(monkeypatch):
     """They closed the browser after paying, and come back from the mail."""
-    monkeypatch.setattr(payments, "_JUST_LOOKED_MS", 0)
+    monkeypatch.setattr(lifecycle, "_JUST_LOOKED_MS", 0)
     async with a_shop() as (house, provider, event):
         registration, link = await bought(house, event)
         provider.pay((await begun(house, link))["id"])
@@ -318,7 +318,7 @@ async def test_after_passing_a_ticket_on_the_money_for_the_others_still_goes_bac
 
 async def test_who_gets_no_refund_reads_that_it_comes_another_way(monkeypatch):
     """The card was closed meanwhile. A later dispute does not ask about that refund again."""
-    monkeypatch.setattr(payments, "_JUST_PAID_MS", 0)
+    monkeypatch.setattr(lifecycle, "_JUST_PAID_MS", 0)
     promised = {"returning": True, "refund_steps": [{"hours": 0, "percent": 100}]}
     async with a_shop(**promised) as (house, provider, event):
         buyer, link = await bought(house, event)

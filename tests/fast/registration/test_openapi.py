@@ -16,9 +16,9 @@ from veltrix.adapters.memory import MemoryMembers
 from veltrix.console.service import console_of
 from veltrix.domain.event import EventStatus
 from veltrix.domain.registration import SHOWN
-from veltrix.registration.app.openapi_examples import UNKNOWN
-from veltrix.registration.app.openapi_schemas import CHOICES
-from veltrix.registration.http.problem_codes import STATUS
+from veltrix.server.openapi_examples import UNKNOWN
+from veltrix.server.openapi_schemas import CHOICES
+from veltrix.web.problem_codes import STATUS
 
 DESCRIPTION = House().service.app
 
@@ -73,7 +73,7 @@ async def test_every_operation_says_what_it_may_answer():
 def test_every_problem_but_the_log_s_own_is_described():
     """No problem of the edge is missing from the description of some operation."""
     operations = [each for endpoint in DESCRIPTION.paths.endpoints for each in endpoint.operations.values()]
-    from veltrix.registration.app.openapi import problem_codes
+    from veltrix.server.openapi import problem_codes
 
     codes = {code for operation in operations for code in problem_codes(operation)}
     assert set(STATUS) - codes <= {
@@ -127,7 +127,7 @@ def test_every_success_has_a_valid_example():
     unknown = re.findall(f'"{UNKNOWN} ([^"]+)"', json.dumps(components["examples"]))
     assert sorted(set(unknown)) == [], "add them to field_examples.toml"
     assert shown == set(components["examples"])
-    known = tomllib.loads((files("veltrix.registration.app") / "field_examples.toml").read_text("utf-8"))
+    known = tomllib.loads((files("veltrix.server") / "field_examples.toml").read_text("utf-8"))
     schemas = components["schemas"]
     for name, fields in known.items():
         ours = [schemas[each] for each in (name, f"{name}Out", f"{name}In") if each in schemas]
@@ -272,6 +272,6 @@ async def test_every_field_is_explained():
         name for name, shown in fields.items() if "description" not in shown and "$ref" not in str(shown)
     ]
     assert silent == []
-    meanings = files("veltrix.registration.app") / "field_meanings.toml"
+    meanings = files("veltrix.server") / "field_meanings.toml"
     known = tomllib.loads(meanings.read_text("utf-8"))
     assert known["every"].keys() <= {name.partition(".")[2] for name in fields}

@@ -6,10 +6,10 @@ import asyncio
 from typing import Any
 
 from tests.support.house import a_house, person
+from veltrix.commands.settings import Settings
 from veltrix.observability.logging import captured
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.feed import Published
-from veltrix.registration.settings import Settings
 
 
 class Away:

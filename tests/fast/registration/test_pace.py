@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.conformance.adapters import HandClock
 from veltrix.domain import limits
-from veltrix.registration.online_payment.pace import Pace
+from veltrix.payments.online.throttle import Pace
 
 TAKES_PER_S = 25
 SECONDS = 120

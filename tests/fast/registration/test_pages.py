@@ -10,7 +10,7 @@ import pytest
 
 from tests.support.house import EVENT, House, a_house, person, strong_key
 from tests.support.site.outline import Outline
-from veltrix.qr_codes import qr_code
+from veltrix.formatting.qr_codes import qr_code
 from veltrix.texts import texts
 
 FORM: dict[str, Any] = {

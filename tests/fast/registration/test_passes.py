@@ -11,8 +11,8 @@ from tests.support.site.wallet_settings import configured, wallet_files
 from veltrix.config import ConfigError
 from veltrix.domain.limits import GOOGLE_TOKEN_MAX_CHARS
 from veltrix.ports.errors import Rejected
-from veltrix.registration.passes.content import PassContent
-from veltrix.registration.passes.google import SAVE_URL
+from veltrix.wallets.google import SAVE_URL
+from veltrix.wallets.pass_content import PassContent
 
 
 @pytest.fixture(scope="module")

@@ -20,7 +20,7 @@ from tests.support.payments.shop import (
 from tests.support.series.changes import letters
 from tests.support.series.date_changes import a_course, take
 from veltrix.notification.mail.seat_lines import balance_of
-from veltrix.registration.registrations.passed_on import received_from
+from veltrix.registrations.transfers import received_from
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 WITH_DINNER = STEPS | {

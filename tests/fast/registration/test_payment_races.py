@@ -1,8 +1,8 @@
 """Payments while something else happens to them. The simulator found each of these."""
 
 from tests.support.payments.shop import a_shop, begun, bought, eventually, noticed
+from veltrix.payments.online import lifecycle, purchases
 from veltrix.ports.errors import Unavailable
-from veltrix.registration.online_payment import payments, purchases
 
 
 async def test_an_outage_delays_each_payment_once():
@@ -20,10 +20,10 @@ async def test_an_outage_delays_each_payment_once():
         service.advance = fails
         for record in records:
             await service._tried(record)
-        most_s = house.clock.monotonic_s() + payments._LEFT_S
+        most_s = house.clock.monotonic_s() + lifecycle._LEFT_S
         assert [each.until_s <= most_s for each in service._left.values()] == [True] * 3
         await service._tried(records[0])
-        assert service._left[records[0].id].for_s == 2 * payments._LEFT_S
+        assert service._left[records[0].id].for_s == 2 * lifecycle._LEFT_S
 
 
 async def test_no_page_opens_for_places_that_were_given_up():

@@ -3,9 +3,9 @@
 import pytest
 
 from tests.support.house import a_house, person
-from veltrix.ports.notices import Notice, NoticeStatus, Planned, Result
-from veltrix.registration.registrations.people_index import PeopleIndex
-from veltrix.registration.registrations.selections import selected
+from veltrix.ports.notification.notices import Notice, NoticeStatus, Planned, Result
+from veltrix.registrations.people_index import PeopleIndex
+from veltrix.registrations.selections import selected
 
 
 async def found(house, event, text, **query):

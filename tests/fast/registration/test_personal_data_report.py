@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from tests.support.house import House, a_house, person, until
-from veltrix.ports.notices import Notice, NoticeStatus, Planned, Result
-from veltrix.ports.notification_settings import Reason, Suppression
-from veltrix.sealing import AddressHashes
+from veltrix.encoding.encryption import AddressHashes
+from veltrix.ports.notification.notices import Notice, NoticeStatus, Planned, Result
+from veltrix.ports.notification.settings import Reason, Suppression
 
 
 @pytest.fixture

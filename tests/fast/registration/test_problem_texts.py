@@ -8,14 +8,14 @@ from typing import Annotated
 
 import msgspec
 import pytest
+import veltrix.registration
 from msgspec import Meta
 
-import veltrix.registration
 from veltrix.domain.outcomes import Refusal
-from veltrix.registration.http.problem_codes import REFUSALS, STATUS, fault_words, problem_words
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.http.requests import decode
 from veltrix.texts import LANGUAGES, texts
+from veltrix.web.problem_codes import REFUSALS, STATUS, fault_words, problem_words
+from veltrix.web.problems import Problem
+from veltrix.web.requests import decode
 
 PACKAGE = Path(veltrix.registration.__file__).parent
 

@@ -13,21 +13,21 @@ import pytest
 from tests.support.house import EVENT, House, a_house, person, quick, strong_key
 from tests.support.payments.refund_files import IBAN, Office
 from tests.support.payments.transfers import TERMS
+from veltrix.commands import rules_versions
+from veltrix.commands.gateway import Settled
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
+from veltrix.messaging.message_schemas import Message, MessageIn, MessageStatus
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
-from veltrix.ports.notification_settings import NoticeTemplate
-from veltrix.registration.app.openapi import problem_codes
-from veltrix.registration.commands import rules_in_force
-from veltrix.registration.commands.gateway import Settled
-from veltrix.registration.http import requests
-from veltrix.registration.http.problem_codes import STATUS, problem_words
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.http.requests import Call
-from veltrix.registration.organizer.message_bodies import Message, MessageIn, MessageStatus
-from veltrix.registration.records.records import Records
+from veltrix.ports.notification.settings import NoticeTemplate
+from veltrix.records.store import Records
+from veltrix.server.openapi import problem_codes
+from veltrix.web import requests
+from veltrix.web.problem_codes import STATUS, problem_words
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Call
 
 PAST = {"opens_at": "2020-01-01T00:00:00Z", "closes_at": "2020-02-01T00:00:00Z"}
 FUTURE = {"opens_at": "2031-01-01T00:00:00Z"}
@@ -242,7 +242,7 @@ async def upgrade_in_progress(house):
 
     rules._read, rules._versions = older, {}
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(rules_in_force, "_FIRST_START_S", 0)
+        patch.setattr(rules_versions, "_FIRST_START_S", 0)
         return await post(house.organizer, "/v1/events", **EVENT, payment={"at_door": True})
 
 

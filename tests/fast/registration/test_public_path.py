@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.console.browsing import a_console
 from tests.support.house import a_house, person, quick, strong_key
-from veltrix.registration.http.public_path import URL_ATTRIBUTES
+from veltrix.web.public_path import URL_ATTRIBUTES
 
 PUBLIC = "https://example.org/tickets"
 _URLS = re.compile(rf' ({"|".join(URL_ATTRIBUTES)})="(/[^"]*)"')

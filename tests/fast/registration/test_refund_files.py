@@ -14,9 +14,9 @@ import xmlschema
 from tests.support.house import a_house
 from tests.support.payments.refund_files import IBAN, OTHER, Office
 from tests.support.payments.transfers import TERMS
-from veltrix.registration.bodies.payments import is_sepa
-from veltrix.registration.payments.credit_transfers import Sender, Transfer, credit_transfers, sepa_text
-from veltrix.registration.records.refund_accounts import BankAccount
+from veltrix.payments.bank.sepa import Sender, Transfer, credit_transfers, sepa_text
+from veltrix.records.refund_accounts import BankAccount
+from veltrix.schemas.payment_methods import is_sepa
 
 SCHEMA = Path(sepaxml.__file__).parent / "schemas/pain.001.001.09.xsd"
 NAMES = {"": "urn:iso:std:iso:20022:tech:xsd:pain.001.001.09"}

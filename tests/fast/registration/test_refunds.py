@@ -18,7 +18,7 @@ from tests.support.payments.shop import (
     refund_is,
 )
 from tests.support.payments.transfers import TERMS
-from veltrix.registration.organizer.bulk_actions import BulkActions
+from veltrix.organizers.bulk.actions import BulkActions
 
 PRICED = {
     "categories": [{"key": "std", "pools": ["main"], "price": {"amount_minor": 1000, "currency": "EUR"}}],

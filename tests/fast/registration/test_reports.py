@@ -10,7 +10,7 @@ from tests.support.house import a_house, person
 from tests.support.printing import text_of
 from tests.support.registrations.reports import EVENT, eater
 from veltrix.ports.people_search import ReportQuery
-from veltrix.registration.registrations.people_index import PeopleIndex
+from veltrix.registrations.people_index import PeopleIndex
 
 
 async def report(house, event, language="en", **query):

@@ -7,10 +7,10 @@ import json
 import re
 
 from tests.support.house import a_house, person, quick, strong_key, until
-from veltrix.registration.commands.intake import Demand, Intake, Standing
-from veltrix.registration.http.event_streams import Client, event_of
-from veltrix.registration.pages import rush
-from veltrix.registration.pages.rush import RushPages
+from veltrix.commands.intake import Demand, Intake, Standing
+from veltrix.site.event import queue_page
+from veltrix.site.event.queue_page import RushPages
+from veltrix.web.event_streams import Client, event_of
 
 SOON = quick(line_shown_after_s=0.01, stream_coalesce_s=0.01)
 
@@ -54,7 +54,7 @@ def events_in(text):
 async def test_whoever_waits_is_told_where_they_stand_and_then_the_decision(monkeypatch):
     """On the same connection, so that nobody asks again in a rush. A quick decision is a plain answer."""
     said = []
-    monkeypatch.setattr(rush, "event_of", lambda name, data: said.append(data) or event_of(name, data))
+    monkeypatch.setattr(queue_page, "event_of", lambda name, data: said.append(data) or event_of(name, data))
     async with a_house(SOON) as house:
         event = await house.open_event(pools=[{"key": "main", "capacity": 1}], waitlist=None)
         await house.pause()

@@ -14,11 +14,11 @@ from tests.support.payments.shop import eventually
 from tests.support.series.series import TUESDAYS, a_series, dates, settled
 from veltrix.domain import limits
 from veltrix.domain.event import instant_ms
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.series.maker import extra
-from veltrix.registration.series.records import Series, SeriesDate
-from veltrix.registration.series.rules import Calendar, dates_of, faults_of
-from veltrix.registration.series.words import calendar_text
+from veltrix.series.occurrence_generator import extra
+from veltrix.series.records import Series, SeriesDate
+from veltrix.series.recurrence import Calendar, dates_of, faults_of
+from veltrix.series.recurrence_text import calendar_text
+from veltrix.web.problems import Problem
 
 ZONE = "Europe/Berlin"
 

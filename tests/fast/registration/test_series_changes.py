@@ -13,8 +13,8 @@ from tests.support.series.date_changes import registration
 from tests.support.series.priced_dates import PRICED, TIMES
 from tests.support.series.series import a_series, dates, settled
 from veltrix.domain.notices import NoticeKind, addressees, fan_out
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.series.changes import SeriesChanges
+from veltrix.series.updates import SeriesChanges
+from veltrix.web.problems import Problem
 
 
 async def test_all_later_dates_follow_one_with_one_mail_for_each_person():

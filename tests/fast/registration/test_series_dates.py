@@ -15,7 +15,7 @@ from tests.support.payments.transfers import TERMS
 from tests.support.series.date_changes import a_course, registration, take, told
 from tests.support.series.series import a_series, dates, settled
 from veltrix.domain import limits
-from veltrix.registration.series import date_changes
+from veltrix.series import rebooking
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
@@ -257,7 +257,7 @@ async def test_the_invoice_goes_along(monkeypatch):
 @pytest.mark.parametrize("terms", [{}, TERMS, TERMS | {"waitlist": None}])
 async def test_a_refused_date_can_be_chosen_again(monkeypatch, terms):
     """Somebody else was faster, and later gave the place back."""
-    monkeypatch.setattr(date_changes, "_fits", lambda *_: True)  # as their page said
+    monkeypatch.setattr(rebooking, "_fits", lambda *_: True)  # as their page said
     async with a_house() as house:
         _, events = await a_course(
             house, **terms | {"pools": [{"key": "main", "capacity": 1}], "returning": True}

@@ -15,9 +15,9 @@ from tests.support.series.passes import a_card, a_sale, act
 from tests.support.series.passes import book as visit
 from tests.support.series.priced_dates import PRICED, TIMES
 from tests.support.series.series import a_series, dates
+from veltrix.commands.booked_occurrences import contact_of
 from veltrix.domain.event import instant_ms
-from veltrix.registration.commands.dates_together import contact_of
-from veltrix.sealing import DateBefore
+from veltrix.encoding.encryption import DateBefore
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 

@@ -8,7 +8,7 @@ import pytest
 
 from tests.support.house import House, a_house, person
 from tests.support.registrations.erasure import erase, readable
-from veltrix.registration.bodies import registrations as bodies
+from veltrix.schemas import registration_requests as bodies
 
 NEW, OTHER = "ada@straße.de", "ada@strasse.de"
 """Two mailboxes; release 0.1 had one hash for both."""

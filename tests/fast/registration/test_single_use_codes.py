@@ -1,8 +1,8 @@
 """Single-use codes: computed, never stored, and recognized however people type them."""
 
+from veltrix.commands.single_use_codes import NUMBERS_MAX, codes_of, find_code
 from veltrix.domain.event import AccessCode, CodeBatch
-from veltrix.registration.commands.single_use_codes import NUMBERS_MAX, codes_of, find_code
-from veltrix.sealing import KeyedHashes
+from veltrix.encoding.encryption import KeyedHashes
 
 HASHES = KeyedHashes(b"k" * 32)
 SPEAKERS = CodeBatch("speakers", 500, AccessCode("", uses=1))

@@ -10,10 +10,10 @@ import pytest
 from tests.support.house import House, a_house, person
 from tests.support.messaging.bounces import arf, dsn, failed
 from veltrix.domain.identifiers import notice_id
-from veltrix.ports.admin_actions import AdminActionKind
-from veltrix.ports.notices import Notice, Planned, Wanted
-from veltrix.ports.notification_settings import Reason, Suppression
-from veltrix.sealing import AddressHashes
+from veltrix.encoding.encryption import AddressHashes
+from veltrix.ports.notification.admin_actions import AdminActionKind
+from veltrix.ports.notification.notices import Notice, Planned, Wanted
+from veltrix.ports.notification.settings import Reason, Suppression
 
 RAW = {"content-type": "message/rfc822"}
 ONE_CLICK = b"List-Unsubscribe=One-Click"

@@ -2,7 +2,7 @@
 
 import pytest
 
-from veltrix.registration.online_payment.takes import Refused, refused_price
+from veltrix.payments.online.provider_limits import Refused, refused_price
 
 
 @pytest.mark.parametrize(

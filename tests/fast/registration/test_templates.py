@@ -13,8 +13,8 @@ import pytest
 from tests.support.house import House, a_house
 from veltrix.domain import limits
 from veltrix.domain.notices import TEMPLATED
-from veltrix.ports.admin_actions import AdminActionKind
-from veltrix.sealing import open_secret
+from veltrix.encoding.encryption import open_secret
+from veltrix.ports.notification.admin_actions import AdminActionKind
 
 ONE = "/v1/templates/reminder/en"
 TEXT = {

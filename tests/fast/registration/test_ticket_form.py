@@ -11,7 +11,7 @@ import pytest
 from tests.support.house import a_house, person
 from tests.support.site.outline import Outline
 from tests.support.site.ticket_form import ADA, CONFERENCE, KINDS, registrations, shown, submitted
-from veltrix.registration.pages.recent_registrations import cookie_name
+from veltrix.site.event.recent_registrations import cookie_name
 
 
 async def test_add_ons_are_chosen_with_their_ticket():

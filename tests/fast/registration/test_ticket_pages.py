@@ -14,7 +14,7 @@ from tests.support.site.conference import ACCOUNT, BOB, conference
 from tests.support.site.outline import Outline
 from tests.support.site.ticket_form import CONFERENCE
 from veltrix.ports.errors import OutcomeUnknown
-from veltrix.registration.bodies.personal_data import decrypt_registrations
+from veltrix.schemas.personal_data import decrypt_registrations
 
 
 async def read(house: House, path: str) -> str:

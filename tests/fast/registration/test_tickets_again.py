@@ -5,11 +5,11 @@ from __future__ import annotations
 import re
 
 from tests.support.house import a_house, person
+from veltrix.commands import rules_versions
 from veltrix.domain import limits
 from veltrix.domain.seating import TICKETING
-from veltrix.ports.admin_actions import AdminActionKind
-from veltrix.ports.notices import Wanted
-from veltrix.registration.commands import rules_in_force
+from veltrix.ports.notification.admin_actions import AdminActionKind
+from veltrix.ports.notification.notices import Wanted
 
 ADA = {"email": " Ada@Example.org"}
 
@@ -82,7 +82,7 @@ async def test_nothing_is_asked_of_processes_of_the_last_release(monkeypatch):
 
         monkeypatch.setattr(rules, "_versions", {})
         monkeypatch.setattr(rules, "_read", older)
-        monkeypatch.setattr(rules_in_force, "_FIRST_START_S", 0)
+        monkeypatch.setattr(rules_versions, "_FIRST_START_S", 0)
         answer = await house.public.post(f"/v1/events/{event}/tickets", json=ADA)
         assert (answer.status_code, answer.json()["type"].rpartition(":")[2]) == (503, "upgrade_in_progress")
         assert (await house.public.post(f"/tickets/{event}", data=ADA)).status_code == 503

@@ -14,14 +14,14 @@ from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.ports.errors import Unavailable
-from veltrix.registration.records import turns
-from veltrix.registration.records.turns import Turns
+from veltrix.records import locks
+from veltrix.records.locks import Turns
 
 
 @pytest.fixture
 def processes(monkeypatch):
     """Two processes with one store."""
-    monkeypatch.setattr(turns, "_LOOK_AGAIN_S", 0.001)
+    monkeypatch.setattr(locks, "_LOOK_AGAIN_S", 0.001)
     documents = MemoryDocuments()
     return [Turns(documents, Signer(b"s" * 32), SystemEntropy(), SystemClock()) for _ in range(2)]
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.support.house import a_house
-from veltrix.registration.http.url_repair import parameters, repaired
+from veltrix.web.url_repair import parameters, repaired
 
 HTML = {"accept": "text/html,application/xhtml+xml,*/*;q=0.8"}
 LINK = "r1mz4d2r7l3a"

@@ -2,8 +2,8 @@
 
 import pytest
 
-from veltrix.registration.bodies.registrations import Buyer, check_lines
-from veltrix.registration.bodies.vat_ids import EXAMPLES, read_vat_id
+from veltrix.schemas.registration_requests import Buyer, check_lines
+from veltrix.schemas.vat_ids import EXAMPLES, read_vat_id
 
 
 @pytest.mark.parametrize(

@@ -17,8 +17,8 @@ from tests.support.site.wallet_makers import apple, google
 from tests.support.site.wallet_settings import configured, wallet_files
 from veltrix.app import service_settings
 from veltrix.domain.limits import GOOGLE_TOKEN_MAX_CHARS
-from veltrix.registration.passes.content import PassContent
-from veltrix.registration.passes.google import SAVE_URL
+from veltrix.wallets.google import SAVE_URL
+from veltrix.wallets.pass_content import PassContent
 
 PUSH = "a1b2c3"
 

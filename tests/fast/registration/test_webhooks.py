@@ -12,10 +12,10 @@ from tests.support.house import a_house
 from veltrix.adapters.webhook import WebhookDestinations
 from veltrix.domain import limits
 from veltrix.domain.identifiers import notice_id
-from veltrix.ports.admin_actions import AdminActionKind
-from veltrix.ports.notice_partitions import ACTION_PARTITION
-from veltrix.ports.notices import WEBHOOK
-from veltrix.sealing import open_secret
+from veltrix.encoding.encryption import open_secret
+from veltrix.ports.notification.admin_actions import AdminActionKind
+from veltrix.ports.notification.notice_partitions import ACTION_PARTITION
+from veltrix.ports.notification.notices import WEBHOOK
 
 URL = "https://crm.example.org/hooks"
 

@@ -6,7 +6,7 @@ import icalendar
 import pytest
 
 from tests.support.house import a_house, person, quick
-from veltrix.registration.organizer.websites import origin_of
+from veltrix.organizers.websites import origin_of
 
 
 def policy(answer) -> str:

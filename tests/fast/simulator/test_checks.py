@@ -5,6 +5,7 @@ from __future__ import annotations
 from types import SimpleNamespace
 from typing import Any
 
+from veltrix.commands.event_cache import PUBLIC, REGISTER
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
 from veltrix.lab.invariants.ledger import PartitionRecords
@@ -15,7 +16,6 @@ from veltrix.lab.simulator.checks import (
     wrong_seat_counts,
 )
 from veltrix.lab.simulator.exchanges import Exchange, arrivals_of
-from veltrix.registration.commands.event_cache import PUBLIC, REGISTER
 
 KEY = "key-0000000000000000000001"
 

@@ -20,7 +20,7 @@ from veltrix.lab.simulator.faults import FAULTS, REACHABLE, Nemesis, UnreliableM
 from veltrix.lab.simulator.faults.scene import FaultContext
 from veltrix.lab.simulator.network import NetworkBehaviour
 from veltrix.lab.simulator.plans import Plan
-from veltrix.ports.notices import NoticeStatus
+from veltrix.ports.notification.notices import NoticeStatus
 from veltrix.ports.simulated import SITES
 
 KINDS = ("registration", "processing", "notification")

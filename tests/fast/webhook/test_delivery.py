@@ -11,8 +11,8 @@ from tests.support.webhook.delivering import delivering
 from tests.support.webhook.scenes import Moody, a_receiver, checked, three_people
 from veltrix.adapters.sql.notification_settings import SqlNotificationSettings
 from veltrix.adapters.sqlite import OutreachFile, SqliteNotices
-from veltrix.ports.admin_actions import AdminActionKind
-from veltrix.ports.notices import NoticeStatus, Wanted
+from veltrix.ports.notification.admin_actions import AdminActionKind
+from veltrix.ports.notification.notices import NoticeStatus, Wanted
 
 pytestmark = pytest.mark.timeout(300)  # so that this long file begins early
 SLOW = [acts.hang, acts.drip(status_line=True)]

@@ -7,7 +7,7 @@ import socket
 import pytest
 
 from veltrix.adapters.webhook import Names, WebhookDestinations
-from veltrix.ports.channel import Unfit
+from veltrix.ports.notification.channel import Unfit
 
 KNOWN = {
     "public.example": "93.184.216.34",

@@ -22,9 +22,9 @@ from veltrix.adapters.webhook.addresses import Allowed
 from veltrix.adapters.webhook.exchange import Answered, Exchange
 from veltrix.adapters.webhook.guard import Guard
 from veltrix.domain import limits
-from veltrix.ports.channel import Post, Sent
-from veltrix.ports.notification_settings import Scheme
-from veltrix.registration.organizer.webhook_endpoints import for_receiver, new_secret
+from veltrix.messaging.webhook_endpoints import for_receiver, new_secret
+from veltrix.ports.notification.channel import Post, Sent
+from veltrix.ports.notification.settings import Scheme
 
 LOOPBACK = ("127.0.0.0/8", "::1/128")
 BODY = b'{"specversion":"1.0","id":"0-1"}'

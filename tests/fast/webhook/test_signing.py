@@ -15,8 +15,8 @@ from standardwebhooks import Webhook, WebhookAsymmetric, WebhookVerificationErro
 
 from tests.support.notification.stage import Dice
 from veltrix.adapters.webhook.signing import BadSecret, signatures
-from veltrix.ports.notification_settings import Scheme
-from veltrix.registration.organizer.webhook_endpoints import for_receiver, new_secret, scheme_of
+from veltrix.messaging.webhook_endpoints import for_receiver, new_secret, scheme_of
+from veltrix.ports.notification.settings import Scheme
 
 NOTICE = "ntc_00112233445566778899aabbccddeeff"
 ENDPOINT = "ep_ffeeddccbbaa99887766554433221100"

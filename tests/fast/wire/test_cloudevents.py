@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from tests.support.wire.examples import FACTS
 from veltrix.domain.facts import FactKind
-from veltrix.wire import encode_fact, rfc3339
+from veltrix.encoding.wire import encode_fact, rfc3339
 
 RFC3339 = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)")
 INT32 = range(-(2**31), 2**31)

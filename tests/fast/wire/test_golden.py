@@ -16,7 +16,7 @@ from veltrix.domain import event
 from veltrix.domain.commands import KINDS
 from veltrix.domain.event import ADDED_LATER
 from veltrix.domain.facts import FactKind
-from veltrix.wire import added_defaults, decode_command, decode_fact, encode_command, encode_fact
+from veltrix.encoding.wire import added_defaults, decode_command, decode_fact, encode_command, encode_fact
 
 
 @pytest.mark.parametrize("kind", KINDS)

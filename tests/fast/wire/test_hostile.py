@@ -15,7 +15,14 @@ from veltrix.domain import limits
 from veltrix.domain.commands import KINDS
 from veltrix.domain.facts import FactKind
 from veltrix.domain.outcomes import Refusal
-from veltrix.wire import WireError, decode_command, decode_fact, encode_command, encode_fact, wrong_value
+from veltrix.encoding.wire import (
+    WireError,
+    decode_command,
+    decode_fact,
+    encode_command,
+    encode_fact,
+    wrong_value,
+)
 
 DEEP = b"[" * 50_000
 INT_MAX = 2**53 - 1

@@ -22,7 +22,7 @@ from veltrix.domain.event import EventSpec, Text
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.state import PartitionState
-from veltrix.wire import (
+from veltrix.encoding.wire import (
     NUMBER_MAX,
     decode_command,
     decode_fact,

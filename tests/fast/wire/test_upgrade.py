@@ -9,7 +9,7 @@ import pytest
 
 from tests.support.paths import GOLDEN
 from veltrix.domain.outcomes import Refusal
-from veltrix.wire import COMMAND_VERSION, FACT_VERSION, WireError, decode_command, decode_fact
+from veltrix.encoding.wire import COMMAND_VERSION, FACT_VERSION, WireError, decode_command, decode_fact
 
 
 @pytest.mark.parametrize("path", sorted((GOLDEN / "commands").glob("v1/*.json")), ids=lambda path: path.stem)

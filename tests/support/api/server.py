@@ -15,7 +15,7 @@ from veltrix.adapters.memory import MemoryMembers
 from veltrix.console.service import console_of
 from veltrix.domain.identifiers import notice_id
 from veltrix.ports.access import Scope
-from veltrix.ports.notices import WEBHOOK, Notice, Planned
+from veltrix.ports.notification.notices import WEBHOOK, Notice, Planned
 
 START_TIMEOUT_S = 60.0
 

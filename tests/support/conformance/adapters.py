@@ -66,16 +66,16 @@ from veltrix.adapters.sqlite import (
 )
 from veltrix.adapters.sqlite.tables import TablesFile
 from veltrix.ports.access import Access
-from veltrix.ports.admin_actions import ActionExecutor
-from veltrix.ports.channel import MailTransport
 from veltrix.ports.coordinator import Coordinator
 from veltrix.ports.documents import Documents
 from veltrix.ports.feed import Feed, Replies
 from veltrix.ports.ledger import Ledger, LedgerRows
 from veltrix.ports.log import Log
 from veltrix.ports.members import Members
-from veltrix.ports.notices import Deliveries, Notices
-from veltrix.ports.notification_settings import NotificationSettingsStore
+from veltrix.ports.notification.admin_actions import ActionExecutor
+from veltrix.ports.notification.channel import MailTransport
+from veltrix.ports.notification.notices import Deliveries, Notices
+from veltrix.ports.notification.settings import NotificationSettingsStore
 from veltrix.ports.queries import Queries
 from veltrix.ports.settings import ClusterSettings
 from veltrix.ports.vault import Vault

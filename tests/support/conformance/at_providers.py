@@ -10,8 +10,8 @@ from tests.support.house import House
 from veltrix.adapters.payment_providers.mollie import Mollie
 from veltrix.adapters.payment_providers.stripe import Stripe
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
+from veltrix.payments.online.practice_provider import Practice
 from veltrix.ports.payment_provider import PaymentProvider, ProviderAccount, ProviderPaymentState
-from veltrix.registration.online_payment.practice import Practice
 
 
 class AtProvider:

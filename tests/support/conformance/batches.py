@@ -15,11 +15,11 @@ from veltrix.domain.identifiers import command_id
 from veltrix.domain.outcomes import Decision
 from veltrix.domain.registration import Registration
 from veltrix.domain.state import PartitionState
+from veltrix.encoding.wire import encode_command
 from veltrix.ports.ledger import Changes, Head, Term
 from veltrix.ports.log import LogIdentity, LogRecord
 from veltrix.processing.batch import decide_batch, forget_touched, read_entries
 from veltrix.processing.loading import load_state
-from veltrix.wire import encode_command
 
 LOG = LogIdentity("log-1", 4, 0)
 TERM = Term(1, 1)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from tests.support.conformance.adapters import WholeNotices
 from veltrix.domain.identifiers import notice_id
-from veltrix.ports.notices import (
+from veltrix.ports.notification.notices import (
     Claimed,
     ConcurrencyLimit,
     ConcurrencyLimits,

@@ -36,14 +36,14 @@ from tests.support.conformance.adapters import (
 from tests.support.conformance.at_providers import AtProvider
 from tests.support.conformance.on_simulation import ENGINE, Worlds, simulated_loop
 from veltrix.ports.access import Access
-from veltrix.ports.channel import MailTransport
 from veltrix.ports.coordinator import Coordinator
 from veltrix.ports.documents import Documents
 from veltrix.ports.feed import Feed, Replies
 from veltrix.ports.log import Log
 from veltrix.ports.members import Members
-from veltrix.ports.notices import Notices
-from veltrix.ports.notification_settings import NotificationSettingsStore
+from veltrix.ports.notification.channel import MailTransport
+from veltrix.ports.notification.notices import Notices
+from veltrix.ports.notification.settings import NotificationSettingsStore
 from veltrix.ports.settings import ClusterSettings
 from veltrix.ports.vault import Vault
 

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from veltrix.domain.identifiers import notice_id
-from veltrix.ports.channel import Sent
-from veltrix.ports.notices import (
+from veltrix.ports.notification.channel import Sent
+from veltrix.ports.notification.notices import (
     Claimed,
     Notice,
     Notices,

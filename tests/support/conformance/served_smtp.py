@@ -7,7 +7,7 @@ from pathlib import Path
 
 from tests.support.notification.mail_server import MailServer, serving
 from veltrix.adapters.smtp import Security, SmtpChannel
-from veltrix.ports.channel import Attempt, Mail
+from veltrix.ports.notification.channel import Attempt, Mail
 
 
 class ServedSmtp:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from veltrix.ports.notification_settings import (
+from veltrix.ports.notification.settings import (
     Endpoint,
     NoticeTemplate,
     OnUnknown,

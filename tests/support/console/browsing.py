@@ -16,12 +16,12 @@ import msgspec
 
 from tests.support.house import QUICK, a_house
 from veltrix.adapters.memory import MemoryMembers
-from veltrix.console.common.sign_in import Profile, SignIns
+from veltrix.console.common.sessions import Profile, SignIns
 from veltrix.console.service import console_of
-from veltrix.ports.admin_actions import AdminActionKind
+from veltrix.encoding.encryption import open_secret
 from veltrix.ports.members import Role
-from veltrix.registration.pages.pages import FORM
-from veltrix.sealing import open_secret
+from veltrix.ports.notification.admin_actions import AdminActionKind
+from veltrix.site.common.pages import FORM
 
 
 class Browser:

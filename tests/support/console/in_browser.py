@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager
 
 from tests.support.console.browsing import a_console
 from tests.support.serving import served
-from veltrix.console.common.sign_in import Profile
+from veltrix.console.common.sessions import Profile
 from veltrix.ports.members import Role
 
 WIDER = """[...document.querySelectorAll("*")].filter((each) => each.scrollWidth > each.clientWidth

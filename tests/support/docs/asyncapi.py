@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 from tests.support.docs import pages
-from veltrix.public import MEDIA_TYPE, PING, PUBLIC_KINDS, CloudEvent, Ping
-from veltrix.registration.app.openapi_schemas import schemas_of
-from veltrix.wire import FACT_VERSION
+from veltrix.encoding.public_facts import MEDIA_TYPE, PING, PUBLIC_KINDS, CloudEvent, Ping
+from veltrix.encoding.wire import FACT_VERSION
+from veltrix.server.openapi_schemas import schemas_of
 
 _INTRODUCTION = """\
 Veltrix posts these messages to the endpoints of organizers, signed by Standard Webhooks 1.0. docs/webhooks.md

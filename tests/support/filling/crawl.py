@@ -11,7 +11,7 @@ from urllib.parse import parse_qsl, urljoin, urlsplit
 
 import httpx
 
-from veltrix.registration.http.routing import Router
+from veltrix.web.routing import Router
 
 _UNSEEN = {"script", "style", "template"}
 _WRITTEN = {"code", "pre", "textarea"}

@@ -25,8 +25,8 @@ from veltrix.app.embedded import embedded
 from veltrix.app.engines import Kind
 from veltrix.config import Config, load
 from veltrix.ports.access import Scope
-from veltrix.registration.http.authentication import new_api_key
-from veltrix.registration.http.routing import Router
+from veltrix.web.authentication import new_api_key
+from veltrix.web.routing import Router
 
 URL = "http://localhost:8080"
 EVERYTHING = (Scope.ADMIN, Scope.WRITE, Scope.DOOR)

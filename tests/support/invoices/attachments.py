@@ -1,7 +1,7 @@
 """Invoices as attachments of mails."""
 
 from tests.support.payments.shop import eventually
-from veltrix.registration.invoices.mailed import MailedInvoices
+from veltrix.invoices.attachments import MailedInvoices
 
 
 async def found(files, *notice):

@@ -3,7 +3,7 @@
 from msgspec import UNSET
 
 from veltrix.domain.registration import Invoice, InvoiceLine
-from veltrix.registration.invoices.content import Account, InvoiceTexts, Party
+from veltrix.invoices.content import Account, InvoiceTexts, Party
 
 RATES = [(0,), (1_900,), (700, 1_900), (0, 700, 1_900), (250, 810)]
 SELLER = Party("Harbour & Sons", "Quay Street 1", "20457", "Hamburg", "DE", vat_id="DE123456788")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from veltrix.domain.identifiers import notice_id
-from veltrix.ports.notices import WEBHOOK, Notice
+from veltrix.ports.notification.notices import WEBHOOK, Notice
 
 EVENT = "evt_" + "0" * 32
 REGISTRATION = "reg_" + "1" * 32

@@ -7,7 +7,7 @@ from typer.main import get_command
 from veltrix.cli.app import app
 
 for module in (
-    *("rich.progress", "veltrix.app.process", "veltrix.cli.failures", "veltrix.cli.output"),
+    *("rich.progress", "veltrix.app.process", "veltrix.cli.common.failures", "veltrix.cli.common.output"),
     *("veltrix.ops.backup", "veltrix.ops.put_back", "veltrix.ops.restore"),
     *("veltrix.app.serving", "veltrix.app.embedded", "veltrix.ops.move"),
 ):

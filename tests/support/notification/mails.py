@@ -16,10 +16,10 @@ from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.notices import NoticeKind
 from veltrix.domain.registration import EncryptedPayload, Registration, RegistrationStatus, Seat
+from veltrix.encoding.encryption import Person
 from veltrix.notification.mail.renderer import Renderer
 from veltrix.notification.notice_data import NoticeData
-from veltrix.ports.notices import Notice
-from veltrix.sealing import Person
+from veltrix.ports.notification.notices import Notice
 
 EVENT = "evt_0000000000000000" + "0" * 16
 REGISTRATION = "reg_" + "ab" * 16

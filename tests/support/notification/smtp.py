@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from veltrix.ports.channel import Attempt, Mail, Sent
+from veltrix.ports.notification.channel import Attempt, Mail, Sent
 
 ACCEPTED = Attempt(Sent.ACCEPTED, code=250)
 

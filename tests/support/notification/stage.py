@@ -21,6 +21,8 @@ from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.registration import EncryptedPayload, Registration
 from veltrix.domain.state import PartitionState
+from veltrix.encoding.encryption import Attendee, KeyedHashes, Person, seal
+from veltrix.encoding.wire import encode_command
 from veltrix.notification.channels import Channels, all_channels
 from veltrix.notification.circuit_breaker import CircuitBreakers
 from veltrix.notification.config import NotificationConfig, OptionalStores
@@ -33,14 +35,12 @@ from veltrix.notification.notice_data import NoticeDataLoader, NoticeEvents, Rec
 from veltrix.notification.planner import NoticeMaker, Planner
 from veltrix.notification.shared_clock import SharedClock
 from veltrix.notification.webhook_sender import WebhookEndpoints
-from veltrix.ports.channel import Mail, MailTransport
 from veltrix.ports.feed import Published
 from veltrix.ports.ledger import Term
 from veltrix.ports.log import LogIdentity, LogRecord
-from veltrix.ports.notices import Notice, Notices, NoticeStatus
+from veltrix.ports.notification.channel import Mail, MailTransport
+from veltrix.ports.notification.notices import Notice, Notices, NoticeStatus
 from veltrix.processing.batch import Entry, decide_batch
-from veltrix.sealing import Attendee, KeyedHashes, Person, seal
-from veltrix.wire import encode_command
 
 NOW_MS = 1_800_000_000_000
 ORGANIZER = "org_1"

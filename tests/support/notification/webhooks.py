@@ -8,14 +8,14 @@ from typing import Any
 
 from tests.support.notification.stage import Parts, Stage, event_spec
 from veltrix.adapters.memory import MemoryNotices, MemoryNotificationSettings
+from veltrix.domain.circuit_breakers import TargetState
 from veltrix.domain.event import PoolSpec
 from veltrix.domain.facts import FactKind
-from veltrix.domain.targets import TargetState
+from veltrix.encoding.encryption import seal_secret
 from veltrix.notification.config import OptionalStores
-from veltrix.ports.channel import Attempt, Post, Sent
-from veltrix.ports.notices import Delivery, Wanted
-from veltrix.ports.notification_settings import Endpoint, Scheme, SigningSecret
-from veltrix.sealing import seal_secret
+from veltrix.ports.notification.channel import Attempt, Post, Sent
+from veltrix.ports.notification.notices import Delivery, Wanted
+from veltrix.ports.notification.settings import Endpoint, Scheme, SigningSecret
 
 KEY = b"s" * 32
 DOWN = Attempt(Sent.NOT_SENT, "connection refused")

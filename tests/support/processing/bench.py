@@ -21,6 +21,7 @@ from veltrix.adapters.memory import (
 )
 from veltrix.domain.commands import Envelope
 from veltrix.domain.facts import NumberedFact
+from veltrix.encoding.wire import encode_command
 from veltrix.observability.metrics import NullMetrics
 from veltrix.ports.errors import PortError
 from veltrix.ports.feed import Reply
@@ -30,7 +31,6 @@ from veltrix.processing.processor import Processor
 from veltrix.processing.relay import Relay
 from veltrix.processing.service import ProcessingService
 from veltrix.processing.ticker import Ticker
-from veltrix.wire import encode_command
 
 PATIENCE_S = 20.0
 """How long a test waits for a signal before it fails: never for as long as things work."""

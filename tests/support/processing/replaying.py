@@ -13,6 +13,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Actor, AdoptRules, CreateEvent, Envelope, OpenEvent
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.state import PartitionState
+from veltrix.encoding.wire import encode_command
 from veltrix.ports.ledger import Term
 from veltrix.ports.log import LogIdentity, LogRecord
 from veltrix.processing.batch import (
@@ -23,7 +24,6 @@ from veltrix.processing.batch import (
     read_entries,
 )
 from veltrix.processing.loading import load_state
-from veltrix.wire import encode_command
 
 LOG = LogIdentity("log-1", 1, 0)
 TERM = Term(1, 1)

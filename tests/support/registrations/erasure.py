@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 
 from tests.support.house import House
-from veltrix.registration.bodies.personal_data import decrypt_payloads
-from veltrix.wire import decode_command
+from veltrix.encoding.wire import decode_command
+from veltrix.schemas.personal_data import decrypt_payloads
 
 
 async def readable(house: House, event: str) -> str:

@@ -1,7 +1,7 @@
 """Mails in a registration's history."""
 
 from veltrix.domain.notices import addressees
-from veltrix.ports.notices import Notice, Planned
+from veltrix.ports.notification.notices import Notice, Planned
 
 
 async def mail(house):

@@ -29,11 +29,11 @@ from veltrix.domain.commands import Actor, Envelope
 from veltrix.domain.decider import RULES
 from veltrix.domain.event import Waitlist, WaitlistMode
 from veltrix.domain.identifiers import command_id
+from veltrix.encoding.wire import WireError, decode_command, encode_command
 from veltrix.lab.simulator import explore
 from veltrix.lab.simulator.cluster import NEW_RELEASE, Cluster
 from veltrix.lab.simulator.faults import FAULTS
 from veltrix.lab.simulator.faults.processes import RollingUpgrade
-from veltrix.wire import WireError, decode_command, encode_command
 
 SIMULATED_S: Final = 8.0
 WALK_STEPS: Final = 100

@@ -11,13 +11,13 @@ from typing import Any
 from tests.support.notification.stage import ORGANIZER, Dice, Stage, settings
 from tests.support.webhook.receiver import SECRET
 from veltrix.adapters.webhook import WebhookPoster
+from veltrix.encoding.encryption import NONCE_BYTES, seal_secret
 from veltrix.notification.config import OptionalStores
 from veltrix.notification.service import NotificationService
-from veltrix.ports.admin_actions import AdminAction, AdminActionKind
-from veltrix.ports.channel import Sent
-from veltrix.ports.notices import OPEN, WEBHOOK, AttemptRow, Delivery, NoticeStatus, Wanted
-from veltrix.ports.notification_settings import Endpoint, Scheme, SigningSecret
-from veltrix.sealing import NONCE_BYTES, seal_secret
+from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
+from veltrix.ports.notification.channel import Sent
+from veltrix.ports.notification.notices import OPEN, WEBHOOK, AttemptRow, Delivery, NoticeStatus, Wanted
+from veltrix.ports.notification.settings import Endpoint, Scheme, SigningSecret
 
 KEY = b"k" * 32
 LOOPBACK = ("127.0.0.0/8",)

@@ -7,7 +7,7 @@ from functools import partial
 
 from tests.support.webhook import receiver as acts
 from tests.support.webhook.receiver import a_receiver as receiver_in_real_time
-from veltrix.ports.notices import NoticeStatus
+from veltrix.ports.notification.notices import NoticeStatus
 
 PEOPLE = ("Ada", "Grace", "Edith")
 

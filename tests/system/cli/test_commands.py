@@ -118,7 +118,7 @@ sys.exit({module!r} in sys.modules)
 
 def test_the_deciding_process_loads_no_pages(tmp_path):
     """`veltrix serve` starts faster, because only processes that answer requests load what that needs."""
-    code = "import sys, veltrix.app.embedded; sys.exit('veltrix.registration.service' in sys.modules)"
+    code = "import sys, veltrix.app.embedded; sys.exit('veltrix.server.service' in sys.modules)"
     ended = subprocess.run(
         [sys.executable, "-c", code], env=environment(tmp_path), capture_output=True, timeout=60, check=False
     )

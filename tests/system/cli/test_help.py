@@ -24,7 +24,9 @@ def test_the_first_page_knows_every_command(here):
         [sys.executable, "-c", script], check=True, capture_output=True, text=True
     ).stdout.split()
     assert "veltrix.cli.keys" in loaded
-    assert not {"veltrix.cli.simulate", "veltrix.domain.decider", "veltrix.wire", "rich"} & set(loaded)
+    assert not {"veltrix.cli.lab.simulate", "veltrix.domain.decider", "veltrix.encoding.wire", "rich"} & set(
+        loaded
+    )
 
 
 async def test_events_are_listed(shared_platform):

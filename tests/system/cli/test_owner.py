@@ -5,7 +5,7 @@ import os
 import pytest
 
 from tests.support.cli.console import veltrix
-from veltrix.cli.owner import hand_over
+from veltrix.cli.common.file_ownership import hand_over
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files away")

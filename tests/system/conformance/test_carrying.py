@@ -21,11 +21,11 @@ from veltrix.adapters.postgres.roles import OWNER
 from veltrix.adapters.sql.notification_settings import SqlNotificationSettings
 from veltrix.adapters.sqlite import OutreachFile, SqliteLedger, SqliteNotices
 from veltrix.adapters.sqlite.dump import Dump
-from veltrix.domain.targets import Target, TargetState
-from veltrix.ports.admin_actions import AdminAction, AdminActionKind, Progress
-from veltrix.ports.channel import Sent
-from veltrix.ports.notices import NoticeStatus, Wanted
-from veltrix.ports.notification_settings import Reason, Suppression
+from veltrix.domain.circuit_breakers import Target, TargetState
+from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind, Progress
+from veltrix.ports.notification.channel import Sent
+from veltrix.ports.notification.notices import NoticeStatus, Wanted
+from veltrix.ports.notification.settings import Reason, Suppression
 from veltrix.ports.queries import Filter
 
 

@@ -23,10 +23,10 @@ from veltrix.adapters.system import SystemClock
 from veltrix.domain.commands import Actor, AdoptRules, CreateEvent, Envelope, OpenEvent
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.outcomes import Outcome, Refusal
+from veltrix.encoding.wire import encode_command
 from veltrix.observability.metrics import NullMetrics
 from veltrix.ports.ledger import Head
 from veltrix.processing.service import ProcessingService
-from veltrix.wire import encode_command
 
 PATIENCE_S = 60.0
 

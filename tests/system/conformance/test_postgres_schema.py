@@ -48,7 +48,7 @@ from veltrix.adapters.sql.access import SqlAccess
 from veltrix.adapters.sql.documents import SqlDocuments
 from veltrix.ports.access import ApiKey
 from veltrix.ports.errors import Mismatch, Rejected
-from veltrix.ports.notices import NoticeStatus, Planned
+from veltrix.ports.notification.notices import NoticeStatus, Planned
 
 MIGRATE = """
 import asyncio, sys

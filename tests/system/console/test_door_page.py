@@ -20,7 +20,7 @@ from tests.support.house import person
 from tests.support.names import EXAMPLES
 from tests.support.serving import served
 from veltrix.domain.credentials import ticket_url
-from veltrix.formats import amount
+from veltrix.formatting.formats import amount
 from veltrix.texts import texts
 
 KEPT = """new Promise((resolve) => {

@@ -9,7 +9,7 @@ from tests.support.console.browsing import a_console
 from tests.support.console.passkeys import send
 from tests.support.house import quick
 from tests.support.serving import served
-from veltrix.console.common.sign_in import Profile
+from veltrix.console.common.sessions import Profile
 from veltrix.ports.members import Role
 from veltrix.texts import texts
 

@@ -4,7 +4,7 @@ import pytest
 
 from tests.support.browser import browser
 from tests.support.e2e.running import Platform
-from veltrix.formats import LANGUAGES, amount
+from veltrix.formatting.formats import LANGUAGES, amount
 from veltrix.texts import texts
 
 EVENT = {

@@ -15,7 +15,7 @@ from tests.support.e2e.running import Platform, key_of, person, until
 from veltrix.domain.commands import Envelope
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.registration import EncryptedPayload
-from veltrix.wire import decode_command
+from veltrix.encoding.wire import decode_command
 
 NAME, EMAIL = "Zwetschgenbaum Quirin", "quirin.zwetschgenbaum@example.org"
 

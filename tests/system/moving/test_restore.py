@@ -30,15 +30,15 @@ from veltrix.app.prepare import prepare
 from veltrix.domain.commands import Actor, Command, CreateEvent, Envelope, ErasePerson, OpenEvent, Register
 from veltrix.domain.identifiers import command_id, first_offset
 from veltrix.domain.registration import EncryptedPayload
+from veltrix.encoding.wire import encode_command
 from veltrix.lab.cluster import etcd as etcd_engine
 from veltrix.lab.cluster.tools import Tools
 from veltrix.observability.metrics import NullMetrics
 from veltrix.ops.restore import adopt_log, held_notices, restore
 from veltrix.ports.errors import Mismatch
 from veltrix.ports.log import Log, Record
-from veltrix.ports.notices import Notice, Planned
+from veltrix.ports.notification.notices import Notice, Planned
 from veltrix.processing.service import ProcessingService
-from veltrix.wire import encode_command
 
 
 def _silent(title: str, done: int, total: int) -> None:

@@ -13,7 +13,7 @@ from tests.support.notification.mail_faults import in_time, mailing
 from tests.support.notification.mail_server import MailServer
 from tests.support.notification.stage import Stage, event_spec
 from veltrix.domain.event import PoolSpec
-from veltrix.ports.notices import NoticeStatus
+from veltrix.ports.notification.notices import NoticeStatus
 
 
 def arrived(server: MailServer) -> Counter[str]:

@@ -11,10 +11,10 @@ from msgspec import structs
 from tests.support.engines import unavailable
 from tests.support.invoices.business import words
 from tests.support.invoices.random_invoices import NAMES, SELLER, any_invoice
-from veltrix.registration.invoices.content import Party
-from veltrix.registration.invoices.drawing import draw_one, template
-from veltrix.registration.invoices.looks import shown_of
-from veltrix.registration.invoices.sheet import sheet_of
+from veltrix.invoices.branding import shown_of
+from veltrix.invoices.content import Party
+from veltrix.invoices.layout import sheet_of
+from veltrix.invoices.pdf import draw_one, template
 
 
 def drawn(buyer, *, fonts=True):

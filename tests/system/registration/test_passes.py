@@ -13,7 +13,7 @@ import pytest
 
 from tests.support.house import a_house, person, quick
 from tests.support.site.wallet_settings import configured, wallet_files
-from veltrix.registration.passes.google import SAVE_URL
+from veltrix.wallets.google import SAVE_URL
 
 
 @pytest.fixture(scope="module")

@@ -13,11 +13,11 @@ from msgspec import structs
 from tests.support.engines import unavailable
 from tests.support.invoices.random_invoices import NAMES, any_invoice
 from tests.support.paths import ROOT, SUPPORT
-from veltrix.formats import LANGUAGES
-from veltrix.registration.invoices.content import Party
-from veltrix.registration.invoices.drawing import draw_one, template
-from veltrix.registration.invoices.looks import shown_of
-from veltrix.registration.invoices.sheet import sheet_of
+from veltrix.formatting.formats import LANGUAGES
+from veltrix.invoices.branding import shown_of
+from veltrix.invoices.content import Party
+from veltrix.invoices.layout import sheet_of
+from veltrix.invoices.pdf import draw_one, template
 
 HERE = SUPPORT / "invoices" / "verapdf"
 ENGINES = ROOT / ".engines"

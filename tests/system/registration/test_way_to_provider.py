@@ -12,7 +12,7 @@ from tests.support.house import a_house
 from tests.support.organizers.websites import a_website
 from tests.support.serving import served
 from veltrix.adapters.payment_providers.stripe import Stripe
-from veltrix.formats import LANGUAGES, amount
+from veltrix.formatting.formats import LANGUAGES, amount
 from veltrix.texts import texts
 
 ORDER = """(async () => {

@@ -11,10 +11,10 @@ from tests.support.webhook import receiver as acts
 from tests.support.webhook.delivering import delivering
 from tests.support.webhook.scenes import Moody, a_receiver, checked, three_people
 from veltrix.domain import limits
-from veltrix.domain.targets import TargetState
-from veltrix.ports.admin_actions import AdminActionKind
-from veltrix.ports.notices import NoticeStatus, Wanted
-from veltrix.ports.notification_settings import OnUnknown
+from veltrix.domain.circuit_breakers import TargetState
+from veltrix.ports.notification.admin_actions import AdminActionKind
+from veltrix.ports.notification.notices import NoticeStatus, Wanted
+from veltrix.ports.notification.settings import OnUnknown
 
 pytestmark = pytest.mark.timeout(300)  # so that this long file begins early
 CLEAN = [

@@ -9,8 +9,8 @@ from tests.support.messaging.notices import ENDPOINT, a_notice
 from veltrix.adapters.postgres.roles import NOTIFICATION, REGISTRATION
 from veltrix.adapters.sql.notification_settings import SqlNotificationSettings
 from veltrix.ports.errors import PortError
-from veltrix.ports.notices import Planned, Wanted
-from veltrix.ports.notification_settings import Endpoint
+from veltrix.ports.notification.notices import Planned, Wanted
+from veltrix.ports.notification.settings import Endpoint
 
 
 async def test_registration_reads_notices(tmp_path, postgres_server):

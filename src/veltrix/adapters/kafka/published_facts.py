@@ -13,8 +13,8 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Topic
 from veltrix.adapters.kafka.errors import is_about_group
 from veltrix.adapters.kafka.settings import KafkaSettings, consumer
 from veltrix.adapters.kafka.topics import Admin
+from veltrix.encoding.wire import WireError, decode_fact
 from veltrix.ports.errors import Unavailable
-from veltrix.wire import WireError, decode_fact
 
 _BACK: Final = 64
 """How many messages at the end are read first: the last one may contain no fact."""

@@ -8,11 +8,19 @@ from dataclasses import replace
 
 from veltrix.adapters.memory.notice_rows import Entry, NoticeRows
 from veltrix.domain import limits
-from veltrix.domain.targets import Target, enabled
-from veltrix.ports.admin_actions import REPLAYED, AdminAction, AdminActionKind, Progress
-from veltrix.ports.channel import Sent
+from veltrix.domain.circuit_breakers import Target, enabled
 from veltrix.ports.errors import Fenced
-from veltrix.ports.notices import AttemptRow, Backlog, Bounce, Delivery, Notice, NoticeStatus, Wanted
+from veltrix.ports.notification.admin_actions import REPLAYED, AdminAction, AdminActionKind, Progress
+from veltrix.ports.notification.channel import Sent
+from veltrix.ports.notification.notices import (
+    AttemptRow,
+    Backlog,
+    Bounce,
+    Delivery,
+    Notice,
+    NoticeStatus,
+    Wanted,
+)
 
 
 class MemoryDeliveries(NoticeRows):

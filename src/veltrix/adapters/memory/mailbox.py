@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections import deque
 
-from veltrix.ports.channel import Attempt, Mail, Sent
-from veltrix.ports.notices import EMAIL
+from veltrix.ports.notification.channel import Attempt, Mail, Sent
+from veltrix.ports.notification.notices import EMAIL
 
 
 class MemoryMailbox:

@@ -7,11 +7,11 @@ from dataclasses import dataclass, field
 
 from veltrix.adapters.memory.clock import WallClock
 from veltrix.domain import limits
-from veltrix.domain.targets import Target
-from veltrix.ports.admin_actions import Progress
-from veltrix.ports.channel import Sent
+from veltrix.domain.circuit_breakers import Target
 from veltrix.ports.errors import Unavailable
-from veltrix.ports.notices import (
+from veltrix.ports.notification.admin_actions import Progress
+from veltrix.ports.notification.channel import Sent
+from veltrix.ports.notification.notices import (
     HELD,
     HELD_UNKNOWN,
     LEASE_LOST,

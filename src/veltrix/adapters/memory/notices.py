@@ -8,10 +8,10 @@ from dataclasses import replace
 from veltrix.adapters.memory.deliveries import MemoryDeliveries
 from veltrix.adapters.memory.notice_rows import WAITING, Entry
 from veltrix.domain import limits
-from veltrix.domain.targets import Target, TargetState, disabled_detail, paced, probing, room
+from veltrix.domain.circuit_breakers import Target, TargetState, disabled_detail, paced, probing, room
 from veltrix.ports.errors import Fenced
-from veltrix.ports.notice_partitions import FOLLOW_UPS
-from veltrix.ports.notices import (
+from veltrix.ports.notification.notice_partitions import FOLLOW_UPS
+from veltrix.ports.notification.notices import (
     OPEN,
     AttemptRow,
     Bounce,

@@ -6,9 +6,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from veltrix.domain import limits
-from veltrix.ports.admin_actions import AdminAction, AdminActionKind
 from veltrix.ports.errors import Rejected, Unavailable
-from veltrix.ports.notification_settings import Endpoint, NoticeTemplate, SigningSecret, Suppression
+from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
+from veltrix.ports.notification.settings import Endpoint, NoticeTemplate, SigningSecret, Suppression
 
 
 class MemoryNotificationSettings:

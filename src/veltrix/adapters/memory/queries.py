@@ -13,10 +13,10 @@ from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.outcomes import Decision, Outcome
 from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
+from veltrix.encoding.wire import encode_fact, encode_spec
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.ledger import ADDON_WAITING, EventRow, Head, seat_status
 from veltrix.ports.queries import EventView, Filter, PoolView
-from veltrix.wire import encode_fact, encode_spec
 
 _canonical = msgspec.json.Encoder(order="deterministic")
 

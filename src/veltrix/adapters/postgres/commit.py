@@ -14,8 +14,8 @@ from veltrix.adapters.postgres.rows import (
 )
 from veltrix.domain.event import Event
 from veltrix.domain.registration import Registration
+from veltrix.encoding.wire import encode_fact
 from veltrix.ports.ledger import Changes
-from veltrix.wire import encode_fact
 
 _PARAMETERS: Final = 22
 COMMIT: Final = f"SELECT ledger.commit_batch({', '.join(f'${number + 1}' for number in range(_PARAMETERS))})"

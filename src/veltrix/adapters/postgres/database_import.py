@@ -15,7 +15,7 @@ from veltrix.adapters.postgres.migrator import missing
 from veltrix.adapters.postgres.settings import PostgresSettings
 from veltrix.ports.errors import Mismatch, PortError
 from veltrix.ports.ledger import MOVING, Head
-from veltrix.ports.notices import NoticeStatus
+from veltrix.ports.notification.notices import NoticeStatus
 
 Rows = list[tuple[Any, ...]]
 

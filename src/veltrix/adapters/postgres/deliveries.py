@@ -9,10 +9,10 @@ from typing import Any, Final
 from veltrix.adapters.postgres.rows import columns
 from veltrix.adapters.postgres.server import Postgres
 from veltrix.domain import limits
-from veltrix.domain.targets import Target, TargetState
-from veltrix.ports.admin_actions import REPLAYED, AdminAction, AdminActionKind, Progress
+from veltrix.domain.circuit_breakers import Target, TargetState
 from veltrix.ports.errors import Unavailable
-from veltrix.ports.notices import (
+from veltrix.ports.notification.admin_actions import REPLAYED, AdminAction, AdminActionKind, Progress
+from veltrix.ports.notification.notices import (
     FAILED,
     AttemptRow,
     Backlog,

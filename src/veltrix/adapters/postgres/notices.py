@@ -14,8 +14,8 @@ from veltrix.adapters.postgres.deliveries import (
 from veltrix.adapters.postgres.rows import columns
 from veltrix.adapters.postgres.server import Postgres
 from veltrix.domain import limits
-from veltrix.domain.targets import disabled_detail
-from veltrix.ports.notices import (
+from veltrix.domain.circuit_breakers import disabled_detail
+from veltrix.ports.notification.notices import (
     HELD,
     HELD_UNKNOWN,
     LEASE_LOST,

@@ -24,10 +24,10 @@ from veltrix.domain.event import Event
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.outcomes import Decision
 from veltrix.domain.registration import Registration
+from veltrix.encoding.wire import decode_fact
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
 from veltrix.ports.ledger import ADDON_WAITING, Head
 from veltrix.ports.queries import EventView, Filter, PoolView
-from veltrix.wire import decode_fact
 
 _Kept = TypeVar("_Kept")
 

@@ -11,8 +11,8 @@ from msgspec import UNSET
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
 from veltrix.domain.registration import Registration
+from veltrix.encoding.wire import decode_spec, encode_spec
 from veltrix.ports.ledger import Head, Term, seat_status
-from veltrix.wire import decode_spec, encode_spec
 
 # The conditions of partial indexes. PostgreSQL uses such an index only if the query implies its condition.
 ACTIVE: Final = "status IN ('held', 'confirmed', 'waitlisted')"

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 
 from veltrix.domain import limits
 from veltrix.domain.bounces import ENHANCED, is_hard
-from veltrix.ports.channel import Attempt, Sent
+from veltrix.ports.notification.channel import Attempt, Sent
 
 OK: Final = range(200, 300)
 GO_ON: Final = 354

@@ -22,8 +22,8 @@ from veltrix.adapters.smtp.answers import CLOSING, GO_ON, Answer, detail_of, ref
 from veltrix.adapters.smtp.conversation import Conversation, Late, Lost
 from veltrix.adapters.smtp.hello import Client, full_name
 from veltrix.domain import limits
-from veltrix.ports.channel import Attempt, Mail, Sent
-from veltrix.ports.notices import EMAIL
+from veltrix.ports.notification.channel import Attempt, Mail, Sent
+from veltrix.ports.notification.notices import EMAIL
 from veltrix.ports.tls_errors import ca_remedy
 
 _MAILS_PER_CONNECTION: Final = 500

@@ -14,10 +14,10 @@ import msgspec
 
 from veltrix.adapters.sql.tables import Run, Tables, marks, row_marks
 from veltrix.domain import limits
-from veltrix.ports.admin_actions import AdminAction, AdminActionKind
 from veltrix.ports.errors import Rejected
-from veltrix.ports.notices import Wanted
-from veltrix.ports.notification_settings import (
+from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
+from veltrix.ports.notification.notices import Wanted
+from veltrix.ports.notification.settings import (
     Endpoint,
     NoticeTemplate,
     OnUnknown,

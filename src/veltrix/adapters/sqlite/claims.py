@@ -23,10 +23,10 @@ from veltrix.adapters.sqlite.notice_schema import (
 )
 from veltrix.adapters.sqlite.writer import NONE, Work, rows_statements
 from veltrix.domain import limits
-from veltrix.domain.targets import TargetState, disabled_detail, paced, room
-from veltrix.ports.channel import Sent
-from veltrix.ports.notice_partitions import FOLLOW_UPS
-from veltrix.ports.notices import (
+from veltrix.domain.circuit_breakers import TargetState, disabled_detail, paced, room
+from veltrix.ports.notification.channel import Sent
+from veltrix.ports.notification.notice_partitions import FOLLOW_UPS
+from veltrix.ports.notification.notices import (
     HELD_UNKNOWN,
     LEASE_LOST,
     Claimed,

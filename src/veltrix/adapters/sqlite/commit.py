@@ -32,9 +32,9 @@ from veltrix.adapters.sqlite.schema import (
 )
 from veltrix.adapters.sqlite.writer import NONE, Statement, rows_statements
 from veltrix.domain.event import Event
+from veltrix.encoding.wire import decode_spec, encode_fact
 from veltrix.ports.errors import Fenced, PortError, Rejected
 from veltrix.ports.ledger import Changes, guests_of, seat_status
-from veltrix.wire import decode_spec, encode_fact
 
 _FENCE: Final = """
 SELECT RAISE(ABORT, 'fenced') WHERE NOT EXISTS (

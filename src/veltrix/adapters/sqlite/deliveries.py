@@ -23,10 +23,10 @@ from veltrix.adapters.sqlite.notice_schema import (
 )
 from veltrix.adapters.sqlite.store import FileStore
 from veltrix.domain import limits
-from veltrix.domain.targets import Target, TargetState, enabled
-from veltrix.ports.admin_actions import REPLAYED, AdminAction, AdminActionKind, Progress
+from veltrix.domain.circuit_breakers import Target, TargetState, enabled
 from veltrix.ports.errors import Fenced
-from veltrix.ports.notices import (
+from veltrix.ports.notification.admin_actions import REPLAYED, AdminAction, AdminActionKind, Progress
+from veltrix.ports.notification.notices import (
     FAILED,
     AttemptRow,
     Backlog,

@@ -22,10 +22,10 @@ from veltrix.adapters.sqlite.tables import AccessFile, DocumentsFile, MembersFil
 from veltrix.adapters.sqlite.vault import KIND as VAULT
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.identifiers import KEY
+from veltrix.encoding.wire import decode_spec
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.ledger import Head, Term
-from veltrix.ports.notices import HELD
-from veltrix.wire import decode_spec
+from veltrix.ports.notification.notices import HELD
 
 Rows = list[tuple[Any, ...]]
 PAGE_ROWS: Final = 1_000

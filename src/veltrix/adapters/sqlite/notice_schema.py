@@ -8,7 +8,7 @@ from typing import Any, Final
 import msgspec
 
 from veltrix.adapters.sqlite.database import Kind
-from veltrix.ports.notices import Notice
+from veltrix.ports.notification.notices import Notice
 
 # The destination of a notice. Indexes use exactly this expression, and the conditions below.
 TARGET: Final = "CASE channel WHEN 'webhook' THEN recipient ELSE channel END"

@@ -25,7 +25,7 @@ from veltrix.adapters.sqlite.notice_schema import (
 )
 from veltrix.adapters.sqlite.writer import NONE, rows_statements
 from veltrix.ports.errors import Fenced
-from veltrix.ports.notices import (
+from veltrix.ports.notification.notices import (
     HELD,
     Claimed,
     ConcurrencyLimit,

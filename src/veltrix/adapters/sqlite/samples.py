@@ -13,9 +13,9 @@ from typing import Final, TypeVar
 from veltrix.adapters.sqlite.database import Database
 from veltrix.adapters.sqlite.faults import reason
 from veltrix.adapters.sqlite.schema import KIND, key_of
+from veltrix.encoding.wire import decode_spec
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.samples import Balance, PoolNumbers, Run
-from veltrix.wire import decode_spec
 
 T = TypeVar("T")
 

@@ -15,7 +15,7 @@ from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
 from veltrix.domain.registration import Registration
-from veltrix.wire import decode_fact, decode_spec, encode_spec
+from veltrix.encoding.wire import decode_fact, decode_spec, encode_spec
 
 SHIFT: Final = 48
 NUMBERS: Final = (1 << SHIFT) - 1

@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from typing import Final
 
-from veltrix.ports.channel import Sent
+from veltrix.ports.notification.channel import Sent
 
 _GONE: Final = 410
 _SECONDS: Final = re.compile(r"[0-9]{1,9}", re.ASCII)

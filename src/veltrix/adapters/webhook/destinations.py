@@ -12,7 +12,7 @@ from yarl import URL
 from veltrix.adapters.webhook.addresses import Allowed, literal
 from veltrix.adapters.webhook.guard import Names
 from veltrix.domain import limits
-from veltrix.ports.channel import Finding, Unfit
+from veltrix.ports.notification.channel import Finding, Unfit
 
 _LOCAL: Final = re.compile(r"(?:.*\.)?(?:localhost|local|internal|localdomain)\.?", re.IGNORECASE)
 _UNWRITABLE: Final = re.compile(r"[\x00-\x20\x7f\\]")

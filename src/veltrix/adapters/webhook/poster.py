@@ -14,7 +14,7 @@ from veltrix.adapters.webhook.client import NotSent, Unanswered, WebhookClient
 from veltrix.adapters.webhook.guard import Names
 from veltrix.adapters.webhook.signing import BadSecret, signatures
 from veltrix.domain import limits
-from veltrix.ports.channel import Attempt, Post, Sent
+from veltrix.ports.notification.channel import Attempt, Post, Sent
 
 _MEDIA_TYPE: Final = "application/cloudevents+json"
 _USER_AGENT: Final = "Veltrix-Webhooks/1"

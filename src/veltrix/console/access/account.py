@@ -9,10 +9,10 @@ from veltrix.console.access.identities import Identities
 from veltrix.console.access.passkeys import Passkeys
 from veltrix.console.common.pages import ANY_ROLE, ConsolePages, Visitor, console_page, signed_in
 from veltrix.domain import limits
+from veltrix.formatting.sanitizing import line
 from veltrix.ports.members import Session
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.http.requests import Answer
-from veltrix.text import line
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Answer
 
 _BROWSERS: Final = (  # many name others too, to get their pages
     ("Edg", "Edge"), ("OPR/", "Opera"), ("SamsungBrowser/", "Samsung Internet"), ("Firefox/", "Firefox"),

@@ -11,11 +11,11 @@ from typing import Final
 
 import msgspec
 
-from veltrix.console.common.sign_in import SignIns
+from veltrix.commands.core import Core
+from veltrix.console.common.sessions import SignIns
 from veltrix.ports.identity import Identity
 from veltrix.ports.members import Member
-from veltrix.registration.commands.core import Core
-from veltrix.registration.records.records import Record, Records
+from veltrix.records.store import Record, Records
 
 _EVERYBODY: Final = "-"  # no organizer has this name
 _LINKED_MAX: Final = 50

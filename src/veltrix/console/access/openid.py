@@ -20,16 +20,16 @@ from veltrix.console.common.pages import (
     signed_in,
 )
 from veltrix.domain import limits
+from veltrix.encoding.encryption import NONCE_BYTES, PayloadBroken, open_secret, seal_secret
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import Rejected
 from veltrix.ports.identity import Identity, IdentityProvider, Request
 from veltrix.ports.members import Member
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.http.requests import Answer, Call
-from veltrix.registration.http.url_repair import parameters
-from veltrix.registration.http.who import Who
-from veltrix.registration.pages.pages import SECURITY
-from veltrix.sealing import NONCE_BYTES, PayloadBroken, open_secret, seal_secret
+from veltrix.site.common.pages import SECURITY
+from veltrix.web.authorization import Who
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Answer, Call
+from veltrix.web.url_repair import parameters
 
 _log = get_logger("registration")
 _COOKIE: Final = "veltrix_openid"

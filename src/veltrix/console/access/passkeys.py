@@ -14,13 +14,13 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from veltrix.console.common.sign_in import SignIns
+from veltrix.commands.core import Core
+from veltrix.console.common.sessions import SignIns
 from veltrix.domain import limits
 from veltrix.observability.logging import get_logger
 from veltrix.ports.members import Member
-from veltrix.registration.commands.core import Core
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.records.records import Record, Records
+from veltrix.records.store import Record, Records
+from veltrix.web.problems import Problem
 
 _log = get_logger("registration")
 _SIGN_IN: Final = ""

@@ -12,22 +12,22 @@ from typing import Final
 import msgspec
 from jinja2 import Environment
 
-from veltrix.addresses import mailable_email
-from veltrix.console.access.attempts import Attempts
-from veltrix.console.common.sign_in import SignIns
+from veltrix.commands.core import Core
+from veltrix.console.access.attempt_limits import Attempts
+from veltrix.console.common.sessions import SignIns
 from veltrix.domain import limits
+from veltrix.encoding.encryption import NONCE_BYTES, seal_secret
+from veltrix.formatting.email_addresses import mailable_email
 from veltrix.observability.logging import get_logger
-from veltrix.ports.admin_actions import AdminAction, AdminActionKind
 from veltrix.ports.errors import PortError
 from veltrix.ports.members import Member
-from veltrix.ports.notices import INVITATION, LETTER, SIGN_IN, URGENT
-from veltrix.ports.previews import Letter
-from veltrix.registration.commands.core import Core
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.http.rate_limits import household
-from veltrix.registration.http.requests import Call
-from veltrix.sealing import NONCE_BYTES, seal_secret
+from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
+from veltrix.ports.notification.notices import INVITATION, LETTER, SIGN_IN, URGENT
+from veltrix.ports.notification.previews import Letter
 from veltrix.texts import texts
+from veltrix.web.problems import Problem
+from veltrix.web.rate_limits import household
+from veltrix.web.requests import Call
 
 _log = get_logger("registration")
 _MAILS_AT_ONCE: Final = 100

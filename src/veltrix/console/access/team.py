@@ -9,8 +9,8 @@ from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_
 from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.ports.access import Scope
 from veltrix.ports.members import Role
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.http.requests import Answer
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Answer
 
 _CHOSEN: Final = "event."
 """Begins the names of the checkboxes for single events."""

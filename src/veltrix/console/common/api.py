@@ -8,13 +8,13 @@ from urllib.parse import urlencode
 
 import msgspec
 
-from veltrix.numbers import Unread
+from veltrix.formatting.number_parsing import Unread
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.members import Member, Role
-from veltrix.registration.http.authentication import call_as, has_scope
-from veltrix.registration.http.problems import FaultAt, Problem, invalid_body
-from veltrix.registration.http.requests import Answer, Call, Sendable
-from veltrix.registration.http.routing import Router
+from veltrix.web.authentication import call_as, has_scope
+from veltrix.web.problems import FaultAt, Problem, invalid_body
+from veltrix.web.requests import Answer, Call, Sendable
+from veltrix.web.routing import Router
 
 SCOPES: Final[Mapping[Role, frozenset[Scope]]] = {
     Role.OWNER: frozenset({Scope.WRITE, Scope.DOOR, Scope.ADMIN}),

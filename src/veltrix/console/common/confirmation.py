@@ -11,7 +11,7 @@ from datetime import datetime
 from typing import Any, Final
 
 from veltrix.console.common.pages import Fields, Visitor
-from veltrix.registration.http.requests import Answer
+from veltrix.web.requests import Answer
 
 _TOLD_CHANGES: Final = ("starts_at", "ends_at", "time_zone", "venue")
 _OWN: Final = ("csrf", "lang", "sure")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from starlette.requests import cookie_parser
 
-from veltrix.registration.http.requests import Call
+from veltrix.web.requests import Call
 
 
 def cookies_of(call: Call) -> dict[str, str]:

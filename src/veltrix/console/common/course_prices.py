@@ -9,7 +9,7 @@ from typing import Any
 from veltrix.console.common.events import best
 from veltrix.console.common.pages import Visitor
 from veltrix.domain import limits
-from veltrix.formats import amount
+from veltrix.formatting.formats import amount
 
 
 async def course_prices(visitor: Visitor, event: dict[str, Any]) -> list[str]:

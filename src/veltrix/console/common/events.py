@@ -8,9 +8,9 @@ from typing import Any
 
 from veltrix.console.common.pages import Visitor
 from veltrix.domain.event import Text
-from veltrix.formats import amount
-from veltrix.registration.http.problems import Problem
+from veltrix.formatting.formats import amount
 from veltrix.texts import LANGUAGES
+from veltrix.web.problems import Problem
 
 
 async def event_of(visitor: Visitor) -> dict[str, Any]:

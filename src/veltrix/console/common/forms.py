@@ -8,8 +8,8 @@ from typing import Any, Final
 from veltrix.console.common.pages import Fields, Visitor
 from veltrix.domain import limits
 from veltrix.domain.currencies import MINOR_DIGITS
-from veltrix.names import spelled_out
-from veltrix.numbers import Unread, read_amount, read_whole
+from veltrix.formatting.name_matching import spelled_out
+from veltrix.formatting.number_parsing import Unread, read_amount, read_whole
 
 CURRENCIES: Final = sorted(MINOR_DIGITS)
 

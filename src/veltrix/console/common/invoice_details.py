@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from veltrix.console.common.pages import Visitor
-from veltrix.registration.http.problems import Problem
+from veltrix.web.problems import Problem
 
 
 async def invoice_details(visitor: Visitor) -> dict[str, Any]:

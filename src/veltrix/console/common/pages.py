@@ -12,14 +12,15 @@ from urllib.parse import parse_qsl, quote, unquote
 
 from jinja2 import Environment
 
+from veltrix.commands.core import Core
 from veltrix.console.common.api import MemberApi
 from veltrix.console.common.cookies import cookies_of
 from veltrix.console.common.failed_refunds import why_failed
-from veltrix.console.common.sale import sale_of
-from veltrix.console.common.sign_in import COOKIE, SESSION_S, SignIns, Visit
+from veltrix.console.common.sale_status import sale_of
+from veltrix.console.common.sessions import COOKIE, SESSION_S, SignIns, Visit
 from veltrix.domain import limits
 from veltrix.domain.event import Text
-from veltrix.formats import (
+from veltrix.formatting.formats import (
     amount,
     calendar_day,
     day_and_time,
@@ -34,17 +35,16 @@ from veltrix.formats import (
 )
 from veltrix.ports.access import Scope
 from veltrix.ports.members import Member
-from veltrix.registration.commands.core import Core
-from veltrix.registration.http.headers import languages
-from veltrix.registration.http.operations import Operation, html_page
-from veltrix.registration.http.problems import Problem, ProblemBody, Sum, explain, invalid_body
-from veltrix.registration.http.requests import Answer, Call, Sendable, require_type
-from veltrix.registration.http.routing import Router
-from veltrix.registration.http.url_repair import parameters
-from veltrix.registration.http.who import Who
-from veltrix.registration.pages.page_files import PageFiles
-from veltrix.registration.pages.pages import FORM, SECURITY
+from veltrix.site.common.pages import FORM, SECURITY
 from veltrix.texts import language_names, texts
+from veltrix.web.authorization import Who
+from veltrix.web.headers import languages
+from veltrix.web.operations import Operation, html_page
+from veltrix.web.page_files import PageFiles
+from veltrix.web.problems import Problem, ProblemBody, Sum, explain, invalid_body
+from veltrix.web.requests import Answer, Call, Sendable, require_type
+from veltrix.web.routing import Router
+from veltrix.web.url_repair import parameters
 
 HTML: Final = b"text/html; charset=utf-8"
 _CSS: Final = b"text/css; charset=utf-8"

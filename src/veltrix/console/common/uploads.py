@@ -7,8 +7,8 @@ from email.policy import HTTP
 from typing import Final, NamedTuple
 
 from veltrix.console.common.pages import Visitor
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.http.requests import Answer, media_type
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Answer, media_type
 
 _BODY_TIMEOUT_S: Final = 600.0
 

@@ -7,15 +7,15 @@ import hmac
 from dataclasses import dataclass
 from typing import Final
 
+from veltrix.commands.event_cache import CachedEvent
 from veltrix.console.common.api import MemberApi
 from veltrix.console.common.cookies import cookies_of
 from veltrix.console.common.pages import ConsolePages
+from veltrix.door.access import DoorAccess, DoorDevice
 from veltrix.ports.members import Member, Role
-from veltrix.registration.commands.event_cache import CachedEvent
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.http.requests import Call
-from veltrix.registration.organizer.door_access import DoorAccess, DoorDevice
-from veltrix.registration.records.records import Record
+from veltrix.records.store import Record
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Call
 
 CLOSED: Final = (b"x-door", b"closed")
 """Tells the page that this device is no door any more, so that it deletes its list."""

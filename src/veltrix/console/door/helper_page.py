@@ -16,16 +16,16 @@ from veltrix.domain.credentials import read_short_event, short_event
 from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.domain.event import EventStatus
 from veltrix.domain.identifiers import REGISTRATION, is_id
-from veltrix.formats import language_of, span
-from veltrix.qr_codes import qr_code
-from veltrix.registration.bodies.responses import time_of
-from veltrix.registration.http.operations import Operation, html_page
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.http.requests import Answer, Call, json_answer, require_type
-from veltrix.registration.http.url_repair import parameters
-from veltrix.registration.http.who import Who
-from veltrix.registration.pages.pages import FORM, SECURITY
+from veltrix.formatting.formats import language_of, span
+from veltrix.formatting.qr_codes import qr_code
+from veltrix.schemas.registration_responses import time_of
+from veltrix.site.common.pages import FORM, SECURITY
 from veltrix.texts import texts
+from veltrix.web.authorization import Who
+from veltrix.web.operations import Operation, html_page
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Answer, Call, json_answer, require_type
+from veltrix.web.url_repair import parameters
 
 _FIELDS_MAX: Final = 10
 _FOUND_MAX: Final = 50

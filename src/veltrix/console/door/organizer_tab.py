@@ -11,10 +11,10 @@ from veltrix.console.door.devices import Devices
 from veltrix.console.door.helper_page import HelperPages
 from veltrix.console.door.scans import RESULTS, ticket_of
 from veltrix.console.setup.event_patches import instant_of
+from veltrix.formatting.qr_codes import qr_code
 from veltrix.ports.access import Scope
-from veltrix.qr_codes import qr_code
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.http.requests import Answer
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Answer
 
 _HERE_MS: Final = 18 * 3_600_000
 

@@ -8,15 +8,15 @@ from typing import Annotated, Any, Final
 import msgspec
 from msgspec import Meta
 
+from veltrix.commands.core import Core
 from veltrix.console.door.devices import Devices, Helper
 from veltrix.domain import limits
 from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.domain.outcomes import Refusal
-from veltrix.formats import day_and_time
-from veltrix.registration.bodies.registrations import instant
-from veltrix.registration.commands.core import Core
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.organizer.door_access import OfflineConflict
+from veltrix.door.access import OfflineConflict
+from veltrix.formatting.formats import day_and_time
+from veltrix.schemas.registration_requests import instant
+from veltrix.web.problems import Problem
 
 AGAIN: Final = "again"
 """The result of a scan that was not decided: the phone sends it again."""

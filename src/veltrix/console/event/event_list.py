@@ -8,13 +8,13 @@ from typing import Any, Final, NamedTuple
 from zoneinfo import ZoneInfo
 
 from veltrix.console.common.pages import ANY_ROLE, ConsolePages, Visitor, console_page, signed_in
-from veltrix.console.common.sale import Event, Room, room_of
+from veltrix.console.common.sale_status import Event, Room, room_of
 from veltrix.domain import limits
-from veltrix.names import folded
+from veltrix.formatting.name_matching import folded
 from veltrix.ports.access import Scope
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.http.requests import Answer
-from veltrix.registration.http.url_repair import parameters
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Answer
+from veltrix.web.url_repair import parameters
 
 _FILTERS: Final = ("coming", "drafts", "past", "archived")
 _EARLIER_DAYS: Final = 100

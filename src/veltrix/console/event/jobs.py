@@ -8,14 +8,14 @@ from urllib.parse import quote, urlencode
 from veltrix.console.common.events import event_of, titles_of
 from veltrix.console.common.forms import new_key
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
-from veltrix.numbers import read_whole
+from veltrix.formatting.number_parsing import read_whole
+from veltrix.organizers.bulk.actions import ENDINGS, Action
+from veltrix.organizers.bulk.job_reports import EXPLAINED
 from veltrix.ports.access import Scope
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.http.requests import Answer, Sendable
-from veltrix.registration.http.url_repair import parameters
-from veltrix.registration.organizer.bulk_actions import ENDINGS, Action
-from veltrix.registration.organizer.job_reports import EXPLAINED
-from veltrix.registration.registrations.selections import SELECTION
+from veltrix.registrations.selections import SELECTION
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Answer, Sendable
+from veltrix.web.url_repair import parameters
 
 _ROWS_SHOWN: Final = 100
 _GOOD: Final = frozenset({"done", "accepted", "meant"})

@@ -10,16 +10,16 @@ from zoneinfo import ZoneInfo
 from veltrix.console.common.events import best, event_of, languages_of, titles_of
 from veltrix.console.common.forms import new_key
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
-from veltrix.console.event.news import asks_for_news, earlier_in, fields_of_earlier, reach
-from veltrix.console.people.people import answer_filters
+from veltrix.console.event.past_attendees import asks_for_news, earlier_in, fields_of_earlier, reach
+from veltrix.console.people.people_list import answer_filters
 from veltrix.domain.registration import ACTIVE
-from veltrix.numbers import read_whole
+from veltrix.formatting.number_parsing import read_whole
 from veltrix.ports.access import Scope
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.http.requests import Answer
-from veltrix.registration.http.url_repair import parameters
-from veltrix.registration.registrations.selections import SELECTION
+from veltrix.registrations.selections import SELECTION
 from veltrix.texts import LANGUAGES, texts
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Answer
+from veltrix.web.url_repair import parameters
 
 _DAY_H: Final = 24
 _TITLE: Final = re.compile(r"\{\{\s*title\s*\}\}")

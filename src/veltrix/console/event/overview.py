@@ -13,19 +13,19 @@ from veltrix.console.common.cookies import cookies_of
 from veltrix.console.common.events import best, event_of, is_paid, payment_account, titles_of
 from veltrix.console.common.forms import new_key
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
-from veltrix.console.common.refused_prices import said
-from veltrix.console.common.sale import Event, room_of, sale_of
-from veltrix.console.event.chart import HOUR_MS, Chart, Curve, chart_of, choices_for, curve_of
+from veltrix.console.common.provider_limits import said
+from veltrix.console.common.sale_status import Event, room_of, sale_of
 from veltrix.console.event.event_list import all_events, earlier_dates
 from veltrix.console.event.reports import short_answers
+from veltrix.console.event.sales_chart import HOUR_MS, Chart, Curve, chart_of, choices_for, curve_of
 from veltrix.domain import limits
 from veltrix.domain.event import EventSpec
-from veltrix.formats import amount
-from veltrix.names import folded
+from veltrix.formatting.formats import amount
+from veltrix.formatting.name_matching import folded
 from veltrix.ports.access import Scope
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.http.requests import Answer
-from veltrix.registration.http.url_repair import parameters
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Answer
+from veltrix.web.url_repair import parameters
 
 _ACTIONS: Final = ("open", "close", "cancel", "delete")
 _CANCEL_DATE: Final = "cancel_date"

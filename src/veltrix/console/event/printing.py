@@ -10,11 +10,11 @@ import msgspec
 from veltrix.console.common.events import best, event_of, titles_of
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.ports.access import Scope
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.http.requests import Answer, Sendable
-from veltrix.registration.http.url_repair import parameters
-from veltrix.registration.printing.labels import SHEETS
-from veltrix.registration.registrations.selections import SELECTION
+from veltrix.printing.labels import SHEETS
+from veltrix.registrations.selections import SELECTION
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Answer, Sendable
+from veltrix.web.url_repair import parameters
 
 _SINGLE: Final = ("90x55", "86x54", "74x105", "105x148")
 _OWN: Final = "own"

@@ -7,11 +7,11 @@ from typing import Any, Final
 
 from veltrix.console.common.events import event_of, titles_of
 from veltrix.console.common.pages import ConsolePages, Visitor, console_page, signed_in
-from veltrix.formats import calendar_day
+from veltrix.formatting.formats import calendar_day
 from veltrix.ports.access import Scope
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.http.requests import Answer, Sendable
-from veltrix.registration.http.url_repair import parameters
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Answer, Sendable
+from veltrix.web.url_repair import parameters
 
 _CHOSEN: Final = ("choice", "multiple", "boolean")
 _LISTED: Final = (*_CHOSEN, "text", "long_text", "number")

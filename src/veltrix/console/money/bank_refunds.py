@@ -8,12 +8,12 @@ from urllib.parse import quote
 from veltrix.console.common.confirmation import ask, confirmed
 from veltrix.console.common.events import event_of
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
-from veltrix.formats import amount
+from veltrix.formatting.formats import amount
 from veltrix.ports.access import Scope
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.http.requests import Answer, Sendable
-from veltrix.registration.http.url_repair import parameters
 from veltrix.texts import LANGUAGES, texts
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Answer, Sendable
+from veltrix.web.url_repair import parameters
 
 _LISTED: Final = 100
 _QUESTIONS: Final = {"sent": "refunds_sent", "discard": "discard_refunds", "ask": "ask_accounts"}

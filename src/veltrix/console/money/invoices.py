@@ -13,11 +13,11 @@ from veltrix.console.common.invoice_details import document_words
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.domain import limits
 from veltrix.domain.countries import WITHOUT_POSTCODES
-from veltrix.formats import calendar_day
+from veltrix.formatting.formats import calendar_day
 from veltrix.ports.access import Scope
-from veltrix.registration.bodies.countries import country_names
-from veltrix.registration.http.problems import FaultAt, Problem, invalid_body
-from veltrix.registration.http.requests import Answer, Sendable
+from veltrix.schemas.countries import country_names
+from veltrix.web.problems import FaultAt, Problem, invalid_body
+from veltrix.web.requests import Answer, Sendable
 
 _DETAILS: Final = "/v1/invoice-details"
 _SWITCHES: Final = ("receipts", "deductible")

@@ -9,10 +9,10 @@ from typing import Any, Final
 from veltrix.console.common.confirmation import ask, confirmed
 from veltrix.console.common.events import best, is_paid
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
-from veltrix.console.common.refused_prices import said
+from veltrix.console.common.provider_limits import said
 from veltrix.ports.access import Scope
-from veltrix.registration.http.problems import Problem, invalid_body
-from veltrix.registration.http.requests import Answer
+from veltrix.web.problems import Problem, invalid_body
+from veltrix.web.requests import Answer
 
 _ACCOUNT: Final = "/v1/payment-account"
 _TEST_KEY: Final = re.compile(r"(?:[sr]k_)?test_")

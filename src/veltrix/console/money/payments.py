@@ -8,14 +8,14 @@ from urllib.parse import quote, urlencode
 
 from veltrix.console.common.confirmation import ask, confirmed
 from veltrix.console.common.events import event_of, names_of, practises
-from veltrix.console.common.givers import owed_to_giver
+from veltrix.console.common.original_payers import owed_to_giver
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
-from veltrix.formats import amount
-from veltrix.numbers import read_amount
+from veltrix.formatting.formats import amount
+from veltrix.formatting.number_parsing import read_amount
 from veltrix.ports.access import Scope
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.http.requests import Answer
-from veltrix.registration.http.url_repair import parameters
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Answer
+from veltrix.web.url_repair import parameters
 
 _FOUND_SHOWN = 10
 _LISTED = 50

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import Any, Final
 
+from veltrix.console.common.edit_conflicts import Contradiction, faults_in, together
 from veltrix.console.common.events import event_of
-from veltrix.console.common.merging import Contradiction, faults_in, together
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.common.uploads import read_upload, upload_image
 from veltrix.domain.colours import is_colour
-from veltrix.merging import marks_of
 from veltrix.ports.access import Scope
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.http.requests import Answer
+from veltrix.web.form_merging import marks_of
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Answer
 
 _USUAL_COLOUR: Final = "#3b3fb6"
 """Of pages without branding. A field for a colour always has one."""

@@ -6,9 +6,9 @@ from urllib.parse import quote
 
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.ports.access import Scope
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.http.requests import Answer
-from veltrix.registration.http.url_repair import parameters
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Answer
+from veltrix.web.url_repair import parameters
 
 
 class SuppressionPages:

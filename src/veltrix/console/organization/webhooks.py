@@ -6,10 +6,10 @@ from typing import Any, Final
 
 from veltrix.console.common.forms import new_key
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
+from veltrix.messaging.webhook_endpoints import KNOWN_KINDS
 from veltrix.ports.access import Scope
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.http.requests import Answer
-from veltrix.registration.organizer.webhook_endpoints import KNOWN_KINDS
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Answer
 
 _ENDPOINTS: Final = "/v1/endpoints"
 _ACTIONS: Final = ("ping", "enable")

@@ -7,8 +7,8 @@ from typing import Any, Final
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.event.event_list import all_events, all_series
 from veltrix.ports.access import Scope
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.http.requests import Answer
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Answer
 
 _PUBLIC: Final = ("open", "closed")
 _WEBSITE: Final = "/v1/website"

@@ -5,11 +5,11 @@ from __future__ import annotations
 from veltrix.console.common.events import event_of
 from veltrix.console.common.forms import new_key
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
-from veltrix.console.people.details import answers_in, new_parts
+from veltrix.console.people.edit_form import answers_in, new_parts
 from veltrix.ports.access import Scope
-from veltrix.registration.bodies.countries import country_names
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.http.requests import Answer
+from veltrix.schemas.countries import country_names
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Answer
 
 _ADDON = "addon."
 

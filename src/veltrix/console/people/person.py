@@ -7,24 +7,31 @@ from typing import Any, Final
 from urllib.parse import quote
 
 from veltrix.console.common.confirmation import ask, confirmed, person_question, told_of
+from veltrix.console.common.edit_conflicts import Contradiction, faults_in, together
 from veltrix.console.common.events import event_of, titles_of
 from veltrix.console.common.forms import new_key
 from veltrix.console.common.invoice_details import document_words
-from veltrix.console.common.merging import Contradiction, faults_in, together
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
-from veltrix.console.people.details import Part, changes, complete, parts_of, present
-from veltrix.console.people.people import standing
-from veltrix.console.people.person_asks import asks_of
-from veltrix.console.people.person_view import answers_of, by_ticket, card_change, card_days, kept_of, owed_to
-from veltrix.formats import amount
-from veltrix.merging import SEEN, VERSION, marks_of
-from veltrix.numbers import read_amount
+from veltrix.console.people.answers_view import (
+    answers_of,
+    by_ticket,
+    card_change,
+    card_days,
+    kept_of,
+    owed_to,
+)
+from veltrix.console.people.edit_form import Part, changes, complete, parts_of, present
+from veltrix.console.people.people_list import standing
+from veltrix.console.people.warnings import asks_of
+from veltrix.formatting.formats import amount
+from veltrix.formatting.number_parsing import read_amount
 from veltrix.ports.access import Scope
-from veltrix.registration.bodies.countries import country_names
-from veltrix.registration.bodies.responses import time_of
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.http.requests import Answer
+from veltrix.schemas.countries import country_names
+from veltrix.schemas.registration_responses import time_of
 from veltrix.texts import LANGUAGES, texts
+from veltrix.web.form_merging import SEEN, VERSION, marks_of
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Answer
 
 _SIMPLE: Final = ("confirm", "release", "tickets")
 _SETTLED: Final[dict[str, tuple[str, dict[str, Any]]]] = {

@@ -7,10 +7,10 @@ from urllib.parse import quote
 
 from veltrix.console.common.events import event_of, titles_of
 from veltrix.console.common.pages import ConsolePages, Visitor, console_page, signed_in
-from veltrix.console.people.person_view import answers_of
+from veltrix.console.people.answers_view import answers_of
 from veltrix.ports.access import Scope
-from veltrix.registration.http.requests import Sendable
-from veltrix.registration.http.url_repair import parameters
+from veltrix.web.requests import Sendable
+from veltrix.web.url_repair import parameters
 
 
 class PersonalDataPages:

@@ -12,10 +12,10 @@ from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_
 from veltrix.console.setup.new_event import create, missing, times_of
 from veltrix.console.setup.question_rows import plain, worded
 from veltrix.domain import limits
+from veltrix.events.copies import body_of, moved, mover, planned_messages
 from veltrix.ports.access import Scope
-from veltrix.registration.events.copies import body_of, moved, mover, planned_messages
-from veltrix.registration.http.problems import Problem, invalid_body
-from veltrix.registration.http.requests import Answer
+from veltrix.web.problems import Problem, invalid_body
+from veltrix.web.requests import Answer
 
 _YEAR: Final = timedelta(weeks=52)
 

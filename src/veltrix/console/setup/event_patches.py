@@ -17,7 +17,7 @@ from veltrix.console.setup import question_rows
 from veltrix.console.setup.new_event import WAYS_TO_PAY, times_of
 from veltrix.console.setup.question_rows import plain, worded
 from veltrix.domain import limits
-from veltrix.numbers import read_whole
+from veltrix.formatting.number_parsing import read_whole
 from veltrix.texts import LANGUAGES
 
 _EVENT = dict[str, Any]

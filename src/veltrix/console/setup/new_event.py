@@ -13,15 +13,15 @@ import msgspec
 
 from veltrix.console.common.forms import CURRENCIES, new_key, price_of, short_name
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
-from veltrix.console.setup.event_kinds import KINDS, USUAL, beginning, early_end
+from veltrix.console.setup.event_presets import KINDS, USUAL, beginning, early_end
 from veltrix.domain import limits
-from veltrix.numbers import read_whole
+from veltrix.formatting.number_parsing import read_whole
 from veltrix.ports.access import Scope
-from veltrix.registration.http.problems import Problem, invalid_body
-from veltrix.registration.http.public_path import PublicPath
-from veltrix.registration.http.requests import Answer
-from veltrix.registration.http.url_repair import parameters
 from veltrix.texts import LANGUAGES
+from veltrix.web.problems import Problem, invalid_body
+from veltrix.web.public_path import PublicPath
+from veltrix.web.requests import Answer
+from veltrix.web.url_repair import parameters
 
 _TAKEN_MAX: Final = 20
 _DRAFT: Final = r"[0-9a-f]{16,64}"

@@ -12,18 +12,18 @@ from veltrix.console.common.events import event_of, is_paid, payment_account, ti
 from veltrix.console.common.forms import hours_of, new_key, refund_steps, returning_until, steps_of
 from veltrix.console.common.invoice_details import invoice_details, receipts_hint
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
-from veltrix.console.common.refused_prices import refused_price_of
-from veltrix.console.common.sale import sale_of
+from veltrix.console.common.provider_limits import refused_price_of
+from veltrix.console.common.sale_status import sale_of
 from veltrix.console.organization.branding import branding_text
-from veltrix.console.setup.later_dates import change_dates
-from veltrix.formats import percent
-from veltrix.numbers import read_percent
+from veltrix.console.setup.series_updates import change_dates
+from veltrix.events.copies import body_of
+from veltrix.formatting.formats import percent
+from veltrix.formatting.number_parsing import read_percent
 from veltrix.ports.access import Scope
-from veltrix.registration.events.copies import body_of
-from veltrix.registration.http.problems import Problem, invalid_body
-from veltrix.registration.http.public_path import PublicPath
-from veltrix.registration.http.requests import Answer
-from veltrix.registration.http.url_repair import parameters
+from veltrix.web.problems import Problem, invalid_body
+from veltrix.web.public_path import PublicPath
+from veltrix.web.requests import Answer
+from veltrix.web.url_repair import parameters
 
 SELLER: Final = ("name", "address", "imprint", "privacy", "terms")
 """What buyers must know about the organizer, by the names of the branding."""

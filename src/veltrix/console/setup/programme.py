@@ -11,8 +11,8 @@ from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_
 from veltrix.console.setup.question_rows import plain, worded
 from veltrix.domain import limits
 from veltrix.ports.access import Scope
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.http.requests import Answer
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Answer
 
 _EMPTY_ROWS: Final = 6
 _NAMES: Final = ("time", "title", "details")

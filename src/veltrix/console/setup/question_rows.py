@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from veltrix.console.common.forms import short_name, unique
 from veltrix.console.common.pages import Fields
-from veltrix.console.setup.event_kinds import kept_translations
+from veltrix.console.setup.event_presets import kept_translations
 from veltrix.domain import limits
 
 _ROW: Final = re.compile(r"q(\d{1,3})\.label", re.ASCII)

@@ -11,17 +11,17 @@ from veltrix.console.common.course_prices import events_of_course, prices_for
 from veltrix.console.common.events import event_of, is_paid, practises
 from veltrix.console.common.forms import new_key, price_of
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
-from veltrix.console.setup.series_calendar import Planned, fields_of, planned, rule_of
+from veltrix.console.setup.recurrence_form import Planned, fields_of, planned, rule_of
 from veltrix.domain import limits
-from veltrix.formats import month_name
-from veltrix.numbers import read_whole
+from veltrix.formatting.formats import month_name
+from veltrix.formatting.number_parsing import read_whole
 from veltrix.ports.access import Scope
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.http.requests import Answer, Sendable
-from veltrix.registration.http.url_repair import parameters
-from veltrix.registration.pages.series_page import month_of, weeks_of
-from veltrix.registration.series.rules import LOCAL, Calendar, later
-from veltrix.registration.series.words import as_moved, calendar_text
+from veltrix.series.recurrence import LOCAL, Calendar, later
+from veltrix.series.recurrence_text import as_moved, calendar_text
+from veltrix.site.event.series_page import month_of, weeks_of
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Answer, Sendable
+from veltrix.web.url_repair import parameters
 
 _ROWS: Final = 50
 

@@ -5,18 +5,18 @@ from __future__ import annotations
 from typing import Any, Final
 
 from veltrix.console.common.confirmation import ask, settings_question
+from veltrix.console.common.edit_conflicts import CHANGED, OUTDATED, faults_of
 from veltrix.console.common.events import event_of, is_paid
 from veltrix.console.common.forms import new_key
-from veltrix.console.common.merging import CHANGED, OUTDATED, faults_of
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.setup import question_rows
 from veltrix.console.setup.event_patches import Patch, fields_of, patch_of
-from veltrix.console.setup.later_values import changes_in
+from veltrix.console.setup.occurrence_diff import changes_in
 from veltrix.domain.event import QuestionKind
-from veltrix.merging import SEEN, VERSION, Merged, marks_of, merged
 from veltrix.ports.access import Scope
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.http.requests import Answer
+from veltrix.web.form_merging import SEEN, VERSION, Merged, marks_of, merged
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Answer
 
 _ROUNDS: Final = 5
 _EDIT: Final = "edit"

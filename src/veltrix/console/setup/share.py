@@ -8,10 +8,10 @@ from veltrix.console.common.events import event_of
 from veltrix.console.common.pages import ANY_ROLE, ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.common.uploads import read_upload, upload_image
 from veltrix.ports.access import Scope
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.http.requests import Answer, Sendable
-from veltrix.registration.http.url_repair import parameters
-from veltrix.registration.pages.covers import cover
+from veltrix.site.common.cover_images import cover
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Answer, Sendable
+from veltrix.web.url_repair import parameters
 
 _SVG: Final = b"image/svg+xml"
 

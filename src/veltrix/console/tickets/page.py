@@ -9,24 +9,24 @@ from urllib.parse import quote
 
 from veltrix.console.common.confirmation import ask, confirmed, people_of
 from veltrix.console.common.course_prices import course_prices
+from veltrix.console.common.edit_conflicts import CHANGED, OUTDATED, faults_of
 from veltrix.console.common.events import event_of
 from veltrix.console.common.forms import CURRENCIES, new_key
 from veltrix.console.common.invoice_details import receipts_hint
-from veltrix.console.common.merging import CHANGED, OUTDATED, faults_of
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
-from veltrix.console.common.refused_prices import refused_price_of
-from veltrix.console.tickets.arranging import arranged
-from veltrix.console.tickets.changes import Patch, patch_of
-from veltrix.console.tickets.fields import fields_of
-from veltrix.console.tickets.kinds import on_sale
-from veltrix.console.tickets.offer import Sales
+from veltrix.console.common.provider_limits import refused_price_of
+from veltrix.console.tickets.form_fields import fields_of
+from veltrix.console.tickets.form_parsing import Sales
+from veltrix.console.tickets.patches import Patch, patch_of
+from veltrix.console.tickets.row_actions import arranged
+from veltrix.console.tickets.ticket_types import on_sale
 from veltrix.console.tickets.view import Views
 from veltrix.domain import limits
-from veltrix.merging import marks_of, merged
 from veltrix.ports.access import Scope
-from veltrix.registration.http.problems import Problem
-from veltrix.registration.http.requests import Answer
-from veltrix.registration.pages.pages import SECURITY
+from veltrix.site.common.pages import SECURITY
+from veltrix.web.form_merging import marks_of, merged
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Answer
 
 _ROUNDS: Final = 5
 _CSV: Final = b"text/csv; charset=utf-8"

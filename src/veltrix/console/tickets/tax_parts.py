@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from veltrix.console.tickets.kinds import CATEGORY
-from veltrix.console.tickets.values import Row, worded
+from veltrix.console.tickets.form_values import Row, worded
+from veltrix.console.tickets.ticket_types import CATEGORY
 
 
 def with_part(row: Row, category: CATEGORY) -> list[dict[str, Any]]:

@@ -9,9 +9,11 @@ from typing import NamedTuple
 
 from veltrix.console.common.events import best
 from veltrix.console.common.pages import Fields, Visitor
-from veltrix.console.tickets.codes import sentence
-from veltrix.console.tickets.fields import ROWS, currency_of
-from veltrix.console.tickets.kinds import (
+from veltrix.console.tickets.access_codes import sentence
+from veltrix.console.tickets.form_fields import ROWS, currency_of
+from veltrix.console.tickets.form_parsing import Sales
+from veltrix.console.tickets.form_values import Row, day_before
+from veltrix.console.tickets.ticket_types import (
     EVENT,
     Kind,
     closed_to_public,
@@ -19,10 +21,8 @@ from veltrix.console.tickets.kinds import (
     is_over,
     kinds_of,
 )
-from veltrix.console.tickets.offer import Sales
-from veltrix.console.tickets.values import Row, day_before
-from veltrix.formats import amount, calendar_day, percent
-from veltrix.numbers import Unread
+from veltrix.formatting.formats import amount, calendar_day, percent
+from veltrix.formatting.number_parsing import Unread
 
 
 class RowView(NamedTuple):

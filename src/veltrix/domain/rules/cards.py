@@ -12,7 +12,11 @@ from typing import Final
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.cards import (
+from veltrix.domain.commands import Cancel, CorrectCard, Move, ReturnVisit, UseCard, Withdraw
+from veltrix.domain.facts import CARD_CORRECTED, CARD_USED, WITHDRAWN, Fact, FactKind
+from veltrix.domain.money.refunds import set_promised
+from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.passes import (
     cards_of,
     is_late,
     may_withdraw,
@@ -22,10 +26,6 @@ from veltrix.domain.cards import (
     visits_left,
     with_visits_kept,
 )
-from veltrix.domain.commands import Cancel, CorrectCard, Move, ReturnVisit, UseCard, Withdraw
-from veltrix.domain.facts import CARD_CORRECTED, CARD_USED, WITHDRAWN, Fact, FactKind
-from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.refunds import set_promised
 from veltrix.domain.registration import ACTIVE, Card, CardUse, PaymentState, Registration, RegistrationStatus
 from veltrix.domain.rules import bookings, since_4
 from veltrix.domain.rules.common import after_change, find_any_registration, find_registration

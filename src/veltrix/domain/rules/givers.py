@@ -10,8 +10,8 @@ from msgspec import UNSET
 
 from veltrix.domain.commands import RecordPayment, Transfer
 from veltrix.domain.facts import DATE_CHANGED, REFUND, FactKind
+from veltrix.domain.money.refunds import bought_ms
 from veltrix.domain.outcomes import Decided
-from veltrix.domain.refunds import bought_ms
 from veltrix.domain.registration import Payment, Registration
 from veltrix.domain.rules import by_organizer, guests, online
 from veltrix.domain.rules.context import Context

@@ -16,11 +16,10 @@ from zoneinfo import ZoneInfo
 from msgspec import UNSET, UnsetType
 
 from veltrix.domain import limits
-from veltrix.domain.cards import service_time
 from veltrix.domain.commands import Actor, IssueInvoice
 from veltrix.domain.event import EventSpec
 from veltrix.domain.facts import INVOICE_ISSUED, MISTAKEN, Fact, FactKind
-from veltrix.domain.invoicing import (
+from veltrix.domain.money.invoicing import (
     KEPT_IN_PART,
     box_of,
     invoice_lines,
@@ -33,6 +32,7 @@ from veltrix.domain.invoicing import (
     without_seats,
 )
 from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.passes import service_time
 from veltrix.domain.registration import (
     OTHER_DATES_BEFORE_9,
     EncryptedPayload,

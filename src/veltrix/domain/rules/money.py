@@ -10,7 +10,7 @@ from typing import Final
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.payers import first_of, sum_minor, without_parts
+from veltrix.domain.money.payers import first_of, sum_minor, without_parts
 from veltrix.domain.registration import Money, Payment
 
 DATED_MONEY: Final = 7

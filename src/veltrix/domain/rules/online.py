@@ -33,15 +33,15 @@ from veltrix.domain.facts import (
     REFUND_OWED,
     FactKind,
 )
-from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.payers import is_owed_by_organizer
-from veltrix.domain.refunds import (
+from veltrix.domain.money.payers import is_owed_by_organizer
+from veltrix.domain.money.refunds import (
     PROMISES_KEPT,
     promised_for_gone,
     with_less_to_pay,
     with_money_returned,
     with_rest_kept,
 )
+from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.registration import OpenedPayment, Registration, RegistrationStatus
 from veltrix.domain.rules import settling
 from veltrix.domain.rules.bookings import is_incomplete

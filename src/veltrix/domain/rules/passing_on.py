@@ -13,8 +13,8 @@ from msgspec import UNSET
 
 from veltrix.domain.commands import Cancel, Transfer
 from veltrix.domain.facts import FactKind
+from veltrix.domain.money.refunds import set_kept
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.refunds import set_kept
 from veltrix.domain.registration import SEATED, Registration
 from veltrix.domain.rules import since_4
 from veltrix.domain.rules.common import after_change

@@ -26,8 +26,8 @@ from veltrix.domain.commands import (
 )
 from veltrix.domain.event import EventStatus
 from veltrix.domain.facts import CLOCK, LATE_PAYMENT, Fact, FactKind
+from veltrix.domain.money.refunds import promised_now
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.refunds import promised_now
 from veltrix.domain.registration import (
     AddOnStatus,
     Payment,

@@ -18,9 +18,9 @@ from veltrix.domain.commands import ExpireHold, QuestionPayment, RecordPayment
 from veltrix.domain.event import EventStatus
 from veltrix.domain.facts import NEARLY_PAID, PASSED_ON, PAYMENT_QUESTION, Fact, FactKind
 from veltrix.domain.identifiers import received_id
+from veltrix.domain.money.payers import PAYERS_KNOWN, follows_seats, going_back, sum_minor, with_payer
+from veltrix.domain.money.refunds import PROMISES_KEPT, percent_back, refund_minor
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.payers import PAYERS_KNOWN, follows_seats, going_back, sum_minor, with_payer
-from veltrix.domain.refunds import PROMISES_KEPT, percent_back, refund_minor
 from veltrix.domain.registration import (
     SEATED,
     Money,

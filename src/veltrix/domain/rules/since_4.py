@@ -12,7 +12,6 @@ from typing import Final
 
 from msgspec import UNSET
 
-from veltrix.domain.cards import set_visit
 from veltrix.domain.codes import find_code, price_with, times_used
 from veltrix.domain.commands import (
     Cancel,
@@ -33,9 +32,10 @@ from veltrix.domain.commands import (
 from veltrix.domain.event import AccessCode, EventStatus
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.identifiers import received_id
+from veltrix.domain.money.payers import paid_for
+from veltrix.domain.money.refunds import may_return, set_kept
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.payers import paid_for
-from veltrix.domain.refunds import may_return, set_kept
+from veltrix.domain.passes import set_visit
 from veltrix.domain.registration import (
     ACTIVE,
     SEATED,

@@ -1,8 +1,8 @@
 """Rules version 10: the fee for a course is that of all its dates, and can be kept of money that is recorded
-late (`domain/course_fees.py`). One mail tells what the organizer decides for several dates. What an invoice
+late (`domain/money/course_fees.py`). One mail tells what the organizer decides for several dates. What an invoice
 says is kept has the day that somebody had (`invoices.py`).
 
-Seats know which payments paid for them, and money goes back to those (`domain/payers.py`). A payment provider
+Seats know which payments paid for them, and money goes back to those (`domain/money/payers.py`). A payment provider
 returns only what a registration still has of that payment (`settling.py`)."""
 
 from __future__ import annotations
@@ -13,8 +13,8 @@ from typing import Final
 from msgspec import UNSET
 
 from veltrix.domain.commands import Cancel, Command, RecordPayment, ReturnMoney
-from veltrix.domain.course_fees import with_fee, with_fee_open
 from veltrix.domain.facts import KEPT_TOGETHER, MONEY_RETURNS
+from veltrix.domain.money.course_fees import with_fee, with_fee_open
 from veltrix.domain.outcomes import Decided
 from veltrix.domain.registration import MoneySource, RegistrationStatus
 from veltrix.domain.rules import cards, givers, version_9

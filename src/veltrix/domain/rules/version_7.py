@@ -1,6 +1,6 @@
 """Rules version 7: people can choose the price of some tickets (`prices.py`), and pay online, also to
 practise (`practice.py`). Money has a date (`money.py`), and organizers correct addresses and add tickets
-(`by_organizer.py`). Events that are not needed any more are put away (`tidying.py`). People get invoices
+(`by_organizer.py`). Events that are not needed any more are put away (`archiving.py`). People get invoices
 (`invoices.py`). Friends enter their own names (`guests.py`). Several dates are booked together
 (`bookings.py`), or with a card (`cards.py`)."""
 
@@ -34,7 +34,7 @@ from veltrix.domain.commands import (
     Withdraw,
 )
 from veltrix.domain.outcomes import Decided
-from veltrix.domain.rules import bookings, by_organizer, cards, guests, invoices, online, practice, tidying
+from veltrix.domain.rules import archiving, bookings, by_organizer, cards, guests, invoices, online, practice
 from veltrix.domain.rules.context import Context
 from veltrix.domain.rules.version_6 import STEPS_6
 
@@ -52,8 +52,8 @@ STEPS_7: dict[type[Command], Callable[[Context, Command], Decided]] = {
     RemoveAttendee: by_organizer.remove_data,  # type: ignore[dict-item]
     ChangeAnswers: guests.change_answers,  # type: ignore[dict-item]
     AddTicket: by_organizer.add_ticket,  # type: ignore[dict-item]
-    ChangeEvent: tidying.change_event,  # type: ignore[dict-item]
-    DeleteEvent: tidying.delete_event,  # type: ignore[dict-item]
+    ChangeEvent: archiving.change_event,  # type: ignore[dict-item]
+    DeleteEvent: archiving.delete_event,  # type: ignore[dict-item]
     ReturnMoney: online.return_money,  # type: ignore[dict-item]
     IssueInvoice: invoices.issue_invoice,  # type: ignore[dict-item]
     EndPractice: practice.end_practice,  # type: ignore[dict-item]

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Final, NamedTuple
 
-from veltrix.addresses import canonical_email
+from veltrix.formatting.email_addresses import canonical_email
 from veltrix.lab.invariants.history import ANSWERED, REPEATS, Attempt, History, Kind, Outcome, Row
 from veltrix.lab.invariants.model import differences_from_model, is_complete
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 
-from veltrix.domain.cards import has_visit, state_of, visits_of
 from veltrix.domain.event import EventSpec, EventStatus
 from veltrix.domain.facts import NumberedFact
+from veltrix.domain.passes import has_visit, state_of, visits_of
 from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
 
 

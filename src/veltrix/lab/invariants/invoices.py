@@ -10,7 +10,7 @@ from msgspec import UNSET
 
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.facts import NumberedFact
-from veltrix.domain.invoicing import is_shared, other_lines
+from veltrix.domain.money.invoicing import is_shared, other_lines
 from veltrix.domain.registration import SEATED, Invoice, Registration
 
 

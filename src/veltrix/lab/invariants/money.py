@@ -13,7 +13,7 @@ from msgspec import UNSET
 from veltrix.domain.event import EventSpec
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.identifiers import received_id
-from veltrix.domain.refunds import bought_ms
+from veltrix.domain.money.refunds import bought_ms
 from veltrix.domain.registration import SEATED, Registration
 
 KEEPS_SEATS: Final = 6

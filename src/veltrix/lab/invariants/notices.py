@@ -10,8 +10,8 @@ from typing import Final
 from veltrix.domain import limits
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.notices import addressees, fan_out
-from veltrix.ports.notice_partitions import FOLLOW_UPS
-from veltrix.ports.notices import Claimed, Notice, NoticeStatus, Result
+from veltrix.ports.notification.notice_partitions import FOLLOW_UPS
+from veltrix.ports.notification.notices import Claimed, Notice, NoticeStatus, Result
 
 OVER: Final = frozenset(
     {NoticeStatus.ACCEPTED, NoticeStatus.REFUSED, NoticeStatus.SUPPRESSED, NoticeStatus.DEAD}

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from veltrix.addresses import canonical_email
+from veltrix.formatting.email_addresses import canonical_email
 from veltrix.lab.invariants.history import Attempt, History, Kind
 from veltrix.lab.load.client import ClientError, HttpClient
 from veltrix.lab.load.progress import ProgressListener

@@ -10,12 +10,15 @@ from dataclasses import dataclass
 from math import inf
 from typing import Any, Final, NamedTuple, Self
 
+from veltrix.commands.event_cache import PUBLIC, REGISTER
 from veltrix.domain.commands import IssueInvoice, RecordPayment, Register
 from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.identifiers import command_id, split_arrival
 from veltrix.domain.outcomes import Decision, Outcome
 from veltrix.domain.registration import Registration
 from veltrix.domain.seating import TICKETING
+from veltrix.encoding.encryption import PayloadBroken, Person, decrypt_payload
+from veltrix.encoding.wire import decode_command
 from veltrix.lab.invariants import answers
 from veltrix.lab.invariants.answers import out_of_order
 from veltrix.lab.invariants.bookings import check_bookings
@@ -44,11 +47,8 @@ from veltrix.lab.simulator.exchanges import (
 from veltrix.lab.simulator.faults import UnreliableMailbox
 from veltrix.lab.simulator.observer import EngineObserver
 from veltrix.ops.audit import audit
-from veltrix.ports.channel import Sent
+from veltrix.ports.notification.channel import Sent
 from veltrix.ports.queries import EventView
-from veltrix.registration.commands.event_cache import PUBLIC, REGISTER
-from veltrix.sealing import PayloadBroken, Person, decrypt_payload
-from veltrix.wire import decode_command
 
 _PLAIN: Final = frozenset(
     {

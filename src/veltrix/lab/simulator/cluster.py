@@ -20,6 +20,7 @@ from veltrix.adapters.memory import (
     MemoryVault,
 )
 from veltrix.adapters.memory.notice_rows import Entry
+from veltrix.commands.settings import Settings
 from veltrix.domain.credentials import Signer
 from veltrix.lab.simulator.chance import Chance
 from veltrix.lab.simulator.coordinator import Elections, SimCoordinator
@@ -35,11 +36,10 @@ from veltrix.notification.service import NotificationService
 from veltrix.observability.metrics import NullMetrics
 from veltrix.ports.errors import PortError
 from veltrix.ports.ledger import Changes, Term
-from veltrix.ports.notices import OPEN, Result
+from veltrix.ports.notification.notices import OPEN, Result
 from veltrix.ports.system import Clock
 from veltrix.processing.service import ProcessingService
-from veltrix.registration.service import RegistrationService
-from veltrix.registration.settings import Settings
+from veltrix.server.service import RegistrationService
 
 BEGAN_MS: Final = 1_800_000_000_000
 ENGINES: Final = ("log", "ledger", "vault", "notices", "coordinator", "topics")

@@ -18,7 +18,15 @@ from veltrix.lab.simulator.log import LogEngine, SimLog
 from veltrix.lab.simulator.loop import SimulatedLoop
 from veltrix.lab.simulator.network import Network, Server
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
-from veltrix.ports.notices import Claimed, ConcurrencyLimits, FanOut, Notice, NoticeStatus, Planned, Result
+from veltrix.ports.notification.notices import (
+    Claimed,
+    ConcurrencyLimits,
+    FanOut,
+    Notice,
+    NoticeStatus,
+    Planned,
+    Result,
+)
 
 __all__ = ["Engines", "SimLedger", "SimLog", "SimNotices", "SimVault"]
 

@@ -31,7 +31,7 @@ from veltrix.lab.simulator.timeline import Timeline
 from veltrix.lab.simulator.workload import ChangingRegistrants, TicketScanners, Visitors
 from veltrix.ports.access import Scope
 from veltrix.ports.simulated import MARKS, SITES
-from veltrix.registration.http.authentication import new_api_key
+from veltrix.web.authentication import new_api_key
 
 CONVERGED_S: Final = 900.0
 """After healing, everything must be complete within this simulated time. A mail's lease and retries need most

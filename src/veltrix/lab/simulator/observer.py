@@ -17,7 +17,7 @@ from veltrix.ports.errors import Fenced
 from veltrix.ports.feed import Published, Reply
 from veltrix.ports.ledger import Changes, Head, Term
 from veltrix.ports.log import LogIdentity
-from veltrix.ports.notices import Result
+from veltrix.ports.notification.notices import Result
 
 COMPLAINTS_MAX: Final = 50
 """More complaints than this say nothing new about a broken run."""

@@ -13,11 +13,11 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from veltrix.domain import limits
+from veltrix.encoding.wire import COMMAND_VERSION
 from veltrix.lab.simulator.environment import TIGHT
 from veltrix.lab.simulator.faults import FAULTS, Strike
 from veltrix.lab.simulator.plans import Plan, Visit
 from veltrix.ports.simulated import SITES
-from veltrix.wire import COMMAND_VERSION
 
 FORMAT: Final = 1
 PYTHON: Final = f"{sys.version_info.major}.{sys.version_info.minor}"

@@ -13,10 +13,10 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from veltrix.domain import limits
+from veltrix.encoding.wire import rfc3339
 from veltrix.lab.simulator.chance import Dice
 from veltrix.lab.simulator.cluster import BEGAN_MS, LINES, Answered, Cluster, Host
 from veltrix.lab.simulator.exchanges import Exchange, held_until_ms
-from veltrix.wire import rfc3339
 
 PATIENCE_S: Final = 4.0
 IMPORT_PATIENCE_S: Final = 20.0

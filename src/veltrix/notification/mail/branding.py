@@ -10,7 +10,7 @@ from veltrix.domain import limits
 from veltrix.domain.colours import shades_of
 from veltrix.notification.mail.mime import clean
 from veltrix.ports.branding import NO_BRANDING, Branding, Brandings
-from veltrix.ports.notices import Notice
+from veltrix.ports.notification.notices import Notice
 
 _ACCENT: Final = "#3346b8"
 _LOGO_WIDTH: Final = 220

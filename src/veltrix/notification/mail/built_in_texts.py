@@ -17,7 +17,7 @@ from jinja2.sandbox import ImmutableSandboxedEnvironment
 from markupsafe import Markup, escape
 
 from veltrix.domain.notices import NoticeKind
-from veltrix.formats import NO_BREAK
+from veltrix.formatting.formats import NO_BREAK
 from veltrix.notification.mail.mime import EncodedTemplate, blank, filled
 from veltrix.texts import texts
 

@@ -16,8 +16,8 @@ from urllib.parse import quote
 
 import icalendar
 
-from veltrix.calendars import calendar_of, entry_of, utc
 from veltrix.domain.event import Event
+from veltrix.formatting.ical import calendar_of, entry_of, utc
 from veltrix.notification.mail.mime import BASE64_LINE_BYTES, base64_lines, clean
 
 REQUEST: Final = "REQUEST"

@@ -18,14 +18,14 @@ from veltrix.domain import limits
 from veltrix.domain.languages import best_tag
 from veltrix.domain.notices import TEMPLATED, NoticeKind
 from veltrix.domain.registration import RegistrationStatus
-from veltrix.formats import NO_BREAK
+from veltrix.formatting.formats import NO_BREAK
+from veltrix.formatting.sanitizing import prose
 from veltrix.notification.mail.built_in_texts import MailText
 from veltrix.notification.mail.custom_text_language import TemplateFault, Vocabulary, compiled, rendered
 from veltrix.notification.mail.mime import CLOSE, OPEN, EncodedTemplate, blank, clean
 from veltrix.observability.logging import get_logger
-from veltrix.ports.notification_settings import NoticeTemplate, NotificationSettingsStore
-from veltrix.ports.previews import Draft, Variable
-from veltrix.text import prose
+from veltrix.ports.notification.previews import Draft, Variable
+from veltrix.ports.notification.settings import NoticeTemplate, NotificationSettingsStore
 
 _log = get_logger("notification")
 

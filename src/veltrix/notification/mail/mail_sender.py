@@ -7,8 +7,9 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Final
 
-from veltrix.addresses import spellings
 from veltrix.domain.notices import CATEGORIES, NoticeKind, category_of
+from veltrix.encoding.encryption import AddressHashes
+from veltrix.formatting.email_addresses import spellings
 from veltrix.notification.config import OptionalStores
 from veltrix.notification.mail.invoices import mailed_invoices
 from veltrix.notification.mail.one_off_mails import is_test_mail, open_test_mail
@@ -17,11 +18,10 @@ from veltrix.notification.notice_data import NoticeData, NoticeDataLoader
 from veltrix.notification.retry import MAIL, Schedule
 from veltrix.notification.sender import NoMessage, PreparedMessage
 from veltrix.observability.logging import get_logger
-from veltrix.ports.attachments import Attachment, Attachments
-from veltrix.ports.channel import MailTransport
-from veltrix.ports.notices import Claimed, Notice, NoticeStatus
-from veltrix.ports.notification_settings import EVERY_CATEGORY, OF_PEOPLE
-from veltrix.sealing import AddressHashes
+from veltrix.ports.notification.attachments import Attachment, Attachments
+from veltrix.ports.notification.channel import MailTransport
+from veltrix.ports.notification.notices import Claimed, Notice, NoticeStatus
+from veltrix.ports.notification.settings import EVERY_CATEGORY, OF_PEOPLE
 
 _log = get_logger("notification")
 _BOUNCED: Final = "the address does not exist: mail to it bounced"

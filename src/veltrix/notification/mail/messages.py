@@ -15,15 +15,15 @@ import msgspec
 from veltrix.domain import limits
 from veltrix.domain.languages import best_tag
 from veltrix.domain.notices import NoticeKind
-from veltrix.formats import language_of
+from veltrix.encoding.encryption import PayloadBroken, open_secret
+from veltrix.formatting.formats import language_of
 from veltrix.notification.mail.custom_text_language import TemplateFault
 from veltrix.notification.mail.custom_texts import CustomText
 from veltrix.observability.logging import get_logger
-from veltrix.ports.admin_actions import AdminActionKind, MessageContent, MessageText
-from veltrix.ports.notices import Notice
-from veltrix.ports.notification_settings import NotificationSettingsStore
-from veltrix.ports.previews import Draft
-from veltrix.sealing import PayloadBroken, open_secret
+from veltrix.ports.notification.admin_actions import AdminActionKind, MessageContent, MessageText
+from veltrix.ports.notification.notices import Notice
+from veltrix.ports.notification.previews import Draft
+from veltrix.ports.notification.settings import NotificationSettingsStore
 from veltrix.texts import texts as texts_in
 
 _log = get_logger("notification")

@@ -18,7 +18,7 @@ from html import escape
 from typing import Final
 
 from veltrix.domain import limits
-from veltrix.text import composed, is_right_to_left, line
+from veltrix.formatting.sanitizing import composed, is_right_to_left, line
 
 LINE_MAX_CHARS: Final = 76  # RFC 2045, 6.7 (5): an encoded line, without its CRLF
 SOFT_BREAK: Final = "=\r\n"

@@ -7,14 +7,14 @@ from collections.abc import Sequence
 
 import msgspec
 
-from veltrix.addresses import mailable_email
 from veltrix.domain import limits
-from veltrix.ports.admin_actions import TEST_MAIL, AdminAction, AdminActionKind, one_off_mail_id
-from veltrix.ports.channel import Mail
-from veltrix.ports.notice_partitions import ACTION_PARTITION
-from veltrix.ports.notices import INVITATION, LETTER, SIGN_IN, Notice
-from veltrix.ports.notification_settings import NotificationSettingsStore
-from veltrix.sealing import PayloadBroken, open_secret
+from veltrix.encoding.encryption import PayloadBroken, open_secret
+from veltrix.formatting.email_addresses import mailable_email
+from veltrix.ports.notification.admin_actions import TEST_MAIL, AdminAction, AdminActionKind, one_off_mail_id
+from veltrix.ports.notification.channel import Mail
+from veltrix.ports.notification.notice_partitions import ACTION_PARTITION
+from veltrix.ports.notification.notices import INVITATION, LETTER, SIGN_IN, Notice
+from veltrix.ports.notification.settings import NotificationSettingsStore
 
 _decoder = msgspec.msgpack.Decoder(tuple[str, bytes])
 

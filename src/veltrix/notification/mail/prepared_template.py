@@ -10,12 +10,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final, NamedTuple
 
-from veltrix.addresses import mailable_email
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.languages import best_tag
 from veltrix.domain.notices import NoticeKind, category_of, choice_in
 from veltrix.domain.registration import ACTIVE, RegistrationStatus
-from veltrix.formats import NO_BREAK, day_and_time, language_of, local_time, span, zone_label
+from veltrix.formatting.email_addresses import mailable_email
+from veltrix.formatting.formats import NO_BREAK, day_and_time, language_of, local_time, span, zone_label
 from veltrix.notification.mail import mime
 from veltrix.notification.mail.branding import branding_values
 from veltrix.notification.mail.built_in_texts import BuiltInTexts
@@ -23,8 +23,8 @@ from veltrix.notification.mail.calendar import CANCEL, REQUEST, Entry, Invite
 from veltrix.notification.mail.custom_texts import CustomText
 from veltrix.notification.mail.mime import clean, in_both, measured
 from veltrix.notification.mail.seat_lines import RELATED, Balance, SeatLine, SeatLines, ascii_of
-from veltrix.ports.attachments import Attachment
 from veltrix.ports.branding import NO_BRANDING, Branding
+from veltrix.ports.notification.attachments import Attachment
 
 _CONFIRMED: Final = RegistrationStatus.CONFIRMED
 

@@ -11,7 +11,6 @@ from email.parser import BytesParser
 from functools import cache
 from typing import Final
 
-from veltrix.addresses import mailable_email
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Category, Event, EventSpec, EventStatus, PoolSpec, Text
@@ -19,7 +18,9 @@ from veltrix.domain.event_validation import Fault
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.notices import TEMPLATED, NoticeKind, category_of
 from veltrix.domain.registration import Registration, RegistrationStatus
-from veltrix.formats import minute
+from veltrix.encoding.encryption import Person
+from veltrix.formatting.email_addresses import mailable_email
+from veltrix.formatting.formats import minute
 from veltrix.notification.mail.branding import MailBrandings
 from veltrix.notification.mail.built_in_texts import BuiltInTexts
 from veltrix.notification.mail.calendar import Entry
@@ -44,10 +45,9 @@ from veltrix.notification.mail.renderer import Renderer
 from veltrix.notification.mail.seat_lines import SeatLine
 from veltrix.notification.notice_data import NoticeData
 from veltrix.ports.branding import NO_BRANDING, Branding
-from veltrix.ports.notice_partitions import MESSAGE_PARTITION
-from veltrix.ports.notices import Notice
-from veltrix.ports.previews import Draft, Letter, MailPreview, Reader, Variable
-from veltrix.sealing import Person
+from veltrix.ports.notification.notice_partitions import MESSAGE_PARTITION
+from veltrix.ports.notification.notices import Notice
+from veltrix.ports.notification.previews import Draft, Letter, MailPreview, Reader, Variable
 from veltrix.texts import DEFAULT, LANGUAGES, texts
 
 _REGISTRATION: Final = "reg_00000000000000000000000000000000"

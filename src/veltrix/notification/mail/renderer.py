@@ -9,14 +9,13 @@ from urllib.parse import quote
 
 from msgspec import UNSET
 
-from veltrix.addresses import canonical_email, mailable_email
-from veltrix.domain.cards import cards_of, has_visit
 from veltrix.domain.codes import find_code
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventSpec, EventStatus
 from veltrix.domain.facts import LATE_PAYMENT, Fact, FactKind
-from veltrix.domain.invoicing import other_lines
+from veltrix.domain.money.invoicing import other_lines
 from veltrix.domain.notices import NoticeKind, choice_in, with_new_codes
+from veltrix.domain.passes import cards_of, has_visit
 from veltrix.domain.registration import (
     SEATED,
     AddOnStatus,
@@ -26,7 +25,9 @@ from veltrix.domain.registration import (
     RegistrationStatus,
     Seat,
 )
-from veltrix.formats import minute
+from veltrix.encoding.encryption import AddressHashes
+from veltrix.formatting.email_addresses import canonical_email, mailable_email
+from veltrix.formatting.formats import minute
 from veltrix.notification.mail.branding import MailBrandings
 from veltrix.notification.mail.built_in_texts import BuiltInTexts
 from veltrix.notification.mail.calendar import Entry
@@ -44,11 +45,10 @@ from veltrix.notification.mail.prepared_template import (
 from veltrix.notification.mail.seat_lines import AddOnLine, Balance, SeatLine, balance_of
 from veltrix.notification.notice_data import NoticeData, named
 from veltrix.observability.logging import get_logger
-from veltrix.ports.attachments import Attachment
 from veltrix.ports.branding import Branding
-from veltrix.ports.channel import Mail
-from veltrix.ports.notices import Notice
-from veltrix.sealing import AddressHashes
+from veltrix.ports.notification.attachments import Attachment
+from veltrix.ports.notification.channel import Mail
+from veltrix.ports.notification.notices import Notice
 
 _log = get_logger("notification")
 

@@ -6,18 +6,18 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from veltrix.domain.event import BankTransfer, Category, Event, EventStatus
-from veltrix.domain.payers import to_giver_minor
-from veltrix.domain.payment_reference import payment_reference, transfer_code
-from veltrix.domain.refunds import may_return_moved, sure_minor, undecided_minor
+from veltrix.domain.money.bank_refunds import owed_by_transfer
+from veltrix.domain.money.payers import to_giver_minor
+from veltrix.domain.money.payment_reference import payment_reference, transfer_code
+from veltrix.domain.money.refunds import may_return_moved, sure_minor, undecided_minor
 from veltrix.domain.registration import SEATED, PaymentMethod, Registration
-from veltrix.domain.transfers_back import owed_by_transfer
-from veltrix.formats import NO_BREAK, amount, minute, money, percents
+from veltrix.formatting.formats import NO_BREAK, amount, minute, money, percents
+from veltrix.formatting.qr_codes import qr_code, ticket_qr_code
+from veltrix.formatting.refund_terms import terms_for, to_giver
 from veltrix.notification.mail import mime
 from veltrix.notification.mail.built_in_texts import BuiltInTexts, MailText
 from veltrix.notification.mail.mime import clean, encoded, in_both, measured
-from veltrix.ports.attachments import Attachment
-from veltrix.qr_codes import qr_code, ticket_qr_code
-from veltrix.refund_terms import terms_for, to_giver
+from veltrix.ports.notification.attachments import Attachment
 from veltrix.texts import texts
 
 _ROWS_MAX: Final = 500  # rendered lines that are kept

@@ -28,6 +28,7 @@ from veltrix.domain.decider import NEWEST_RULES, RULES
 from veltrix.domain.event import Holds, Waitlist
 from veltrix.domain.identifiers import EVENT, command_id, entity_id
 from veltrix.domain.outcomes import Outcome, Refusal
+from veltrix.encoding.wire import encode_command
 from veltrix.observability.metrics import NullMetrics
 from veltrix.ops.records import skip_record
 from veltrix.ports.errors import Fenced, Rejected
@@ -35,7 +36,6 @@ from veltrix.ports.ledger import Term
 from veltrix.ports.log import Record
 from veltrix.processing.processor import Processor
 from veltrix.processing.relay import Relay
-from veltrix.wire import encode_command
 
 REAL = [name for name in LEDGERS if name != "simulated"]
 FAST = {"sqlite": {"synchronous": "OFF"}}  # these tests cut no power

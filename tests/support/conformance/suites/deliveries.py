@@ -11,16 +11,16 @@ import pytest
 from tests.support.conformance.adapters import Subject, WholeNotices
 from tests.support.conformance.delivery_examples import FREE, LEASE_MS, hook, mail, plan, result
 from veltrix.domain import limits
-from veltrix.domain.targets import Target, TargetState
-from veltrix.ports.admin_actions import (
+from veltrix.domain.circuit_breakers import Target, TargetState
+from veltrix.ports.errors import Fenced
+from veltrix.ports.notification.admin_actions import (
     AdminAction,
     AdminActionKind,
     Progress,
 )
-from veltrix.ports.channel import Sent
-from veltrix.ports.errors import Fenced
-from veltrix.ports.notice_partitions import ACTION_PARTITION, FOLLOW_UPS, MESSAGE_PARTITION
-from veltrix.ports.notices import (
+from veltrix.ports.notification.channel import Sent
+from veltrix.ports.notification.notice_partitions import ACTION_PARTITION, FOLLOW_UPS, MESSAGE_PARTITION
+from veltrix.ports.notification.notices import (
     HELD_UNKNOWN,
     LEASE_LOST,
     AttemptRow,

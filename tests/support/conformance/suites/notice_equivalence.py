@@ -20,12 +20,12 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from tests.support.conformance.adapters import DELIVERIES, HandClock, WholeNotices
-from veltrix.domain import targets
+from veltrix.domain import circuit_breakers
+from veltrix.domain.circuit_breakers import Target, TargetState
 from veltrix.domain.identifiers import notice_id
-from veltrix.domain.targets import Target, TargetState
-from veltrix.ports.admin_actions import AdminAction, AdminActionKind
-from veltrix.ports.channel import Sent
-from veltrix.ports.notices import (
+from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
+from veltrix.ports.notification.channel import Sent
+from veltrix.ports.notification.notices import (
     Claimed,
     ConcurrencyLimit,
     ConcurrencyLimits,
@@ -186,11 +186,11 @@ def _opened(known: Target, now_ms: int) -> Target:
 
 CHANGES: tuple[Callable[[Target, int], Target], ...] = (
     _opened,
-    lambda known, now_ms: targets.failed(known, now_ms, "503"),
-    targets.succeeded,
-    lambda known, now_ms: targets.throttled(known, now_ms + 500),
-    lambda known, now_ms: targets.disabled(known, now_ms, "410"),
-    targets.enabled,
+    lambda known, now_ms: circuit_breakers.failed(known, now_ms, "503"),
+    circuit_breakers.succeeded,
+    lambda known, now_ms: circuit_breakers.throttled(known, now_ms + 500),
+    lambda known, now_ms: circuit_breakers.disabled(known, now_ms, "410"),
+    circuit_breakers.enabled,
 )
 
 

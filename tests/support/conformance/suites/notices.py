@@ -10,7 +10,7 @@ import pytest
 from tests.support.conformance.adapters import Subject
 from tests.support.conformance.notice_examples import LEASE_MS, notice, plan, result
 from veltrix.ports.errors import Fenced, Unavailable
-from veltrix.ports.notices import (
+from veltrix.ports.notification.notices import (
     HELD,
     URGENT,
     FanOut,

@@ -10,10 +10,10 @@ import pytest
 from tests.support.conformance.adapters import Subject
 from tests.support.conformance.settings_examples import ENDPOINT, secret, template
 from veltrix.domain import limits
-from veltrix.ports.admin_actions import AdminAction, AdminActionKind
 from veltrix.ports.errors import Rejected, Unavailable
-from veltrix.ports.notices import NoticeStatus, Wanted
-from veltrix.ports.notification_settings import (
+from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
+from veltrix.ports.notification.notices import NoticeStatus, Wanted
+from veltrix.ports.notification.settings import (
     Endpoint,
     NotificationSettingsStore,
     Reason,

@@ -19,13 +19,13 @@ from tests.support.notification.stage import Parts, Stage
 from veltrix.adapters.memory import MemoryNotificationSettings
 from veltrix.domain import limits
 from veltrix.domain.facts import FactKind
+from veltrix.encoding.encryption import seal_secret
 from veltrix.notification.config import OptionalStores
-from veltrix.ports.admin_actions import AdminAction, AdminActionKind
-from veltrix.ports.channel import Attempt, Mail, Post, Sent
 from veltrix.ports.errors import Unavailable
-from veltrix.ports.notices import OPEN, Delivery, NoticeStatus, Planned, Wanted
-from veltrix.ports.notification_settings import Endpoint, OnUnknown, Scheme, SigningSecret
-from veltrix.sealing import seal_secret
+from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
+from veltrix.ports.notification.channel import Attempt, Mail, Post, Sent
+from veltrix.ports.notification.notices import OPEN, Delivery, NoticeStatus, Planned, Wanted
+from veltrix.ports.notification.settings import Endpoint, OnUnknown, Scheme, SigningSecret
 
 KEY = b"s" * 32
 LEASE_MS = 60_000

@@ -36,7 +36,7 @@ from veltrix.observability.logging import captured
 from veltrix.observability.metrics import Metrics
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.ledger import Term
-from veltrix.ports.notices import Notice, Notices, Planned
+from veltrix.ports.notification.notices import Notice, Notices, Planned
 from veltrix.ports.samples import Run, Samples
 
 Plant = Callable[[str], Awaitable[None]]

@@ -2,7 +2,7 @@
 
 from tests.support.simulator.mutants.planting import Mutant, Patch
 
-_PAYMENTS = "veltrix.registration.online_payment.payments"
+_PAYMENTS = "veltrix.payments.online.lifecycle"
 
 MUTANTS = (
     Mutant(
@@ -10,7 +10,7 @@ MUTANTS = (
         "nobody pays without a ticket or their money back",
         (
             Patch(
-                "veltrix.registration.online_payment.refunds",
+                "veltrix.payments.online.refunds",
                 "        if amount_minor <= 0:\n",
                 "        if True:\n",
             ),
@@ -28,7 +28,7 @@ MUTANTS = (
                 "        if found.state is not ProviderPaymentState.CLOSED:\n",
             ),
             Patch(
-                "veltrix.registration.online_payment.purchases",
+                "veltrix.payments.online.purchases",
                 "                amount_minor = paid_minor - sum(dates.values()) + amount_minor\n",
                 "                amount_minor = record.value.amount_minor\n",
             ),
@@ -41,7 +41,7 @@ MUTANTS = (
         "people get back what was promised",
         (
             Patch(
-                "veltrix.registration.online_payment.refunds",
+                "veltrix.payments.online.refunds",
                 "        return seat.kept_minor\n",
                 "        return seat.price_minor\n",
             ),
@@ -54,7 +54,7 @@ MUTANTS = (
         "people get back what was promised",
         (
             Patch(
-                "veltrix.domain.refunds",
+                "veltrix.domain.money.refunds",
                 "back_minor = refund_minor(seat.price_minor, percent, seat.currency)",
                 "back_minor = 0",
             ),
@@ -67,7 +67,7 @@ MUTANTS = (
         "a card pays only for seats",
         (
             Patch(
-                "veltrix.registration.cards.visits",
+                "veltrix.series.passes.visits",
                 "        command = ReturnVisit(value.card, record.id)\n",
                 '        command = ReturnVisit(value.card, "vis_none")\n',
             ),

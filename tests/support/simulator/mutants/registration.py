@@ -2,10 +2,10 @@
 
 from tests.support.simulator.mutants.planting import Mutant, Patch
 
-_DESK = "veltrix.registration.commands.gateway"
-_ERASURES = "veltrix.registration.organizer.erasures"
-_CORE = "veltrix.registration.commands.core"
-_DECISIONS = "veltrix.registration.commands.decisions"
+_DESK = "veltrix.commands.gateway"
+_ERASURES = "veltrix.organizers.privacy.erasures"
+_CORE = "veltrix.commands.core"
+_DECISIONS = "veltrix.commands.decisions"
 
 MUTANTS = (
     Mutant(
@@ -49,7 +49,7 @@ MUTANTS = (
                 "            raise\n",
             ),
             Patch(
-                "veltrix.registration.registrations.register",
+                "veltrix.registrations.register",
                 "        core.gateway.admit(entry.partition, event, newcomer=True)",
                 "        _ = core",
             ),
@@ -73,7 +73,7 @@ MUTANTS = (
         "same request twice, same answer, no second effect",
         (
             Patch(
-                "veltrix.registration.registrations.checkin",
+                "veltrix.door.checkin",
                 'event.id, "scan", body.scan_id))',
                 'event.id, "scan", body.scan_id, str(core.ports.clock.now_ms())))',
             ),
@@ -84,7 +84,7 @@ MUTANTS = (
         "seats left are said with the offset that they are as of",
         (
             Patch(
-                "veltrix.registration.bodies.events",
+                "veltrix.schemas.events",
                 "        AsOf(view.partition, view.next_offset),\n",
                 "        AsOf(view.partition, max(0, view.next_offset - 1)),\n",
             ),

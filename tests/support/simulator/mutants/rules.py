@@ -326,7 +326,7 @@ MUTANTS = (
         "there are invoices only for what was sold",
         (
             Patch(
-                "veltrix.domain.invoicing",
+                "veltrix.domain.money.invoicing",
                 "    if invoice is None or found.payment is UNSET:\n        return {}\n",
                 "    if found.payment is UNSET:\n        return {}\n"
                 "    if invoice is None:\n"

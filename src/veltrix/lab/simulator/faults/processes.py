@@ -9,6 +9,7 @@ from typing import Final
 
 from veltrix.domain.commands import Actor, AdoptRules, Envelope
 from veltrix.domain.identifiers import command_id
+from veltrix.encoding.wire import encode_command
 from veltrix.lab.simulator.cluster import NEW_RELEASE, Host
 from veltrix.lab.simulator.coordinator import LEASE_TTL_S
 from veltrix.lab.simulator.engines import SimLog
@@ -17,7 +18,6 @@ from veltrix.lab.simulator.faults.scene import Fault, FaultContext
 from veltrix.ports.errors import PortError
 from veltrix.ports.log import Record
 from veltrix.ports.system import Clock
-from veltrix.wire import encode_command
 
 STEP_MS: Final = 4_000
 SLOW_STEP_S: Final = 0.002

@@ -10,7 +10,7 @@ from random import Random
 from typing import Any, ClassVar, Final
 
 from veltrix.lab.simulator.cluster import Cluster, Host
-from veltrix.ports.channel import Attempt, Mail, Sent
+from veltrix.ports.notification.channel import Attempt, Mail, Sent
 
 LONG_S: Final = 3.5
 """Longer than a lease, so that a pause or cut makes a process lose what it owns."""

@@ -203,7 +203,7 @@ BEGIN
     WITH late AS (
         SELECT place FROM notification.notices
         WHERE status IN ('pending', 'attempting', 'unknown') AND due_ms > p_now_ms
-            -- Notices with a partition up to -16 are due later on purpose (ports/notice_partitions.py).
+            -- Notices with a partition up to -16 are due later on purpose (ports/notification/notice_partitions.py).
             AND ((attempts = tried_before AND partition > -16) OR tried_ms > p_now_ms)
         ORDER BY place FOR UPDATE
     )

@@ -1,0 +1,100 @@
+"""An HTTP client for commands that need a running platform and an organizer's API key."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import IO, Annotated, Any, Final
+
+import typer
+
+from veltrix.cli.common.exit_codes import ExitCode
+
+_TIMEOUT_S: Final = 30.0
+Url = Annotated[
+    str,
+    typer.Option(metavar="URL", envvar="VELTRIX_URL", help="URL of the platform.", show_default=True),
+]
+Key = Annotated[
+    str,
+    typer.Option(
+        metavar="KEY",
+        envvar="VELTRIX_KEY",
+        help="API key of the organizer. The environment variable hides it from process lists.",
+        show_default=False,
+    ),
+]
+URL_DEFAULT: Final = "http://127.0.0.1:8080"
+
+
+def ask(method: str, path: str, url: str, key: str, body: Any = None) -> Any:
+    """Send a request and return the JSON response, or None. Raises `Failure` with the platform's error."""
+    import json
+
+    with _answered(method, path, url, key, body) as answer:
+        raw = answer.read()
+    return json.loads(raw) if raw else None
+
+
+def ask_lines(path: str, url: str, key: str) -> Iterator[Any]:
+    """The JSON lines of an answer as they come. Raises `Failure`, also if the last one is missing, which says
+    that the answer is `complete`."""
+    import json
+
+    from veltrix.cli.common.failures import Failure
+
+    complete = False
+    with _answered("GET", path, url, key, None) as answer:
+        for raw in answer:
+            line = json.loads(raw)
+            complete = bool(line.get("complete"))
+            yield line
+    if not complete:
+        raise Failure("the answer ended too early", "try again; the log of registration says why")
+
+
+@contextmanager
+def _answered(method: str, path: str, url: str, key: str, body: Any) -> Iterator[IO[bytes]]:
+    """The response to a request. Raises `Failure`."""
+    import json
+    import urllib.error
+    import urllib.parse
+    import urllib.request
+
+    from veltrix.cli.common.failures import Failure
+
+    if not key:
+        raise Failure("the API key is missing", "set --key or VELTRIX_KEY; veltrix key create makes one")
+    base = url.rstrip("/")
+    if urllib.parse.urlsplit(base).scheme not in ("http", "https"):
+        raise Failure(f"{url!r} is not a valid URL", f"use one like {URL_DEFAULT}", ExitCode.USAGE)
+    headers = {"authorization": f"Bearer {key}", "accept-language": "en"}
+    if body is not None:
+        headers["content-type"] = "application/json"
+    data = None if body is None else json.dumps(body).encode()
+    request = urllib.request.Request(f"{base}{path}", data, headers, method=method)  # noqa: S310 - checked
+    try:
+        with urllib.request.urlopen(request, timeout=_TIMEOUT_S) as answer:  # noqa: S310 - checked above
+            yield answer
+    except urllib.error.HTTPError as error:
+        with error:
+            raise _refused(error.code, error.read()) from None
+    except (OSError, ValueError) as error:
+        raise Failure(f"cannot reach {base}: {error}", "check that it runs, and --url") from None
+
+
+def _refused(status: int, raw: bytes) -> Exception:
+    """Convert an error response."""
+    import json
+
+    from veltrix.cli.common.failures import Failure
+
+    try:
+        problem = json.loads(raw)
+        errors = problem.get("errors", [])
+        told = [f"{each['field'].removeprefix('query:').strip('/')}: {each['fault']}" for each in errors]
+        told = told or [f"{problem['title']}. {problem.get('detail', '')}".strip()]
+        remedies = [each["remedy"] for each in errors]
+    except (ValueError, KeyError, TypeError, AttributeError):
+        return Failure(f"the platform answered {status}", "check --url", ExitCode.NEGATIVE)
+    return Failure("; ".join(told), "; ".join(filter(None, remedies)), ExitCode.NEGATIVE)

@@ -1,0 +1,232 @@
+"""Converts errors to messages with a remedy and an exit code."""
+
+from __future__ import annotations
+
+import errno
+import os
+import platform
+import sys
+import tempfile
+import traceback
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from veltrix.cli.common.exit_codes import ExitCode
+
+
+class Failure(Exception):
+    """An error of a command, with a message and a remedy."""
+
+    def __init__(self, message: str, remedy: str = "", code: ExitCode = ExitCode.UNAVAILABLE) -> None:
+        super().__init__(message)
+        self.message = message
+        self.remedy = remedy
+        self.code = code
+
+
+class _Message(NamedTuple):
+    message: str
+    remedy: str
+
+
+_SYSTEM_ERRORS: Final[dict[int, _Message]] = {
+    errno.EADDRINUSE: _Message(
+        "is in use by another program", "stop it, or choose another port (0: a free one)"
+    ),
+    errno.EADDRNOTAVAIL: _Message(
+        "is not an address of this machine", "use an address of this machine, such as 127.0.0.1"
+    ),
+    errno.EACCES: _Message("is not permitted for this user", "grant permission, or choose another"),
+    errno.EPERM: _Message("is not permitted for this user", "grant permission, or choose another"),
+    errno.ENOSPC: _Message("is full", "free some space; no acknowledged data is lost"),
+    errno.EDQUOT: _Message("is full: the quota is reached", "free some space; no acknowledged data is lost"),
+    errno.EROFS: _Message("is read-only", "choose a writable directory"),
+    errno.EMFILE: _Message("cannot be opened: too many open files", "raise the limit (ulimit -n)"),
+    errno.ENFILE: _Message(
+        "cannot be opened: the system has too many open files", "raise the system's limit"
+    ),
+    errno.ENOTDIR: _Message("is not a directory", "choose another directory"),
+    errno.EEXIST: _Message("already exists", "choose another name"),
+    errno.ENOENT: _Message("does not exist", "create it, or use another"),
+    errno.ENOMEM: _Message("cannot be used: there is not enough memory", "stop other programs"),
+    errno.EIO: _Message("cannot be read or written", "check the disk"),
+}
+_NO_MEMORY: Final = Failure(
+    "there is not enough memory", "stop other programs, or raise the limit (ulimit -v, MemoryMax in systemd)"
+)
+_NO_MEMORY_SAID: Final = ("can't start new thread", "failed to map segment from shared object")
+_DATABASE_ERRORS: Final = (
+    ("disk is full", "the disk is full", "free some space; no acknowledged data is lost"),
+    ("no space left", "the disk is full", "free some space; no acknowledged data is lost"),
+    ("quota exceeded", "the disk's quota is reached", "free some space; no acknowledged data is lost"),
+    (
+        "readonly database",
+        "the data cannot be written",
+        "allow this user to write to the data directory",
+    ),
+    ("unable to open", "the data cannot be opened", "check the data directory and its permissions"),
+    ("not a database", "a file of the data directory is damaged or not a database", "restore a backup"),
+    ("malformed", "a file of the data directory is damaged", "restore a backup"),
+    ("disk i/o error", "the disk cannot be read or written", "check the disk"),
+    ("locked", "the data is in use by another process", "wait for it, or stop it"),
+)
+
+
+NAME_THE_DATA: Final = "set the data directory with --data, or a configuration file with --config"
+
+
+def no_data(directory: Path, name: str) -> Failure:
+    """The error for a missing file, or for a directory without data, or with a part of a backup."""
+    from veltrix.app.data_directory import DataDirectory
+    from veltrix.ports.errors import Mismatch
+
+    data = DataDirectory(directory, directory / "master.key")
+    try:
+        data.refuse_half_copied()
+    except Mismatch as error:
+        return Failure(str(error), "", ExitCode.USAGE)
+    if data.log.is_file() or (directory / "ledger.db").is_file():
+        again = data.command("restore", *([] if data.log.is_file() else ["--new-log"]))
+        return Failure(
+            f"{name} is missing in {directory}",
+            f"put it back from a backup; if it is lost, run: {again}",
+            ExitCode.USAGE,
+        )
+    return Failure(f"there is no data in {directory}", NAME_THE_DATA, ExitCode.USAGE)
+
+
+def explain(error: BaseException) -> Failure | None:
+    """Convert a known error; None for unexpected ones."""
+    if isinstance(error, Failure):
+        return error
+    if isinstance(error, MemoryError) or str(error).endswith(_NO_MEMORY_SAID):
+        return _NO_MEMORY
+    if isinstance(error, OSError):
+        return _of_system(error)
+    if isinstance(error, ExceptionGroup):
+        known = [explain(inner) for inner in error.exceptions]
+        return known[0] if all(known) else None
+    if type(error).__module__.startswith("sqlite3"):
+        return _of_database(str(error))
+    return _of_ours(error)
+
+
+def _of_ours(error: BaseException) -> Failure | None:
+    """Convert errors of Veltrix, whose text includes the remedy."""
+    from veltrix.config import ConfigError
+    from veltrix.ports.errors import PortError
+
+    if isinstance(error, ConfigError):
+        return Failure(listed(error), "", ExitCode.USAGE)
+    if isinstance(error, PortError):
+        text = str(error) or type(error).__name__
+        known = None if "; " in text or ". " in text else _of_database(text)
+        if known is None:
+            return Failure(text)
+        return Failure(text if ": " in text else known.message, known.remedy)  # drivers know no remedy
+    return None
+
+
+def listed(error: Exception) -> str:
+    """All problems of a configuration, one per line."""
+    problems = str(error).splitlines()
+    if len(problems) == 1:
+        return f"The configuration is invalid. {problems[0]}"
+    lines = "\n".join(f"  {problem}" for problem in problems)
+    return f"The configuration is invalid: {len(problems)} problems.\n{lines}"
+
+
+def _of_system(error: OSError) -> Failure | None:
+    known_error = _SYSTEM_ERRORS.get(error.errno or 0)
+    if type(error).__name__ == "gaierror":
+        return Failure(f"a host name cannot be resolved ({error.strerror})", "check http.host")
+    if known_error is None:
+        return None
+    if isinstance(error, PermissionError) and error.filename:
+        from veltrix.adapters.sqlite.faults import whose
+
+        return Failure(f"{error.filename} {known_error.message}", whose(Path(str(error.filename)).absolute()))
+    subject = str(error.filename) if error.filename else _SUBJECTS.get(error.errno or 0, "something")
+    return Failure(f"{subject} {known_error.message}", known_error.remedy)
+
+
+_SUBJECTS: Final = {
+    errno.EADDRINUSE: "the port",
+    errno.EADDRNOTAVAIL: "the address",
+    errno.EACCES: "the port or directory",
+    errno.EPERM: "the port or directory",
+    errno.ENOSPC: "the disk",
+    errno.EDQUOT: "the disk",
+    errno.EROFS: "the disk",
+    errno.EIO: "the disk",
+    errno.EMFILE: "a file or connection",
+    errno.ENFILE: "a file or connection",
+}
+
+
+def _of_database(text: str) -> Failure | None:
+    for part, message, remedy in _DATABASE_ERRORS:
+        if part in text.lower():
+            return Failure(message, remedy)
+    return None
+
+
+def report(error: BaseException, arguments: list[str]) -> Path | None:
+    """Write a crash report to a file and return its path; None if that fails.
+
+    E-mail addresses, links and keys are masked, so that the file can be shared.
+    """
+    from veltrix import __version__
+    from veltrix.config import state_directory
+    from veltrix.observability.masking import mask_text
+
+    now = datetime.now(UTC)
+    text = "\n".join(
+        [
+            f"veltrix {__version__}, Python {platform.python_version()}, {platform.platform()}",
+            f"{now.isoformat(timespec='seconds')}, process {os.getpid()}",
+            f"command: veltrix {mask_text(' '.join(arguments))}",
+            "",
+            *(mask_text(line) for line in "".join(traceback.format_exception(error)).splitlines()),
+            "",
+        ]
+    )
+    name = f"{now.strftime('%Y%m%dT%H%M%SZ')}-{os.getpid()}.txt"
+    state = state_directory()
+    for folder in [state / "crashes" if state else None, Path(tempfile.gettempdir())]:
+        if folder is None:
+            continue
+        try:
+            folder.mkdir(parents=True, exist_ok=True, mode=0o700)
+            path = folder / (name if folder.name == "crashes" else f"veltrix-crash-{name}")
+            path.touch(mode=0o600)
+            path.write_text(text, encoding="utf-8")
+        except OSError:
+            continue
+        return path
+    return None
+
+
+def tell(failure: Failure) -> None:
+    """Print an error on standard error."""
+    from veltrix.cli.common.output import console, escape
+
+    remedy = f"\n[dim]What to do:[/] {escape(failure.remedy)}" if failure.remedy else ""
+    console(stderr=True).print(f"[bold red]Error:[/] {escape(failure.message)}{remedy}", soft_wrap=True)
+
+
+def tell_crash(error: BaseException, arguments: list[str]) -> None:
+    """Print a short message with the path of the crash report, and the traceback if configured."""
+    path = report(error, arguments)
+    where = f"A report is in {path}" if path else "No report could be written"
+    name = f"{type(error).__module__}.{type(error).__qualname__}".removeprefix("builtins.")
+    tell(Failure(f"Unexpected error ({name}). {where}"))
+    if Wanted.tracebacks:
+        traceback.print_exception(error, file=sys.stderr)
+
+
+class Wanted:
+    """Settings of the configuration for errors."""
+
+    tracebacks: bool = False

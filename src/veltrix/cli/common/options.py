@@ -1,0 +1,70 @@
+"""Options of several commands, and the configuration that they select."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Final
+
+import typer
+
+if TYPE_CHECKING:
+    from veltrix.config import Config, Loaded
+
+ConfigFile = Annotated[
+    Path | None,
+    typer.Option("--config", "-c", metavar="FILE", help="Configuration file (TOML).", show_default=False),
+]
+DataDirectory = Annotated[
+    str | None,
+    typer.Option("--data", metavar="DIR", help="Data directory (data.directory).", show_default=False),
+]
+Json = Annotated[bool, typer.Option("--json", help="Print JSON for programs.")]
+
+
+def configured(
+    file: Path | None, *, data: str | None = None, host: str | None = None, port: str | None = None
+) -> Loaded:
+    """Load the configuration with these options; raises `ConfigError`."""
+    from veltrix.cli.common.failures import Wanted
+    from veltrix.config import load
+
+    given = {
+        "data.directory": ("--data", data),
+        "http.host": ("--host", host),
+        "http.port": ("--port", port),
+    }
+    overrides = {key: (option, text) for key, (option, text) in given.items() if text is not None}
+    loaded = load(file, overrides)
+    if not loaded.config.clustered:
+        from veltrix.cli.common.file_ownership import hand_over_at_exit
+
+        hand_over_at_exit(loaded.config.data.directory)
+    Wanted.tracebacks = loaded.config.logging.tracebacks
+    return loaded
+
+
+SERVED_FROM: Final = (Path("/var/lib/veltrix"), Path("/etc/systemd/system/veltrix.service"))
+"""Where a platform is that the system starts, as docs/server.md installs it."""
+
+
+def of_platform(file: Path | None, data: str | None) -> Config:
+    """The configuration of the platform, which may not have begun. If this machine has one elsewhere, a
+    command would make a second one, whose keys and links do not work."""
+    from veltrix.cli.common.failures import no_data
+    from veltrix.config import Source
+
+    loaded = configured(file, data=data)
+    config, chosen = loaded.config, loaded.origins["data.directory"].source is not Source.DEFAULT
+    here = config.clustered or chosen or (config.data.directory / "log.db").is_file()
+    if not here and any(place.exists() for place in SERVED_FROM):
+        raise no_data(config.data.directory, "log.db")
+    return config
+
+
+def running_at(config: Config) -> tuple[str, str]:
+    """The public and the local URL of the platform. On one machine its data directory has them, whatever
+    port it was started with."""
+    from veltrix.adapters.sqlite import published_urls
+
+    published = None if config.clustered else published_urls(config.data.directory)
+    return published or (config.http.url(config.http.port), config.http.local_url())

@@ -1,0 +1,110 @@
+"""Prints results on standard output, and messages and progress on standard error."""
+
+from __future__ import annotations
+
+import json
+import sys
+import time
+from types import TracebackType
+from typing import TYPE_CHECKING, Any, Final
+
+if TYPE_CHECKING:
+    import rich.progress
+    from rich.console import Console
+    from rich.table import Table
+
+# In files and pipes, each table row is one line.
+_WIDTH_OF_FILES: Final = 1_000
+
+
+def console(*, stderr: bool = False) -> Console:
+    """A console; plain text if it is not a terminal or NO_COLOR is set."""
+    from rich.console import Console
+
+    return Console(stderr=stderr, highlight=False, emoji=False)
+
+
+def print_table(table: Table) -> None:
+    """Print a table, fitted to the terminal if there is one."""
+    out = console()
+    if not out.is_terminal:
+        out.width = _WIDTH_OF_FILES
+    out.print(table)
+
+
+def print_json(document: Any) -> None:
+    """Print a JSON document."""
+    sys.stdout.write(json.dumps(document, indent=2, ensure_ascii=False, default=str) + "\n")
+
+
+def print_text(text: str) -> None:
+    """Print text without markup and wrapping."""
+    sys.stdout.write(f"{text}\n")
+
+
+def warn(text: str) -> None:
+    """Print a note on standard error."""
+    console(stderr=True).print(f"[yellow]Note:[/] {escape(text)}", soft_wrap=True)
+
+
+def escape(text: str) -> str:
+    """Escape rich's markup."""
+    from rich.markup import escape as escaped
+
+    return escaped(text)
+
+
+_REFRESH_S: Final = 0.1
+
+
+class Progress:
+    """A progress bar on standard error; nothing if that is not a terminal."""
+
+    def __init__(self, title: str, *, quiet: bool = False) -> None:
+        self._title = title
+        self._quiet = quiet
+        self._bar: rich.progress.Progress | None = None
+        self._task: rich.progress.TaskID | None = None
+        self._shown_s = 0.0
+
+    def __enter__(self) -> Progress:
+        from veltrix.cli.common.output import console
+
+        errors = console(stderr=True)
+        if not self._quiet and errors.is_terminal:
+            from rich.progress import BarColumn, MofNCompleteColumn, TextColumn, TimeRemainingColumn
+            from rich.progress import Progress as RichProgress
+
+            self._bar = RichProgress(
+                TextColumn("{task.description}"),
+                BarColumn(),
+                MofNCompleteColumn(),
+                TimeRemainingColumn(),
+                console=errors,
+                transient=True,
+                auto_refresh=False,  # no extra thread next to the event loop
+            )
+            self._task = self._bar.add_task(self._title, total=None)
+            self._bar.start()
+        return self
+
+    def reached(self, done: int, total: int) -> None:
+        """Set the progress; cheap to call often."""
+        now_s = time.monotonic()
+        if self._bar is None or self._task is None or (now_s - self._shown_s < _REFRESH_S and done < total):
+            return
+        self._shown_s = now_s
+        self._bar.update(self._task, completed=done, total=total, refresh=True)
+
+    def step(self, title: str, done: int, total: int) -> None:
+        """Set the progress and the title of the current step."""
+        if self._bar is not None and self._task is not None and title != self._title:
+            self._title, self._shown_s = title, 0.0
+            self._bar.update(self._task, description=title)
+        self.reached(done, total)
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        if self._bar is not None:
+            self._bar.stop()

@@ -1,0 +1,69 @@
+"""Runs operations of the API directly on the stores, for commands that need no running platform."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from typing import TYPE_CHECKING, Any, Final, TypeVar
+
+from veltrix.cli.common.exit_codes import ExitCode
+
+if TYPE_CHECKING:
+    from veltrix.cli.common.failures import Failure
+    from veltrix.config import Config
+    from veltrix.ports.registration import NotificationPorts
+    from veltrix.web.problems import Problem
+
+T = TypeVar("T")
+BY: Final = "command line"
+"""Recorded as the author of admin actions."""
+
+
+def with_notification_ports(config: Config, use: Callable[[NotificationPorts], Awaitable[T]]) -> T:
+    """Call `use` with the notification ports. Problems of the API become a `Failure`."""
+    import asyncio
+
+    from veltrix.app.notification_ports import opened_notification_ports
+    from veltrix.web.problems import Problem
+
+    async def main() -> T:
+        async with opened_notification_ports(config) as ports:
+            try:
+                return await use(ports)
+            except Problem as problem:
+                raise failure_of(problem) from None
+
+    return asyncio.run(main())
+
+
+def failure_of(problem: Problem) -> Failure:
+    """Convert a problem of the API to an error of the command line."""
+    from veltrix.cli.common.failures import Failure
+
+    body = problem.body("en", "")
+    if not body.errors:
+        return Failure(f"{body.title}: {body.detail}", "", ExitCode.NEGATIVE)
+    told = [f"{each.field.strip('/') or 'the selection'} {each.fault}; {each.remedy}" for each in body.errors]
+    return Failure("; ".join(told), "", ExitCode.USAGE)
+
+
+def store_exists(config: Config, file: str = "outreach.db") -> bool:
+    """Whether a store exists, so that reading does not create one. Refuses half a backup, and moved data."""
+    from veltrix.app.data_directory import DataDirectory
+
+    if config.clustered:
+        return True
+    DataDirectory.of(config).refuse_unusable()
+    return (config.data.directory / file).exists()
+
+
+def request_body(shape: type[Any], values: dict[str, Any]) -> Any:
+    """Convert options to a request body of the API, which checks them."""
+    import msgspec
+
+    from veltrix.web.problems import invalid_body
+    from veltrix.web.requests import fault_of
+
+    try:
+        return msgspec.convert(values, shape)
+    except msgspec.ValidationError as error:
+        raise invalid_body(fault_of(str(error))) from None

@@ -1,0 +1,1 @@
+"""Commands that test a platform: load, simulation and fault rehearsals."""

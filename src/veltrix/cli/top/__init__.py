@@ -1,0 +1,1 @@
+"""`veltrix top`: the live view of all processes."""

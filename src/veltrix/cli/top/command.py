@@ -1,0 +1,155 @@
+"""`veltrix top`: shows the state of all processes, from their metrics."""
+
+from __future__ import annotations
+
+import time
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from veltrix.cli.common.exit_codes import ExitCode
+from veltrix.cli.common.options import ConfigFile, Json, configured, running_at
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Sequence
+
+    from veltrix.cli.top.view import Frame, View
+
+Urls = Annotated[
+    list[str] | None,
+    typer.Argument(
+        metavar="[URL]...",
+        help="Where processes answer /metrics (default: those of --directory, else the configured one).",
+        show_default=False,
+    ),
+]
+Directory = Annotated[
+    Path | None,
+    typer.Option(
+        "--directory", "-d", metavar="DIR", help="A cluster of `veltrix cluster up`.", show_default=False
+    ),
+]
+Once = Annotated[bool, typer.Option("--once", help="One picture, then end.")]
+Interval = Annotated[
+    float, typer.Option("--interval", min=0.2, max=60.0, metavar="S", help="Seconds between two looks.")
+]
+
+
+def top(
+    urls: Urls = None,
+    file: ConfigFile = None,
+    directory: Directory = None,
+    once: Once = False,
+    as_json: Json = False,
+    interval: Interval = 2.0,
+) -> None:
+    """Show problems and what to do, services, partitions, rates, latencies, hot events and incidents, live.
+
+    Reads /readyz, /metrics and /hot-events of each process; nothing else is needed. A process that is gone is
+    shown as gone. With --json one picture is printed for programs; exit code 1 when a process is gone or not
+    ready.
+    """
+    asked = _urls(urls or [], file, directory)
+    from veltrix.cli.top.scraping import fetch_all
+    from veltrix.cli.top.view import View
+
+    view = View(dict(asked))
+    view.frame(fetch_all(asked), _clock())
+    if once or as_json:
+        time.sleep(min(interval, 1.0) if once and not as_json else interval)
+        frame = view.frame(fetch_all(asked), _clock())
+        _print(frame, len(asked), as_json=as_json)
+        good = all(row["state"] == "ready" for row in frame.services)
+        raise typer.Exit(ExitCode.OK if good else ExitCode.NEGATIVE)
+    _live(view, asked, interval)
+
+
+def _urls(urls: Sequence[str], file: Path | None, directory: Path | None) -> dict[str, str]:
+    """The URLs of the processes, with their names if known."""
+    from urllib.parse import urlsplit
+
+    from veltrix.cli.common.failures import Failure
+
+    if directory is not None:
+        return _of_cluster(directory) | dict.fromkeys(map(_base, urls), "")
+    if urls:
+        for url in urls:
+            parts = urlsplit(url if "://" in url else f"http://{url}")
+            if parts.scheme not in ("http", "https") or not parts.hostname:
+                raise Failure(
+                    f"{url!r} is no address of a process",
+                    "write it like http://127.0.0.1:9090",
+                    ExitCode.USAGE,
+                )
+        return dict.fromkeys(map(_base, urls), "")
+    config = configured(file).config
+    found = [running_at(config)[1]]
+    if config.clustered:
+        found.append(f"http://{config.operations.host}:{config.operations.port}")
+    return dict.fromkeys(found, "")
+
+
+def _base(url: str) -> str:
+    full = url if "://" in url else f"http://{url}"
+    return full.removesuffix("/metrics").rstrip("/")
+
+
+def _of_cluster(directory: Path) -> dict[str, str]:
+    from veltrix.cli.common.failures import Failure
+    from veltrix.lab.cluster.local import PLAN_FILE
+    from veltrix.lab.cluster.plan import SERVICES, Kind, Plan
+
+    try:
+        plan = Plan.read(directory / PLAN_FILE)
+    except (OSError, ValueError, KeyError, TypeError) as error:
+        raise Failure(
+            f"there is no cluster in {directory} ({error})",
+            "name the directory of `veltrix cluster up`, or the URLs of the processes",
+            ExitCode.USAGE,
+        ) from error
+    ports = {Kind.REGISTRATION: "http"}
+    return {
+        f"http://{node.endpoint(ports.get(node.kind, 'operations'))}": node.name
+        for node in plan.of(*SERVICES)
+    }
+
+
+def _clock() -> str:
+    return time.strftime("%H:%M:%S")
+
+
+def _print(frame: Frame, count: int, *, as_json: bool) -> None:
+    from veltrix.cli.common.output import console, print_json
+
+    if as_json:
+        print_json(frame.to_json())
+        return
+    from veltrix.cli.top.rendering import rendered
+
+    out = console()
+    if not out.is_terminal:
+        out.width = 160
+    out.print(rendered(frame, f"Veltrix, {count} process{'es' if count != 1 else ''} at {_clock()}"))
+
+
+def _live(view: View, asked: Collection[str], interval: float) -> None:
+    """Refresh until Ctrl-C."""
+    from contextlib import suppress
+
+    from rich.live import Live
+
+    from veltrix.cli.common.output import console
+    from veltrix.cli.top.rendering import rendered
+    from veltrix.cli.top.scraping import fetch_all
+
+    out = console()
+    title = (
+        f"Veltrix, {len(asked)} process{'es' if len(asked) != 1 else ''}, every {interval:g} s; Ctrl-C ends"
+    )
+    with suppress(KeyboardInterrupt), Live(console=out, screen=out.is_terminal, auto_refresh=False) as live:
+        while True:
+            live.update(
+                rendered(view.frame(fetch_all(asked), _clock()), f"{title}    {_clock()}"), refresh=True
+            )
+            time.sleep(interval)

@@ -1,0 +1,102 @@
+"""The problems that `veltrix top` shows first, as processes tell them or as only all of them together show.
+
+They are there from the first look on, unlike incidents, which are changes.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Final
+
+from veltrix.cli.top.scraping import Page
+from veltrix.observability.diagnosis import Diagnosis, diagnosed, partitions_of
+
+LATE_S: Final = 10.0
+_DAYS_LEFT: Final = 3
+_DAY_S: Final = 24 * 3600
+_BROKERS_NEEDED: Final = 2
+
+
+def problems(pages: Sequence[Page], partitions: Sequence[Mapping[str, Any]]) -> list[dict[str, Any]]:
+    """All current problems, each with the processes that report it."""
+    found: dict[tuple[str, str], dict[str, Any]] = {}
+    told = [(one, [page.name]) for page in pages for one in _of_process(page)]
+    of_all = (*_brokers(pages), *_late(partitions), *_failing(pages), *_expiring(pages))
+    told += [(one, []) for one in of_all]
+    for one, reporters in told:
+        key = one.problem.partition(": ")[0], one.remedy  # processes differ in the details of an outage
+        row = {"problem": one.problem, "remedy": one.remedy, "processes": []}
+        found.setdefault(key, row)["processes"] += reporters
+    return [row | {"processes": list(dict.fromkeys(row["processes"]))} for row in found.values()]
+
+
+def _of_process(page: Page) -> list[Diagnosis]:
+    """What is wrong with a process: from `/readyz`, or for an older version from its metrics."""
+    if page.error:
+        return [Diagnosis("gone", f"the process does not answer: {page.error}", "start it, and read its log")]
+    if page.problems is not None:
+        return page.problems
+    return diagnosed({check: bool(holds) for check, holds in page.by("veltrix_ready", "check").items()})
+
+
+def _brokers(pages: Sequence[Page]) -> Iterator[Diagnosis]:
+    """Kafka brokers to which no process is connected."""
+    connected: dict[str, bool] = {}
+    for page in pages:
+        for labels, up in page.samples.get("veltrix_kafka_broker_up", {}).items():
+            broker = dict(labels).get("broker", "")
+            connected[broker] = connected.get(broker, False) or bool(up)
+    down = sorted(broker for broker, up in connected.items() if not up)
+    if not down:
+        return
+    named = (
+        f"broker{'s' if len(down) > 1 else ''} {', '.join(down)} of Kafka ({len(down)} of {len(connected)})"
+    )
+    if len(connected) - len(down) < _BROKERS_NEEDED:
+        yield Diagnosis("brokers", f"{named} gone: nothing can be appended", "start brokers until two run")
+    else:
+        yield Diagnosis("brokers", f"{named} gone: one more, and requests get 503", "start it again")
+
+
+def _failing(pages: Sequence[Page]) -> Iterator[Diagnosis]:
+    """Mail servers and webhook endpoints whose circuit breaker is open."""
+    failing = max((page.sum("veltrix_notice_targets", state="open") for page in pages), default=0)
+    if failing:
+        yield Diagnosis(
+            "breakers",
+            f"the mail server or a webhook endpoint keeps failing ({failing:.0f} in all): its notices wait",
+            "repair it: breaker_opened in the log of notification has its last answer",
+        )
+
+
+def _expiring(pages: Sequence[Page]) -> Iterator[Diagnosis]:
+    """Certificates that end within days."""
+    ends: dict[str, float] = {}
+    for page in pages:
+        for setting, end_s in page.by("veltrix_certificate_not_after_timestamp_seconds", "setting").items():
+            ends[setting] = min(end_s, ends.get(setting, end_s))
+    for setting, end_s in ends.items():
+        days = (end_s - time.time()) / _DAY_S
+        if days < _DAYS_LEFT:
+            said = f"ends in {days:.0f} days" if days > 0 else "has expired: connections fail"
+            yield Diagnosis(
+                "certificates",
+                f"the certificate in {setting} {said}",
+                "renew it, and restart the processes one after the other",
+            )
+
+
+def _late(partitions: Sequence[Mapping[str, Any]]) -> Iterator[Diagnosis]:
+    """Partitions whose commands wait."""
+    late = [row for row in partitions if row["oldest_s"] >= LATE_S]
+    if not late:
+        return
+    oldest_s = max(row["oldest_s"] for row in late)
+    waiting = sum(row["undecided"] for row in late)
+    yield Diagnosis(
+        "undecided",
+        f"{partitions_of(sorted(int(row['partition']) for row in late))}: {waiting:,.0f} commands wait for a "
+        f"decision, one of them for {oldest_s:,.0f} s",
+        "start processing; if it runs, read its log for partition_interrupted and partition_stopped",
+    )

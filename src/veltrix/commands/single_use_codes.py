@@ -1,0 +1,57 @@
+"""Computes single-use codes from the event's key, and recognizes them. They are stored nowhere.
+
+A code has 12 characters in three groups, such as `K7QM-3F9T-XA2B`: 45 bits of a keyed hash of batch and
+number, and the number in 15 bits, hidden by another hash.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from veltrix.domain.event import CodeBatch
+from veltrix.encoding.encryption import KeyedHashes
+
+_ALPHABET: Final = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"
+_LOOKALIKES: Final = str.maketrans({"O": "0", "I": "1", "L": "1", "-": None, " ": None})
+_CHARS: Final = 12
+_NUMBER_BITS: Final = 15
+_TAG_BITS: Final = 45
+NUMBERS_MAX: Final = 1 << _NUMBER_BITS
+
+
+def code_of(hashes: KeyedHashes, batch: str, number: int) -> str:
+    """The code with this number in the batch."""
+    tag = _tag(hashes, batch, number)
+    value = tag << _NUMBER_BITS | (number ^ _mask(hashes, tag))
+    text = "".join(_ALPHABET[value >> shift & 31] for shift in range(5 * (_CHARS - 1), -1, -5))
+    return "-".join(text[start : start + 4] for start in range(0, _CHARS, 4))
+
+
+def find_code(hashes: KeyedHashes, batches: tuple[CodeBatch, ...], text: str) -> str | None:
+    """The name (`BATCH/NUMBER`) of the code that somebody typed; None if it is in no batch."""
+    plain = text.upper().translate(_LOOKALIKES)
+    if len(plain) != _CHARS or any(each not in _ALPHABET for each in plain):
+        return None
+    value = 0
+    for each in plain:
+        value = value << 5 | _ALPHABET.index(each)
+    tag = value >> _NUMBER_BITS
+    number = (value & NUMBERS_MAX - 1) ^ _mask(hashes, tag)
+    for batch in batches:
+        if number < batch.count and _tag(hashes, batch.batch, number) == tag:
+            return f"{batch.batch}/{number}"
+    return None
+
+
+def codes_of(hashes: KeyedHashes, batch: CodeBatch) -> Iterator[str]:
+    """All codes of a batch, by number."""
+    return (code_of(hashes, batch.batch, number) for number in range(batch.count))
+
+
+def _tag(hashes: KeyedHashes, batch: str, number: int) -> int:
+    return int(hashes.single_use_code(f"code\0{batch}\0{number}".encode())[:12], 16) >> 48 - _TAG_BITS
+
+
+def _mask(hashes: KeyedHashes, tag: int) -> int:
+    return int(hashes.single_use_code(f"mask\0{tag}".encode())[:4], 16) & NUMBERS_MAX - 1

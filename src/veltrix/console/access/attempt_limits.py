@@ -1,0 +1,69 @@
+"""Counts how often somebody tried something lately. All registration processes share the counts."""
+
+from __future__ import annotations
+
+import hashlib
+import math
+from typing import Final
+
+import msgspec
+
+from veltrix.commands.core import Core
+from veltrix.domain import limits
+from veltrix.records.store import Record, Records
+
+_EVERYBODY: Final = "-"  # no organizer has this name
+_TRIES: Final = 10
+_WINDOW_MS: Final = limits.SIGN_IN_WINDOW_S * 1000
+
+
+class Recent(msgspec.Struct):
+    """The times of recent attempts, the oldest first."""
+
+    times_ms: list[int]
+
+
+class Attempts:
+    """Limits of attempts in `limits.SIGN_IN_WINDOW_S`. Names are stored as keyed hashes."""
+
+    def __init__(self, core: Core) -> None:
+        ports = core.ports
+        self._clock = ports.clock
+        self._key = hashlib.blake2b(core.signer.secret, digest_size=32, person=b"veltrix-attempts").digest()
+        self._records = Records(ports.documents, core.signer, ports.entropy, "attempts", Recent)
+
+    async def take(self, *limited: tuple[str, int]) -> int:
+        """Count an attempt under each of these names, with the number that each may have.
+
+        Returns 0, or the seconds until the next one is allowed. Then it counts under none of them, so whoever
+        goes on trying keeps nobody else waiting.
+        """
+        for name, most in limited:
+            _, times_ms = await self._recent(name)
+            if len(times_ms) >= most:
+                return self._wait_s(times_ms)
+        return max([await self._count(name, most) for name, most in limited])
+
+    async def _count(self, name: str, most: int) -> int:
+        for _ in range(_TRIES):
+            found, times_ms = await self._recent(name)
+            if len(times_ms) >= most:
+                return self._wait_s(times_ms)
+            now_ms = self._clock.now_ms()
+            value, expires_ms = Recent([*times_ms, now_ms]), now_ms + _WINDOW_MS
+            identity = self._identity(name)
+            if await self._records.put(_EVERYBODY, identity, found, value, now_ms, expires_ms=expires_ms):
+                return 0
+        return 1
+
+    async def _recent(self, name: str) -> tuple[Record[Recent] | None, list[int]]:
+        """What is stored under a name, and the times that still count."""
+        found, since_ms = await self._records.get(_EVERYBODY, self._identity(name)), self._clock.now_ms()
+        times_ms = [] if found is None else found.value.times_ms
+        return found, [each for each in times_ms if each > since_ms - _WINDOW_MS]
+
+    def _wait_s(self, times_ms: list[int]) -> int:
+        return max(1, math.ceil((times_ms[0] + _WINDOW_MS - self._clock.now_ms()) / 1000))
+
+    def _identity(self, name: str) -> str:
+        return hashlib.blake2b(name.encode(), key=self._key, digest_size=16).hexdigest()

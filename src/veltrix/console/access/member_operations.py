@@ -1,0 +1,273 @@
+"""Operations of the API on members: who may use the console, in which role, and for which events."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Annotated, Final
+
+import msgspec
+from msgspec import UNSET, Meta, UnsetType
+
+from veltrix.commands.core import Core
+from veltrix.console.access.sign_in_mails import SignInMails
+from veltrix.console.common.sessions import Profile, SignIns
+from veltrix.domain import limits
+from veltrix.domain.identifiers import EVENT, SERIES, is_id
+from veltrix.ports.access import Scope
+from veltrix.ports.members import Member, Role
+from veltrix.schemas.registration_requests import Email, Name, check_email, check_line
+from veltrix.schemas.registration_responses import time_of
+from veltrix.web.operations import TEAM, Operation, Shape
+from veltrix.web.problems import FaultAt, Problem, invalid_body
+from veltrix.web.requests import Answer, Call, json_answer
+
+_Ids = Annotated[
+    list[Annotated[str, Meta(max_length=64)]], Meta(description="Only these events and series; empty for all")
+]
+EventIds = Annotated[_Ids, Meta(max_length=limits.EVENTS_PER_MEMBER_MAX)]
+KeptEventIds = Annotated[_Ids, Meta(max_length=limits.EVENTS_PER_MEMBER_MAX * limits.SERIES_DATES_MAX)]
+
+
+class MemberIn(msgspec.Struct, forbid_unknown_fields=True):
+    """Somebody to invite. With an `email` they get a mail with a link, and can sign in without your help."""
+
+    name: Name
+    role: Role
+    email: Email = ""
+    events: EventIds = []
+
+
+class MemberChange(msgspec.Struct, forbid_unknown_fields=True):
+    """Changes to a member; omitted fields stay. Whoever got more events from a dissolved series than you can
+    choose keeps that many."""
+
+    role: Role | UnsetType = UNSET
+    events: KeptEventIds | UnsetType = UNSET
+
+
+class MemberOut(msgspec.Struct):
+    """A member. `seen_at` is when they last used the console."""
+
+    id: str
+    name: str
+    email: str
+    role: Role
+    events: list[str]
+    created_at: str
+    seen_at: str | None
+
+
+class MemberPage(msgspec.Struct):
+    """All members, the oldest first."""
+
+    items: list[MemberOut]
+
+
+class SignInLink(msgspec.Struct):
+    """A link that signs the member in, once. Hand it to nobody else."""
+
+    member: MemberOut
+    url: str
+    expires_at: str
+
+
+_new: Final = msgspec.json.Decoder(MemberIn)
+_change: Final = msgspec.json.Decoder(MemberChange)
+
+
+class MemberHandlers:
+    """Handlers of members."""
+
+    def __init__(self, core: Core, sign_ins: SignIns, mails: SignInMails) -> None:
+        self._core = core
+        self._sign_ins = sign_ins
+        self._mails = mails
+
+    @Operation(
+        "GET",
+        "/v1/members",
+        "listMembers",
+        "List your team",
+        TEAM,
+        scope=Scope.READ,
+        answers={200: Shape(MemberPage, meaning="All members")},
+    )
+    async def listed(self, call: Call) -> Answer:
+        """All members of the organizer."""
+        call.query()
+        found = await self._sign_ins.members.members(call.organizer_key.organizer)
+        return json_answer(MemberPage([await self._shown(each) for each in found]))
+
+    @Operation(
+        "POST",
+        "/v1/members",
+        "inviteMember",
+        "Invite somebody to your team",
+        TEAM,
+        "The answer has a link for them too, in case the mail does not arrive.",
+        scope=Scope.ADMIN,
+        body=(Shape(MemberIn, example={"name": "Grace", "email": "grace@example.org", "role": "manager"}),),
+        answers={201: Shape(SignInLink, meaning="The member, and a link")},
+        problems=("already_member", "too_many_members", "unknown_event"),
+    )
+    async def invite(self, call: Call) -> Answer:
+        """Add a member, and invite them by mail."""
+        call.query()
+        body = await call.json(_new, self._core.settings.body_max_bytes)
+        faults = list(check_line("/name", body.name))
+        if body.email:
+            faults += check_email("/email", body.email, self._core.settings.private_domains)
+        faults += _event_faults(body.role, body.events)
+        if faults:
+            raise invalid_body(*faults)
+        organizer = call.organizer_key.organizer
+        await self._check_events(organizer, body.events)
+        team = await self._sign_ins.members.members(organizer)
+        if len(team) >= limits.MEMBERS_PER_ORGANIZER_MAX:
+            raise Problem("too_many_members", params={"most": limits.MEMBERS_PER_ORGANIZER_MAX})
+        made = self._sign_ins.new_member(organizer, body.role, Profile(body.name, body.email))
+        if made.address and any(each.address == made.address for each in team):
+            raise Problem("already_member")
+        made = replace(made, events=tuple(dict.fromkeys(body.events)))
+        await self._sign_ins.members.save(made)
+        if body.email:
+            await self._mails.invite(made, call.language)
+        return json_answer(
+            await self._link(call, made), 201, [(b"location", f"/v1/members/{made.id}".encode())]
+        )
+
+    @Operation(
+        "GET",
+        "/v1/members/{member}",
+        "getMember",
+        "Read a member",
+        TEAM,
+        scope=Scope.READ,
+        answers={200: Shape(MemberOut, meaning="The member")},
+        problems=("unknown_member",),
+    )
+    async def read(self, call: Call) -> Answer:
+        """One member."""
+        call.query()
+        return json_answer(await self._shown(await self._member(call)))
+
+    @Operation(
+        "PATCH",
+        "/v1/members/{member}",
+        "changeMember",
+        "Change a member's role or events",
+        TEAM,
+        scope=Scope.ADMIN,
+        body=(Shape(MemberChange, example={"role": "viewer"}),),
+        answers={200: Shape(MemberOut, meaning="The member after the change")},
+        problems=("unknown_member", "unknown_event", "last_owner"),
+    )
+    async def change(self, call: Call) -> Answer:
+        """Change a member, with immediate effect."""
+        call.query()
+        body = await call.json(_change, self._core.settings.body_max_bytes)
+        member = await self._member(call)
+        role = member.role if body.role is UNSET else body.role
+        events = list(member.events) if body.events is UNSET else body.events
+        faults, most = (
+            list(_event_faults(role, events)),
+            max(limits.EVENTS_PER_MEMBER_MAX, len(member.events)),
+        )
+        if len(events) > most:
+            faults.append(FaultAt("/events", "too_many", {"most": most}))
+        if faults:
+            raise invalid_body(*faults)
+        await self._check_events(member.organizer, [each for each in events if each not in member.events])
+        if role is not Role.OWNER:
+            await self._keep_an_owner(member)
+        changed = replace(member, role=role, events=tuple(dict.fromkeys(events)))
+        await self._sign_ins.members.save(changed)
+        return json_answer(await self._shown(changed))
+
+    @Operation(
+        "DELETE",
+        "/v1/members/{member}",
+        "removeMember",
+        "Remove a member",
+        TEAM,
+        "Signs them out everywhere, and deletes their passkeys.",
+        scope=Scope.ADMIN,
+        answers={204: None},
+        problems=("unknown_member", "last_owner"),
+    )
+    async def remove(self, call: Call) -> Answer:
+        """Remove a member with everything that signs them in."""
+        call.query()
+        member = await self._member(call)
+        await self._keep_an_owner(member)
+        await self._sign_ins.members.remove(member.id)
+        await self._mails.forget(member)
+        await self._core.ports.documents.forget(member.organizer, member.id)
+        return Answer(204)
+
+    @Operation(
+        "POST",
+        "/v1/members/{member}/links",
+        "createSignInLink",
+        "Make a sign-in link for a member",
+        TEAM,
+        "It works once, for 15 minutes, while the member who made it is an owner.",
+        scope=Scope.ADMIN,
+        answers={200: Shape(SignInLink, meaning="The member, and a link")},
+        problems=("unknown_member",),
+    )
+    async def link(self, call: Call) -> Answer:
+        """Make a link to hand over."""
+        call.query()
+        await call.no_body(self._core.settings.body_max_bytes)
+        return json_answer(await self._link(call, await self._member(call)))
+
+    async def _link(self, call: Call, member: Member) -> SignInLink:
+        token = await self._sign_ins.link_by(call.organizer_key.id, member)
+        expires_ms = self._core.ports.clock.now_ms() + limits.SIGN_IN_LINK_S * 1000
+        url = f"{self._core.settings.base_url}/console/sign-in/{token}"
+        return SignInLink(await self._shown(member), url, time_of(expires_ms))
+
+    async def _member(self, call: Call) -> Member:
+        found = await self._sign_ins.members.member(call.params["member"])
+        if found is None or found.organizer != call.organizer_key.organizer:
+            raise Problem("unknown_member")
+        return found
+
+    async def _keep_an_owner(self, member: Member) -> None:
+        """Raise `Problem` if nobody else is an owner."""
+        team = await self._sign_ins.members.members(member.organizer)
+        if member.role is Role.OWNER and sum(each.role is Role.OWNER for each in team) < 2:
+            raise Problem("last_owner")
+
+    async def _check_events(self, organizer: str, events: list[str]) -> None:
+        """Raise `Problem` if one is not the organizer's."""
+        dates = self._core.dates_of_series
+        series = set() if dates is None else set((await dates(organizer)).values())
+        for each in events:
+            if each in series:
+                continue
+            if (await self._core.event_cache.find(each)).event.organizer != organizer:
+                raise Problem("unknown_event")
+
+    async def _shown(self, member: Member) -> MemberOut:
+        who = self._sign_ins.profile(member)
+        sessions = await self._sign_ins.members.sessions(member.id)
+        return MemberOut(
+            member.id,
+            who.name,
+            who.email,
+            member.role,
+            list(member.events),
+            time_of(member.created_ms),
+            time_of(sessions[0].seen_ms) if sessions else None,
+        )
+
+
+def _event_faults(role: Role, events: list[str]) -> Iterator[FaultAt]:
+    if role is Role.OWNER and events:
+        yield FaultAt("/events", "owners_have_all")
+    for index, each in enumerate(events):
+        if not (is_id(EVENT, each) or is_id(SERIES, each)):
+            yield FaultAt(f"/events/{index}", "no_id")

@@ -1,0 +1,194 @@
+"""The pages to sign in and out."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+from urllib.parse import parse_qsl
+
+import msgspec
+
+from veltrix.console.access.openid import OpenIdPages
+from veltrix.console.access.passkeys import Passkeys
+from veltrix.console.access.sign_in_mails import SignInMails
+from veltrix.console.common.forms import short_name
+from veltrix.console.common.pages import (
+    ANY_ROLE,
+    HTML,
+    ConsolePages,
+    Fields,
+    Visitor,
+    console_page,
+    faults_of,
+    open_page,
+    signed_in,
+)
+from veltrix.console.common.sessions import COOKIE, Profile
+from veltrix.domain import limits
+from veltrix.ports.members import Member, Role, SignIn
+from veltrix.schemas.registration_requests import check_email, check_line
+from veltrix.site.common.pages import FORM, SECURITY
+from veltrix.web.authorization import Who
+from veltrix.web.problems import FaultAt, Problem, invalid_body
+from veltrix.web.requests import Answer, Call, require_type
+
+_ORGANIZER: Final = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,62}[a-z0-9])?", re.ASCII)
+_OWN_SITE: Final = frozenset({b"same-origin", b"none"})
+
+
+class Welcome:
+    """Handlers to sign in and out."""
+
+    def __init__(
+        self, console: ConsolePages, mails: SignInMails, passkeys: Passkeys, openid: OpenIdPages | None
+    ) -> None:
+        self.console = console
+        self._openid = openid
+        self._passkeys = passkeys
+        self._mails = mails
+
+    @open_page("GET", "/sign-in", "signInPage", Who.EVERYBODY)
+    async def ask(self, call: Call) -> Answer:
+        """How to sign in."""
+        return await self._page(call)
+
+    @open_page("POST", "/sign-in", "signInMail", Who.EVERYBODY)
+    async def mail(self, call: Call) -> Answer:
+        """Mail a link to an address. The answer is the same whether or not it belongs to a member."""
+        fields = await self._fields(call)
+        email = fields.get("email", "").strip()
+        faults = list(check_email("email", email, self.console.core.settings.private_domains))
+        try:
+            if faults:
+                raise invalid_body(*faults)
+            await self._mails.ask(call, email, self.console.language(call))
+        except Problem as problem:
+            return await self._page(call, problem=problem, fields=fields)
+        return Answer(303, b"", [(b"location", b"/console/sign-in?done=link_mailed"), *SECURITY], HTML)
+
+    @open_page("GET", "/sign-in/passkey", "signInOptions", Who.EVERYBODY)
+    async def passkey_options(self, _: Call) -> Answer:
+        """What the browser needs to offer its passkeys."""
+        return Answer(200, self._passkeys.options_to_sign_in().encode())
+
+    @open_page("POST", "/sign-in/passkey", "signInPasskey", Who.EVERYBODY)
+    async def passkey(self, call: Call) -> Answer:
+        """Sign in with a passkey."""
+        fields = await self._fields(call)
+        try:
+            member = await self._passkeys.signed_in(fields.get("credential", ""))
+        except Problem as problem:
+            return await self._page(call, problem=problem)
+        return await self.console.begin_session(call, member)
+
+    @open_page("GET", "/sign-in/{token}", "signInLink", Who.INVITED)
+    async def offer(self, call: Call) -> Answer:
+        """The page of a sign-in link. It only shows a button, because mail scanners open links."""
+        link = await self.console.sign_ins.waiting(call.params["token"])
+        answer = await self._page(call, link=link, expired=link is None)
+        answer.status = 410 if link is None else 200
+        return answer
+
+    @open_page("POST", "/sign-in/{token}", "signInForm", Who.INVITED)
+    async def enter(self, call: Call) -> Answer:
+        """Sign the member in, and make the first owner if there is none."""
+        sign_ins, token = self.console.sign_ins, call.params["token"]
+        fields = await self._fields(call)
+        link = await sign_ins.waiting(token)
+        if link is None:
+            return await self.offer(call)
+        if self._openid is not None and fields.get("with") == "openid":
+            return await self._openid.lead(call, link=token)
+        try:
+            member = await self._member(link, fields)
+        except Problem as problem:
+            return await self._page(call, link=link, problem=problem, fields=fields)
+        if member is None or not await sign_ins.use(token):
+            return await self.offer(call)
+        if not link.member:
+            await self._name(member.organizer, fields.get("organizer", "").strip())
+        return await self.console.begin_session(call, member)
+
+    @console_page("POST", "/sign-out", "signOut", ANY_ROLE)
+    @signed_in
+    async def leave(self, visitor: Visitor) -> Answer:
+        """End the session."""
+        await visitor.form()
+        await self.console.sign_ins.end(visitor.visit)
+        answer = visitor.go("/console/sign-in")
+        answer.headers.append(self.console.cookie(COOKIE, "", 0))
+        return answer
+
+    async def _member(self, link: SignIn, fields: Fields) -> Member | None:
+        """The member to sign in. The first owner names their organization. Raises `Problem`."""
+        sign_ins = self.console.sign_ins
+        if link.member:
+            members = await sign_ins.of_link(link)
+            chosen = [each for each in members if each.id == fields.get("member")] or members
+            return chosen[0] if len(chosen) == 1 else None
+        organizer = short_name(fields.get("organizer", "")) or fields.get("existing", "")
+        faults = list(check_line("name", fields.get("name", "")))
+        if fields.get("email", "").strip():
+            faults += check_email("email", fields["email"], self.console.core.settings.private_domains)
+        if not _ORGANIZER.fullmatch(organizer):
+            faults.append(FaultAt("organizer", "blank"))
+        if faults:
+            raise invalid_body(*faults)
+        profile = Profile(fields["name"].strip(), fields.get("email", "").strip())
+        member = sign_ins.new_member(organizer, Role.OWNER, profile)
+        await sign_ins.members.save(member)
+        return member
+
+    async def _name(self, organizer: str, typed: str) -> None:
+        """Keep the name of a new organization as it was typed, for its pages and mails."""
+        brandings = self.console.core.brandings
+        known = await brandings.stored(organizer)
+        if typed and not known.name:
+            name = typed[: limits.TEXT_MAX_CHARS]
+            await brandings.save(organizer, "", msgspec.structs.replace(known, name=name))
+
+    async def _organizers(self) -> list[str]:
+        """Those that exist although nobody has signed in yet: by their events and API keys."""
+        ports = self.console.core.ports
+        with_keys = {key.organizer for key in await ports.access.keys()}
+        with_events = await ports.queries.organizers(limits.ORGANIZERS_OFFERED_MAX)
+        return [*with_events, *sorted(with_keys - {*with_events})][: limits.ORGANIZERS_OFFERED_MAX]
+
+    async def _fields(self, call: Call) -> Fields:
+        """The fields of a form. Another site must not sign people in to an account that is not theirs."""
+        if call.headers.get(b"sec-fetch-site", b"none") not in _OWN_SITE:
+            raise Problem("form_expired")
+        require_type(call.headers.get(b"content-type"), FORM)
+        raw = await call.body(self.console.core.settings.body_max_bytes)
+        return dict(parse_qsl(raw.decode("latin-1"), keep_blank_values=True, max_num_fields=20))
+
+    async def _page(
+        self,
+        call: Call,
+        *,
+        link: SignIn | None = None,
+        expired: bool = False,
+        problem: Problem | None = None,
+        fields: Fields | None = None,
+    ) -> Answer:
+        console = self.console
+        language = console.language(call)
+        faults = {} if problem is None else faults_of(problem, language)
+        answer = console.render(
+            call,
+            "sign_in.html",
+            link=link,
+            members=[] if link is None else await console.sign_ins.of_link(link),
+            organizers=[] if link is None or link.member else await self._organizers(),
+            expired=expired,
+            by_mail=self._mails.possible,
+            by_passkey=self._passkeys.possible,
+            provider="" if self._openid is None else self._openid.provider.name,
+            problem=None if problem is None or faults else problem.body(language, call.trace_id),
+            fields=fields or {},
+            faults=faults,
+        )
+        if problem is not None:
+            answer.status = problem.status
+            answer.headers += problem.headers
+        return answer

@@ -1,0 +1,237 @@
+"""Signs members in: by links that work once, and sessions in a cookie.
+
+A link only shows a page; signing in needs its button, because mail scanners open links. Secrets are stored as
+hashes. Forms carry a token that only this browser's session has, against requests from other sites.
+"""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import hmac
+import re
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Final
+
+import msgspec
+
+from veltrix.console.common.cookies import cookies_of
+from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
+from veltrix.domain.identifiers import SERIES
+from veltrix.encoding.encryption import (
+    NONCE_BYTES,
+    AddressHashes,
+    PayloadBroken,
+    members_key,
+    open_secret,
+    seal_secret,
+)
+from veltrix.formatting.email_addresses import canonical_email, mailable_email
+from veltrix.ports.members import Member, Members, Role, Session, SignIn
+from veltrix.ports.system import Clock, Entropy
+from veltrix.web.requests import Call
+
+COOKIE: Final = "veltrix_console"
+SESSION_S: Final = 14 * 24 * 3600
+_SESSION_MS: Final = SESSION_S * 1000
+_SEEN_EVERY_MS: Final = 5 * 60 * 1000
+_TOKEN_BYTES: Final = 32
+_AGENT_CHARS: Final = 200
+_TOKEN: Final = re.compile(r"[A-Za-z0-9_-]{43}", re.ASCII)
+_MEMBER: Final = "mem_"
+_MAILBOX: Final = "mailbox "
+"""Begins the member of links that were mailed."""
+_BY: Final = " by "
+"""Precedes the member who made a link for another, in the member of such a link."""
+
+
+class Profile(msgspec.Struct, omit_defaults=True):
+    """A member's name and e-mail address."""
+
+    name: str = ""
+    email: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Visit:
+    """A request of a signed-in member. `token` is the session's secret."""
+
+    member: Member
+    token: str
+
+    @property
+    def session(self) -> str:
+        """The session's token as it is stored: a hash."""
+        return _hash(self.token)
+
+    @property
+    def csrf(self) -> str:
+        """The token that this session's forms carry."""
+        return hashlib.blake2b(self.token.encode(), digest_size=16, person=b"veltrix-csrf").hexdigest()
+
+    def sent_by_us(self, value: str) -> bool:
+        """Whether a form was made for this session."""
+        return hmac.compare_digest(value.encode(), self.csrf.encode())
+
+
+class SignIns:
+    """Makes and checks links and sessions."""
+
+    def __init__(self, members: Members, signer: Signer, clock: Clock, entropy: Entropy) -> None:
+        self.members = members
+        self._clock = clock
+        self._entropy = entropy
+        self._key = members_key(signer.secret)
+        self._addresses = AddressHashes.under(signer.secret)
+        self.dates_of_series: Callable[[str], Awaitable[Mapping[str, str]]] | None = None
+        """The series of an organizer's events: who may work on a series may work on all its dates."""
+
+    def new_member(self, organizer: str, role: Role, profile: Profile) -> Member:
+        """A member who is not stored yet."""
+        member = _MEMBER + self._entropy.token(16).hex()
+        return self.with_profile(Member(member, organizer, role, self._clock.now_ms()), profile)
+
+    def with_profile(self, member: Member, profile: Profile) -> Member:
+        """The member with this name and address."""
+        nonce, content = self._entropy.token(NONCE_BYTES), msgspec.json.encode(profile)
+        sealed = seal_secret(content, self._key, nonce, member.organizer, member.id)
+        return replace(member, address=self.address(profile.email), sealed=sealed)
+
+    def profile(self, member: Member) -> Profile:
+        """A member's name and address; empty if they cannot be read."""
+        if not member.sealed:
+            return Profile()
+        try:
+            opened = open_secret(member.sealed, self._key, member.organizer, member.id)
+        except PayloadBroken:
+            return Profile()
+        return msgspec.json.decode(opened, type=Profile)
+
+    def address(self, email: str) -> str:
+        """The keyed hash of an address; empty without one."""
+        canonical = canonical_email(email) if email else None
+        return "" if canonical is None else self._addresses.of("", canonical)
+
+    async def link(self, member: str, lasts_s: int = limits.SIGN_IN_LINK_S) -> str:
+        """The token of a new sign-in link. Without a member, whoever uses it becomes the first owner."""
+        token = self._token()
+        await self.members.add_sign_in(SignIn(_hash(token), member, self._clock.now_ms() + lasts_s * 1000))
+        return token
+
+    async def of_mailbox(self, email: str) -> list[Member]:
+        """The members whose mail goes exactly there, in all organizers.
+
+        Different mailboxes may have the same hash of the address, which ignores more than letter case.
+        """
+        found = await self.members.by_address(self.address(email)) if email else []
+        return [each for each in found if _mailbox(self.profile(each).email) == _mailbox(email)]
+
+    async def link_to(self, member: Member) -> str:
+        """The token of a link for all members with this member's mailbox. Only mail it there: it proves that
+        somebody has the mailbox."""
+        return await self.link(_MAILBOX + member.id)
+
+    async def link_by(self, maker: str, member: Member) -> str:
+        """The token of a link that somebody makes to hand it over. If a member made it, it ends when they are
+        no owner any more: they may have kept it."""
+        return await self.link(member.id + (_BY + maker if maker.startswith(_MEMBER) else ""))
+
+    async def of_link(self, link: SignIn) -> list[Member]:
+        """The members that a link may sign in: several if it was mailed to somebody in several teams."""
+        name, _, maker = link.member.removeprefix(_MAILBOX).partition(_BY)
+        found = await self.members.member(name)
+        if found is None:
+            return []
+        if maker:
+            owner = await self.members.member(maker)
+            if owner is None or owner.role is not Role.OWNER or owner.organizer != found.organizer:
+                return []
+        return (
+            await self.of_mailbox(self.profile(found).email) if link.member.startswith(_MAILBOX) else [found]
+        )
+
+    async def waiting(self, token: str) -> SignIn | None:
+        """The link of a token that can still be used."""
+        link = await self.members.sign_in(_hash(token)) if _TOKEN.fullmatch(token) else None
+        if link is None or link.expires_ms <= self._clock.now_ms():
+            return None
+        useless = not await self.of_link(link) if link.member else await self.members.has_any()
+        return None if useless else link
+
+    async def use(self, token: str) -> bool:
+        """Use a link up. Of several callers, one gets True."""
+        return await self.members.use_sign_in(_hash(token))
+
+    async def begin(self, member: Member, agent: str) -> str:
+        """Begin a session; returns its secret for the cookie. Ends those that expired or are too many."""
+        token, now_ms = self._token(), self._clock.now_ms()
+        kept = await self.members.sessions(member.id)
+        for number, each in enumerate(kept, 1):
+            if each.seen_ms + _SESSION_MS <= now_ms or number >= limits.SESSIONS_PER_MEMBER_MAX:
+                await self.members.end_session(each.token)
+        await self.members.add_session(Session(_hash(token), member.id, now_ms, now_ms, agent[:_AGENT_CHARS]))
+        return token
+
+    async def visit(self, call: Call) -> Visit | None:
+        """The signed-in member of a request, if there is one."""
+        token = cookies_of(call).get(COOKIE, "")
+        member = await self.member_in(_hash(token), used=True) if _TOKEN.fullmatch(token) else None
+        return None if member is None else Visit(member, token)
+
+    async def member_in(self, session: str, *, used: bool = False) -> Member | None:
+        """The member of a session, by its token as it is stored; None after its end. `used`: a request uses
+        it now, so it lasts longer."""
+        found, now_ms = await self.members.session(session), self._clock.now_ms()
+        if found is None or found.seen_ms + _SESSION_MS <= now_ms:
+            return None
+        member = await self.members.member(found.member)
+        if used and member is not None and found.seen_ms + _SEEN_EVERY_MS <= now_ms:
+            await self.members.seen(session, now_ms)
+        return None if member is None else await self._with_dates(member)
+
+    async def _with_dates(self, member: Member) -> Member:
+        """The member with all dates of their series, also new ones."""
+        series = {each for each in member.events if each.startswith(SERIES)}
+        if not series or self.dates_of_series is None:
+            return member
+        dates = await self.dates_of_series(member.organizer)
+        theirs = [event for event, of in dates.items() if of in series]
+        return replace(member, events=tuple(dict.fromkeys((*member.events, *theirs))))
+
+    async def hand_over_dates(self, organizer: str, series: str, events: Sequence[str]) -> None:
+        """Give those who have a series its events instead. Nobody is left with none, which would mean all."""
+        for member in await self.members.members(organizer):
+            if series in member.events and events:
+                others = (each for each in member.events if each != series)
+                await self.members.save(replace(member, events=tuple(dict.fromkeys((*others, *events)))))
+
+    async def end(self, visit: Visit) -> None:
+        """End the session of this browser."""
+        await self.members.end_session(visit.session)
+
+    async def sessions(self, member: str) -> list[Session]:
+        """A member's sessions that still work, the last used first."""
+        now_ms = self._clock.now_ms()
+        found = await self.members.sessions(member)
+        return [each for each in found if each.seen_ms + _SESSION_MS > now_ms]
+
+    async def end_others(self, visit: Visit, only: str = "") -> None:
+        """End the member's other sessions, or only the one with this token (a hash)."""
+        for each in await self.members.sessions(visit.member.id):
+            if each.token != visit.session and only in ("", each.token):
+                await self.members.end_session(each.token)
+
+    def _token(self) -> str:
+        return base64.urlsafe_b64encode(self._entropy.token(_TOKEN_BYTES)).decode().rstrip("=")
+
+
+def _mailbox(email: str) -> str:
+    """An address as mail servers compare it: most ignore the case of Latin letters, and nothing else."""
+    found = mailable_email(email) or ""
+    return found.lower() if found.isascii() else found
+
+
+def _hash(token: str) -> str:
+    return hashlib.sha256(token.encode()).hexdigest()

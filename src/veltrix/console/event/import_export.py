@@ -1,0 +1,84 @@
+"""The page to import and export people, and to record payments from a bank's file."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+import msgspec
+
+from veltrix.console.common.events import event_of
+from veltrix.console.common.forms import new_key
+from veltrix.console.common.pages import ConsolePages, Visitor, console_page, signed_in
+from veltrix.console.common.uploads import Upload, read_upload
+from veltrix.console.money.statement_import import ASKED
+from veltrix.ports.access import Scope
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Answer, Sendable
+from veltrix.web.url_repair import parameters
+
+_EXPORTS: Final = ("by", "format", "status", "payment", "category")
+_JOBS_SHOWN: Final = 10
+
+
+class FilePages:
+    """Handlers of uploads and downloads."""
+
+    def __init__(self, console: ConsolePages) -> None:
+        self.console = console
+
+    @console_page("GET", "/events/{event}/files", "files", Scope.READ)
+    @signed_in
+    async def page(self, visitor: Visitor) -> Answer:
+        """What can be uploaded and downloaded."""
+        return await self._page(visitor)
+
+    @console_page("GET", "/events/{event}/export", "exportFile", Scope.READ)
+    @signed_in
+    async def export(self, visitor: Visitor) -> Sendable:
+        """A file with the people that the filters select."""
+        event, given = visitor.call.params["event"], parameters(visitor.call.scope)
+        query = {name: given[name] for name in _EXPORTS if given.get(name)}
+        return await visitor.api.send("GET", f"/v1/events/{event}/export", query=query)
+
+    @console_page("POST", "/events/{event}/files", "uploadFile", Scope.WRITE)
+    @signed_in
+    async def upload(self, visitor: Visitor) -> Answer:
+        """Take a list of people, or record the payments in a bank's file."""
+        sent = await read_upload(visitor)
+        event = visitor.call.params["event"]
+        if not sent.content:
+            return await self._page(visitor, missing=True)
+        payments = sent.fields.get("kind") == "payments"
+        try:
+            if payments:
+                query = {"dry_run": "true"} if sent.fields.get("action") == "check" else {}
+                answer = await visitor.api.send(
+                    "POST", f"/v1/events/{event}/payments", sent.content,
+                    query=query, headers={"content-type": "application/octet-stream"},
+                )  # fmt: skip
+                assert isinstance(answer, Answer), "this operation answers at once"
+                return await self._page(visitor, report=msgspec.json.decode(answer.body))
+            upload = await _stored(visitor, f"/v1/events/{event}/uploads", sent)
+            return visitor.go(f"/console/events/{event}/lists/{upload}")
+        except Problem as problem:
+            if payments and ASKED & {each.code for each in problem.errors}:
+                upload = await _stored(visitor, f"/v1/events/{event}/payments/uploads", sent)
+                return visitor.go(f"/console/events/{event}/payments/files/{upload}")
+            return await self._page(visitor, problem)
+
+    async def _page(self, visitor: Visitor, problem: Problem | None = None, **values: Any) -> Answer:
+        event, nothing = await event_of(visitor), {"report": None, "missing": False}
+        jobs = await visitor.api.get("/v1/jobs", event=event["id"], limit=_JOBS_SHOWN)
+        return visitor.page(
+            "files.html", problem, event=event, key=new_key(visitor), jobs=jobs["items"],
+            faults=[] if problem is None else list(visitor.faults(problem).items()), **(nothing | values),
+        )  # fmt: skip
+
+
+async def _stored(visitor: Visitor, path: str, sent: Upload) -> str:
+    """Store a file, to ask for its columns; its id."""
+    answer = await visitor.api.send(
+        "POST", path, sent.content, headers={"content-type": "application/octet-stream"}
+    )
+    assert isinstance(answer, Answer), "this operation answers at once"
+    return str(msgspec.json.decode(answer.body)["id"])

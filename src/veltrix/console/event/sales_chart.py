@@ -1,0 +1,129 @@
+"""The chart of tickets over time, beside those of an earlier event."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from datetime import datetime, timedelta
+from typing import Any, Final, NamedTuple
+from zoneinfo import ZoneInfo
+
+from veltrix.formatting.formats import clock_time, day_near
+
+HOUR_MS: Final = 3_600_000
+_DAY_H: Final = 24
+_PARTS: Final = 3
+"""The axis of time has a label at the ends of so many equal parts."""
+_SHORT_H: Final = 3 * _DAY_H
+"""Up to this length the axis has times of day."""
+_WIDTH: Final = 600
+_HEIGHT: Final = 200
+_STEPS: Final = (1, 2, 5)
+_LINES_MAX: Final = 5
+
+
+class Curve(NamedTuple):
+    """The tickets of an event: by the hour in which they came, counted from 1970, and its start."""
+
+    hours: dict[int, int]
+    starts_ms: int
+
+
+class Chart(NamedTuple):
+    """What the template draws in a box of `width` by `height`. `then` is how many tickets the earlier event
+    had as long before its start as it is now, and `beside` its line; both are empty without one."""
+
+    line: str
+    area: str
+    beside: str
+    then: int
+    counts: list[int]
+    times: list[str]
+    width: int = _WIDTH
+    height: int = _HEIGHT
+
+
+def curve_of(event: dict[str, Any], totals: dict[str, Any]) -> Curve:
+    """The tickets of an event by its summary."""
+    hours = {_ms(each["time"]) // HOUR_MS: each["tickets"] for each in totals["hours"]}
+    return Curve(hours, _ms(event["start_time"]))
+
+
+def chart_of(ours: Curve, theirs: Curve | None, now_ms: int, zone: str, language: str) -> Chart | None:
+    """The chart until now or, beside an earlier event, until the start; None before the first ticket."""
+    if not any(ours.hours.values()):
+        return None
+    now, starts = now_ms // HOUR_MS, ours.starts_ms // HOUR_MS
+    shifted = {}
+    if theirs is not None:
+        shift = (ours.starts_ms - theirs.starts_ms) // HOUR_MS
+        shifted = {hour + shift: count for hour, count in theirs.hours.items() if hour + shift <= starts}
+    end = max(starts if shifted else min(now, starts), *ours.hours) + 1
+    first, hours = _span(min([*ours.hours, *shifted]), end, zone)
+    counts = _scale(max(sum(ours.hours.values()), sum(shifted.values())))
+
+    def line(of: dict[int, int], until: int) -> str:
+        """A step for each hour with tickets."""
+        steps, total = [f"M0 {_HEIGHT}"], 0
+        for hour in sorted(of):
+            total += of[hour]
+            steps.append(
+                f"H{(hour - first) / hours * _WIDTH:.1f}V{_HEIGHT - total / counts[0] * _HEIGHT:.1f}"
+            )
+        return f"{''.join(steps)}H{(until - first) / hours * _WIDTH:.1f}"
+
+    drawn = line(ours.hours, min(now + 1, end))
+    return Chart(
+        line=drawn,
+        area=f"{drawn}V{_HEIGHT}Z",
+        beside=line(shifted, end) if shifted else "",
+        then=sum(count for hour, count in shifted.items() if hour <= now),
+        counts=counts,
+        times=list(_times(first, hours, zone, language)),
+    )
+
+
+def _span(first: int, end: int, zone: str) -> tuple[int, int]:
+    """The first hour of the axis, and its length: whole days from midnight if it is longer than some days."""
+    if end - first <= _SHORT_H:
+        return first, -(-max(end - first, 1) // _PARTS) * _PARTS
+    moment = datetime.fromtimestamp(first * HOUR_MS / 1000, ZoneInfo(zone))
+    midnight = first - moment.hour
+    days = -(-(end - midnight) // _DAY_H)
+    return midnight, -(-days // _PARTS) * _PARTS * _DAY_H
+
+
+def _times(first: int, hours: int, zone: str, language: str) -> Iterator[str]:
+    """The labels of the axis of time. Days have their year if it is not that of the last one."""
+    after_ms = (first + hours + _DAY_H) * HOUR_MS
+    for part in range(_PARTS + 1):
+        time_ms = (first + hours * part // _PARTS) * HOUR_MS
+        if hours <= _SHORT_H:
+            yield clock_time(time_ms, zone, language)
+        else:  # the clocks may have changed since the first midnight
+            near = datetime.fromtimestamp(time_ms / 1000, ZoneInfo(zone)) + timedelta(hours=2)
+            midnight = near.replace(hour=0, minute=0, second=0, microsecond=0)
+            yield day_near(round(midnight.timestamp() * 1000), after_ms, zone, language)
+
+
+def _scale(highest: int) -> list[int]:
+    """Round numbers from above the highest count down to 0."""
+    step, power = 1, 0
+    while -(-highest // step) > _LINES_MAX:
+        power += 1
+        step = _STEPS[power % len(_STEPS)] * 10 ** (power // len(_STEPS))
+    top = -(-highest // step) * step
+    return list(range(top, -1, -step))
+
+
+def choices_for(event: dict[str, Any], events: Sequence[dict[str, Any]], most: int) -> list[dict[str, Any]]:
+    """The events that this one can be compared with: earlier ones that were opened, the latest first."""
+    earlier = [
+        each
+        for each in events
+        if _ms(each["start_time"]) < _ms(event["start_time"]) and each["status"] != "draft"
+    ]
+    return sorted(earlier, key=lambda each: _ms(each["start_time"]), reverse=True)[:most]
+
+
+def _ms(time: str) -> int:
+    return round(datetime.fromisoformat(time).timestamp() * 1000)

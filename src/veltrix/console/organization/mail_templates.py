@@ -1,0 +1,140 @@
+"""The pages for an organizer's own texts of mails."""
+
+from __future__ import annotations
+
+import re
+from typing import Any, Final
+
+from veltrix.console.common.edit_conflicts import Contradiction, faults_in, together
+from veltrix.console.common.forms import new_key
+from veltrix.console.common.pages import HTML, ConsolePages, Fields, Visitor, console_page, signed_in
+from veltrix.ports.access import Scope
+from veltrix.site.common.pages import SECURITY
+from veltrix.texts import LANGUAGES
+from veltrix.web.form_merging import marks_of
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Answer
+from veltrix.web.url_repair import parameters
+
+_PARTS: Final = ("subject", "text", "html")
+_CONDITION: Final = re.compile(r"has_|single$|may_confirm$|priced$|by_(transfer|online)$|.*status$")
+"""Variables that conditions use, and nobody inserts."""
+_MAIL_POLICY: Final = (
+    b"default-src 'none'; style-src 'unsafe-inline'; img-src 'self' data:; base-uri 'none'; "
+    b"form-action 'none'; frame-ancestors 'none'; sandbox"
+)
+
+
+class MailTextPages:
+    """Handlers of the list, and of the page of one text."""
+
+    def __init__(self, console: ConsolePages) -> None:
+        self.console = console
+
+    @console_page("GET", "/templates", "templates", Scope.READ)
+    @signed_in
+    async def listed(self, visitor: Visitor) -> Answer:
+        """All own texts, and a choice for a new one. That choice leads to the page of the text."""
+        found = await visitor.api.get("/v1/templates")
+        given = parameters(visitor.call.scope)
+        if given.get("kind") in found["kinds"] and given.get("locale"):
+            return visitor.go(f"/console/templates/{given['kind']}/{given['locale'][:35]}")
+        return visitor.page("templates.html", found=found, languages=LANGUAGES)
+
+    @console_page("GET", "/templates/{kind}/{locale}", "template", Scope.READ)
+    @signed_in
+    async def one(self, visitor: Visitor) -> Answer:
+        """The text, or the standard text as a preview."""
+        saved = await self._saved(visitor)
+        return await self._form(visitor, {name: saved.get(name, "") for name in _PARTS}, saved)
+
+    @console_page("GET", "/templates/{kind}/{locale}/mail", "templateMail", Scope.READ)
+    @signed_in
+    async def mail(self, visitor: Visitor) -> Answer:
+        """The mail as people get it now, with logo and colour. Mails have their styles in themselves, so this
+        page has a policy of its own, and runs no script."""
+        preview = await visitor.api.post(f"{_operation(visitor)}/preview")
+        headers = [(b"content-security-policy", _MAIL_POLICY)]
+        headers += [each for each in SECURITY if each[0] != b"content-security-policy"]
+        return Answer(200, preview["html"].encode(), headers, HTML)
+
+    @console_page("POST", "/templates/{kind}/{locale}", "saveTemplate", Scope.WRITE)
+    @signed_in
+    async def save(self, visitor: Visitor) -> Answer:
+        """Preview, test, save or delete the text."""
+        fields = await visitor.form()
+        action, path = fields.get("action", ""), _operation(visitor)
+        body = _body(fields)
+        try:
+            if action == "delete":
+                await visitor.api.ask("DELETE", path)
+                return visitor.go("/console/templates", "deleted")
+            if action == "save":
+                saved = await self._saved(visitor)
+                both = together(fields, {name: saved.get(name, "") for name in _PARTS})
+                match = {"if-match": f'"{saved.get("version", 0)}"'}
+                await visitor.api.ask("PUT", path, {"subject": "", "text": ""} | _body(both), headers=match)
+                return visitor.go("/console/templates", "saved")
+            if action == "test":
+                to = fields.get("email", "")
+                await visitor.api.post(f"{path}/test", body | {"to": to}, key=new_key(visitor))
+                return await self._form(visitor, fields, await self._saved(visitor), tested=to)
+        except Problem as problem:
+            if isinstance(problem, Contradiction):
+                fields |= problem.both.fields
+            return await self._form(visitor, fields, await self._saved(visitor), problem)
+        return await self._form(visitor, fields, await self._saved(visitor))
+
+    @staticmethod
+    async def _saved(visitor: Visitor) -> dict[str, Any]:
+        """The text as it is saved; empty if there is none."""
+        try:
+            found: dict[str, Any] = await visitor.api.get(_operation(visitor))
+        except Problem as problem:
+            if problem.code != "unknown_template":
+                raise
+            return {}
+        return found
+
+    async def _form(
+        self,
+        visitor: Visitor,
+        fields: Fields,
+        saved: dict[str, Any],
+        problem: Problem | None = None,
+        *,
+        tested: str = "",
+    ) -> Answer:
+        preview, now = None, {name: saved.get(name, "") for name in _PARTS}
+        try:
+            preview = await visitor.api.post(f"{_operation(visitor)}/preview", _body(fields))
+        except Problem as found:
+            problem = problem or found
+        faults = faults_in(visitor, problem)
+        fields.setdefault("email", self.console.sign_ins.profile(visitor.member).email)
+        variables = (await visitor.api.get("/v1/templates"))["variables"]
+        return visitor.page(
+            "template.html",
+            problem,
+            fields=fields,
+            faults={pointer.strip("/").replace("to", "email"): text for pointer, text in faults.items()},
+            saved=saved,
+            seen=fields.get("seen") if fields.get("action") in ("preview", "test") else marks_of(now),
+            preview=preview,
+            tested=tested,
+            kind=visitor.call.params["kind"],
+            locale=visitor.call.params["locale"],
+            variables=[each["name"] for each in variables if not _CONDITION.match(each["name"])],
+        )
+
+
+def _operation(visitor: Visitor) -> str:
+    return "/v1/templates/{kind}/{locale}".format_map(visitor.call.params)
+
+
+def _body(fields: Fields) -> dict[str, str]:
+    """The parts that are written; without any, the API shows the text that people get now."""
+    written = {name: fields.get(name, "").replace("\r\n", "\n") for name in _PARTS}
+    if not any(text.strip() for text in written.values()):
+        return {}
+    return {name: text for name, text in written.items() if text.strip() or name != "html"}

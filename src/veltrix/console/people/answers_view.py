@@ -1,0 +1,114 @@
+"""What the page of a registration shows of its answers."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import date, datetime, timedelta
+from typing import Any
+from zoneinfo import ZoneInfo
+
+from veltrix.console.common.events import best
+from veltrix.console.common.pages import Fields, Visitor
+from veltrix.domain import limits
+from veltrix.domain.event import QuestionKind
+from veltrix.formatting.formats import amount, calendar_day, long_day, short_minute
+from veltrix.formatting.number_parsing import read_whole
+
+Answered = list[tuple[str, str]]
+"""Questions with their answers as text."""
+
+
+def by_ticket(seats: Sequence[dict[str, Any]]) -> list[dict[str, Any]]:
+    """The tickets of a registration, each followed by its add-ons."""
+    places = {seat["number"]: place for place, seat in enumerate(seats)}
+    return sorted(
+        seats, key=lambda seat: (places[seat.get("addon_to") or seat["number"]], bool(seat.get("addon_to")))
+    )
+
+
+def answers_of(visitor: Visitor, event: dict[str, Any], view: dict[str, Any]) -> dict[int, Answered]:
+    """The answers of a registration (0), and those of its tickets by their numbers."""
+    given = {each["key"]: each for each in view["consents"]}
+    found = {0: [*_texts(visitor, event, view["answers"], given, 0), *view["metadata"].items()]}
+    for place, seat in enumerate(view["registration"]["seats"], 1):
+        found[seat["number"]] = _texts(visitor, event, seat.get("answers") or {}, given, place)
+    return found
+
+
+def _texts(
+    visitor: Visitor, event: dict[str, Any], answers: dict[str, Any], given: dict[str, Any], place: int
+) -> Answered:
+    """Answers as text. A permission has the time at which it was given or taken back."""
+    questions = {each["key"]: each for each in event["form"]["questions"]}
+    words, shown = visitor.text["people"], []
+    for key, answer in answers.items():
+        question = questions.get(key, {"label": None, "choices": {}, "former_choices": {}})
+        choices = question["former_choices"] | question["choices"]
+        texts = [
+            words[str(part).lower()]
+            if isinstance(part, bool)
+            else best(choices[part], visitor)
+            if part in choices
+            else str(part)
+            for part in (answer if isinstance(answer, list) else [answer])
+        ]
+        permission = given.get(f"{key}.{place}" if place else key)
+        if question.get("kind") == QuestionKind.PERMISSION and permission is not None:
+            at = datetime.fromisoformat(permission.get("withdrawn_at") or permission["time"])
+            texts.append(short_minute(round(at.timestamp() * 1000), event["time_zone"], visitor.language))
+        shown.append((best(question["label"], visitor) if question["label"] else key, ", ".join(texts)))
+    return shown
+
+
+async def owed_to(visitor: Visitor, event: dict[str, Any], email: str) -> str:
+    """The money of somebody that has not gone back yet, over all their registrations; empty if none."""
+    path = f"/v1/events/{event['id']}/registrations"
+    found = await visitor.api.get(path, email=email, payment="refund_owed", limit=limits.PAGE_MAX_ROWS)
+    sums: dict[str, int] = {}
+    for each in found["items"]:
+        theirs = each.get("contact") and each["contact"]["email"].lower() == email.lower()
+        if theirs and not each.get("practice"):
+            currency = each["payment"]["currency"]
+            sums[currency] = sums.get(currency, 0) - each["payment"]["due_minor"]
+    return ", ".join(amount(minor, currency, visitor.language) for currency, minor in sums.items())
+
+
+def kept_of(visitor: Visitor, invoices: Sequence[dict[str, Any]]) -> list[str]:
+    """Which invoices of somebody who was erased are kept, and until when."""
+    numbers: dict[str, list[str]] = {}
+    for each in invoices:
+        if each["buyer"]:
+            numbers.setdefault(each["kept_until"], []).append(each["number"])
+    return [
+        visitor.text["person"]["kept_until"].format(
+            numbers=", ".join(some), day=calendar_day(date.fromisoformat(until), visitor.language)
+        )
+        for until, some in sorted(numbers.items())
+    ]
+
+
+def card_days(event: dict[str, Any], registration: dict[str, Any], language: str) -> dict[str, str]:
+    """The last day on which a card is valid: as text, and as a form has it."""
+    if not registration.get("card"):
+        return {}
+    ends = datetime.fromisoformat(registration["card"]["valid_until"]) - timedelta(seconds=1)
+    last = ends.astimezone(ZoneInfo(event["time_zone"])).date()
+    return {"card_until": long_day(last, language), "card_until_day": f"{last}"}
+
+
+def card_change(event: dict[str, Any], registration: dict[str, Any], fields: Fields) -> dict[str, Any]:
+    """The request that gives a card so many visits, until the end of a day."""
+    bought = sum(
+        each["card"]["visits"]
+        for seat in registration["seats"]
+        for each in event["categories"]
+        if each["key"] == seat["category"] and each["card"] and seat["status"] == "active"
+    )
+    visits, until = read_whole(fields.get("visits", "")), fields.get("until", "")
+    body: dict[str, Any] = {"more": visits - bought if isinstance(visits, int) else visits}
+    try:
+        after = datetime.fromisoformat(until) + timedelta(days=1)
+        body["valid_until"] = after.replace(tzinfo=ZoneInfo(event["time_zone"])).isoformat()
+    except (ValueError, OverflowError):
+        body["valid_until"] = until or None
+    return body

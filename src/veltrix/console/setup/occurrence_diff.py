@@ -1,0 +1,145 @@
+"""What is new about a date of a series, with the values before and now as people read them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from datetime import datetime
+from typing import Any, Final, NamedTuple
+
+from veltrix.console.common.events import best
+from veltrix.console.common.pages import Visitor
+from veltrix.domain import limits
+from veltrix.formatting.formats import amount, day_and_time, minute, percent
+from veltrix.texts import texts
+from veltrix.web.form_merging import merge_patch
+
+_NOTHING: Final = "–"
+_HOURS_OF_DAY: Final = 24
+
+
+class NewValue(NamedTuple):
+    """A field of the API that has changed. `now` alone says so if no value tells the difference."""
+
+    name: str
+    before: str
+    now: str
+
+
+def new_values(visitor: Visitor, event: Mapping[str, Any], found: Mapping[str, Any]) -> list[NewValue]:
+    """The fields in which an event differs from the later dates, as the preview of their change has them."""
+    values, made = _Values(visitor, event), []
+    for name in found["fields"]:
+        old, new = found["before"].get(name), event.get(name)
+        before, now = values.shown(name, old, new), values.shown(name, new, old)
+        if before == now:
+            before, now = "", values.words["other"]
+        made.append(NewValue(name, before, now))
+    return made
+
+
+def changes_in(visitor: Visitor, event: Mapping[str, Any], patch: Mapping[str, Any]) -> list[NewValue]:
+    """What a merge patch changes about an event, as far as people can read it."""
+    values, after = _Values(visitor, event), merge_patch(event, patch)
+    found = []
+    for name in visitor.text["later"]["fields"]:
+        old, new = event.get(name), after.get(name)
+        if (before := values.shown(name, old, new)) != (now := values.shown(name, new, old)):
+            found.append(NewValue(name, before, now))
+    return found
+
+
+class _Values:
+    """Writes values of an event in the member's language."""
+
+    def __init__(self, visitor: Visitor, event: Mapping[str, Any]) -> None:
+        self._visitor = visitor
+        self._event = event
+        self._zone: str = event["time_zone"]
+        self.words: Mapping[str, str] = visitor.text["later"]
+
+    def shown(self, name: str, value: Any, other: Any) -> str:
+        """A value, where it differs from another one."""
+        if name in ("returning_until", "reminders"):
+            default = limits.REMINDERS_DEFAULT_H if name == "reminders" else (0,)
+            hours = default if value is None else value if isinstance(value, list) else [value]
+            return ", ".join(map(self._hours, hours)) or _NOTHING
+        if isinstance(value, bool):
+            return self.words["yes" if value else "no"]
+        if not value:
+            return _NOTHING
+        if name in ("starts_at", "ends_at"):
+            return day_and_time(value, self._visitor.language)
+        if isinstance(value, dict):
+            return self._of_dict(name, value, other or {})
+        if isinstance(value, list):
+            new = [each for each in value if each not in (other or ())]
+            return ", ".join(self._items(name, new)) or _NOTHING
+        return str(value)
+
+    def _of_dict(self, name: str, value: Mapping[str, Any], other: Mapping[str, Any]) -> str:
+        if "values" in value:
+            known = other.get("values", {})
+            return " / ".join(text for tag, text in value["values"].items() if text != known.get(tag))
+        if name == "payment":
+            return " ".join(self._ways(value))
+        if name == "form":
+            return self.shown("questions", value["questions"], other.get("questions"))
+        return str(value.get("size", ""))
+
+    def _ways(self, payment: Mapping[str, Any]) -> Iterable[str]:
+        """The ways to pay. A merge patch leaves out those that are not offered."""
+        words, transfer = self._visitor.text["opening"], payment.get("transfer")
+        if payment.get("online"):
+            yield words["online"]
+        if transfer:
+            yield words["transfer"].format(days=transfer["days"], holder=transfer["account_holder"])
+        if payment.get("at_door"):
+            yield words["at_door"]
+
+    def _places(self, pool: Mapping[str, Any]) -> str:
+        """A number of places; if there are several, with the tickets that take them."""
+        takers = [each for each in self._event["categories"] if pool["key"] in each["pools"]]
+        if len(self._event["pools"]) == 1 or not takers:
+            return str(pool["capacity"])
+        return f"{pool['capacity']} ({', '.join(best(each['title'], self._visitor) for each in takers)})"
+
+    def _items(self, name: str, items: Sequence[Any]) -> Iterable[str]:
+        for each in items:
+            if not isinstance(each, dict):
+                yield str(each)
+            elif name == "categories":
+                colon = texts(self._visitor.language, "formats")["colon"]
+                yield f"{best(each['title'], self._visitor)}{colon} {self._price(each)}"
+            elif name == "pools":
+                yield self._places(each)
+            elif name == "refund_steps":
+                rate = percent(each["percent"] * 100, self._visitor.language)
+                yield f"{rate} ({self._hours(each['hours'])})"
+            elif name == "windows":
+                edges = (each["opens_at"], each["closes_at"])
+                yield " – ".join(self._instant(at) if at else "" for at in edges).strip()
+            else:
+                title = each.get("title") or each.get("label") or each["key"]
+                yield title if isinstance(title, str) else best(title, self._visitor)
+
+    def _price(self, ticket: Mapping[str, Any]) -> str:
+        language, cost = self._visitor.language, ticket["price"]
+        price = amount(cost["amount_minor"], cost["currency"], language)
+        if not cost["amount_minor"]:
+            return price
+        return self.words["taxed"].format(
+            price=price, rate=percent(round(ticket["tax_percent"] * 100), language)
+        )
+
+    def _instant(self, at: str) -> str:
+        ms = round(datetime.fromisoformat(at).timestamp() * 1000)
+        return minute(ms, self._zone, self._visitor.language)
+
+    def _hours(self, hours: int) -> str:
+        words = self._visitor.text["returning"]
+        if not hours:
+            return str(words["start"])
+        days = hours > _HOURS_OF_DAY and hours % _HOURS_OF_DAY == 0
+        return str(
+            words["days"].format(count=hours // _HOURS_OF_DAY) if days else words["hours"].format(count=hours)
+        )

@@ -1,0 +1,103 @@
+"""Changes one date of a series and all later ones, or opens its drafts, after showing what that means."""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import Any, Final
+
+from veltrix.console.common.events import is_paid
+from veltrix.console.common.forms import new_key
+from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
+from veltrix.console.setup.occurrence_diff import new_values
+from veltrix.formatting.formats import amount
+from veltrix.ports.access import Scope
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Answer
+from veltrix.web.url_repair import parameters
+
+_ALSO: Final = "also."
+
+
+class LaterDatePages:
+    """Handlers of the page and its form."""
+
+    def __init__(self, console: ConsolePages) -> None:
+        self.console = console
+
+    @console_page("GET", "/series/{series}/later", "laterDates", Scope.WRITE)
+    @signed_in
+    async def ask(self, visitor: Visitor) -> Answer:
+        """What is new about a date, and which later ones can get it too. Drafts of a paid event open on
+        the page that asks what buyers must know."""
+        fields = parameters(visitor.call.scope)
+        if _what(fields) == "open":
+            event = await visitor.api.get(f"/v1/events/{fields.get('event', '')}")
+            if event["status"] == "draft" and is_paid(event):
+                return visitor.go(f"/console/events/{event['id']}/opening?all=1")
+        return await self._page(visitor, fields)
+
+    @console_page("POST", "/series/{series}/later", "changeLaterDates", Scope.WRITE)
+    @signed_in
+    async def change(self, visitor: Visitor) -> Answer:
+        """Begin the change."""
+        fields, series = await visitor.form(), visitor.call.params["series"]
+        try:
+            return await change_dates(visitor, series, fields)
+        except Problem as problem:
+            return await self._page(visitor, fields, problem)
+
+    @staticmethod
+    async def _page(visitor: Visitor, fields: Fields, problem: Problem | None = None) -> Answer:
+        path, what = f"/v1/series/{visitor.call.params['series']}", _what(fields)
+        event: dict[str, Any] = await visitor.api.get(f"/v1/events/{fields.get('event', '')}")
+        found = await visitor.api.get(f"{path}/changes", event=event["id"], what=what)
+        paid = is_paid(event)
+        back, unsent = await _going_back(visitor, found["dates"]) if what == "cancel" and paid else ("", "")
+        return visitor.page(
+            "later_dates.html",
+            problem,
+            series=await visitor.api.get(path),
+            date=event,
+            what=what,
+            found=found,
+            fields=fields,
+            new=new_values(visitor, event, found),
+            paid=paid,
+            back=back,
+            unsent=unsent,
+            visits_left=what == "cancel" and (await visitor.api.get(f"{path}/cards"))["left"],
+            key=new_key(visitor),
+        )
+
+
+async def change_dates(visitor: Visitor, series: str, fields: Fields) -> Answer:
+    """Begin what a form says about many dates, and go to the series. Raises `Problem`."""
+    also = [name.removeprefix(_ALSO) for name, on in fields.items() if name.startswith(_ALSO) and on]
+    refund = bool(fields.get("refund"))
+    body = {"event": fields.get("event", ""), "what": _what(fields), "also": also, "refund": refund}
+    await visitor.api.post(f"/v1/series/{series}/changes", body, key=fields.get("key", ""))
+    return visitor.go(f"/console/series/{series}", f"later_{body['what']}")
+
+
+async def _going_back(visitor: Visitor, dates: list[dict[str, Any]]) -> tuple[str, str]:
+    """What goes back if these dates are cancelled, and what cannot be sent. Both are empty while a date is
+    still being counted."""
+    back, unsent = Counter[str](), Counter[str]()
+    for path in (f"/v1/events/{each['event']}" for each in dates if each["event"]):
+        summary = await visitor.api.get(f"{path}/summary")
+        if not summary["complete"]:
+            return "", ""
+        if (sums := summary["payments"]) and sums["payers"]:
+            unsent_minor = (await visitor.api.get(f"{path}/unsent-refunds"))["unsent_minor"]
+            back[sums["currency"]] += sums["returnable_minor"] - unsent_minor
+            unsent[sums["currency"]] += unsent_minor
+
+    def shown(sums: Counter[str]) -> str:
+        return " + ".join(amount(minor, currency, visitor.language) for currency, minor in (+sums).items())
+
+    return shown(back), shown(unsent)
+
+
+def _what(fields: Fields) -> str:
+    what = fields.get("what", "")
+    return what if what in ("cancel", "open") else "change"

@@ -1,0 +1,1 @@
+"""Calculations with money: refunds, fees, payers, invoices and payment references."""

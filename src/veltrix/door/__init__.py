@@ -1,0 +1,1 @@
+"""The API for the entrance: check-in, walk-in sales, cash payments and helpers' devices."""

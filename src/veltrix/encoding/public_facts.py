@@ -1,0 +1,261 @@
+"""Facts as webhooks and `GET /v1/facts` carry them: CloudEvents 1.0 without personal data.
+
+They have ids, states, seats, prices, the organizer's own reference and a URL for the rest. Names are only
+read with an API key, so that an erased person is gone everywhere. These types are part of the API: fields may
+be added, but none changes its meaning.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+from msgspec import UNSET, UnsetType
+
+from veltrix.domain.event import Event
+from veltrix.domain.facts import FactKind, NumberedFact
+from veltrix.domain.identifiers import split_arrival
+from veltrix.domain.registration import AddOnStatus, Registration, Seat
+from veltrix.encoding.wire import FACT_VERSION, rfc3339
+
+MEDIA_TYPE: Final = "application/cloudevents+json"
+PING: Final = "veltrix.endpoint.ping.v1"
+PUBLIC_KINDS: Final = frozenset(FactKind) - {FactKind.RULES_ADOPTED}
+"""What an endpoint can ask for. Rules versions concern the platform, not organizers."""
+SEQUENCE_DIGITS: Final = 19
+"""Digits of the largest sequence number. Shorter ones get leading zeros, because CloudEvents orders them as
+strings."""
+
+_TYPES: Final = {kind: f"veltrix.{kind}.v{FACT_VERSION}" for kind in FactKind}
+
+
+class PublicPrice(msgspec.Struct):
+    """A price in minor units of an ISO 4217 currency."""
+
+    amount_minor: int
+    currency: str
+
+
+class PublicCheckIns(msgspec.Struct):
+    """How often a ticket was checked in on a check-in list, and when last."""
+
+    list: str
+    times: int
+    time: str
+
+
+class PublicSeat(msgspec.Struct):
+    """One seat: `active`, or `cancelled` on its own.
+
+    An add-on names its ticket in `addon_to`; it can also be `held` until it is paid, or `waiting`. With
+    `passed_on`, its new holder has a registration of their own. `check_ins` has the check-ins on the event's
+    check-in lists.
+    """
+
+    number: int
+    category: str
+    price: PublicPrice
+    status: str
+    checked_in_at: str | None
+    addon_to: int | UnsetType = UNSET
+    passed_on: bool | UnsetType = UNSET
+    check_ins: list[PublicCheckIns] | UnsetType = UNSET
+
+
+class PublicPayment(msgspec.Struct):
+    """What the registration costs, and what of it was paid."""
+
+    method: str
+    total_minor: int
+    paid_minor: int
+
+
+class PublicRegistration(msgspec.Struct):
+    """The registration after the fact. `version` rises with each change. `url` is its address in the API.
+    `booked_with` is the registration of the card that paid for this date."""
+
+    id: str
+    status: str
+    arrival: str
+    version: int
+    seats: list[PublicSeat]
+    hold_deadline: str | None
+    source: str
+    external_ref: str | None
+    decided_at: str
+    changed_at: str
+    url: str
+    payment: PublicPayment | UnsetType = UNSET
+    booked_with: str | UnsetType = UNSET
+
+
+class PublicEvent(msgspec.Struct):
+    """The event after the fact. `version` rises with each change. `url` is its address in the API."""
+
+    id: str
+    slug: str
+    status: str
+    version: int
+    url: str
+
+
+class PublicDecision(msgspec.Struct):
+    """The position in the log of the command that led to the fact."""
+
+    partition: int
+    offset: int
+
+
+class FactData(msgspec.Struct, omit_defaults=True):
+    """The subject of a fact. `seat` is the number of a single seat concerned. `reason` is a refusal, or the
+    changed fields of an event."""
+
+    organizer: str
+    event: str
+    decision: PublicDecision
+    registration: PublicRegistration | UnsetType = UNSET
+    event_after: PublicEvent | UnsetType = UNSET
+    seat: int | UnsetType = UNSET
+    reason: str | UnsetType = UNSET
+
+
+class CloudEvent(msgspec.Struct, omit_defaults=True):
+    """A fact as a CloudEvent. `source` and `id` together are unique. `partitionkey` is the id of the event
+    that people register for, and `sequence` rises within it: a number with leading zeros, which can also be
+    compared as a string."""
+
+    specversion: str
+    id: str
+    source: str
+    type: str
+    time: str
+    subject: str
+    partitionkey: str
+    sequence: str
+    datacontenttype: str
+    data: FactData
+    traceparent: str | UnsetType = UNSET
+
+
+class PingData(msgspec.Struct):
+    """The endpoint under test."""
+
+    organizer: str
+    endpoint: str
+
+
+class Ping(msgspec.Struct):
+    """A test message that an organizer requested."""
+
+    specversion: str
+    id: str
+    source: str
+    type: str
+    time: str
+    subject: str
+    datacontenttype: str
+    data: PingData
+
+
+_encoder = msgspec.json.Encoder()
+
+
+def public_fact(numbered: NumberedFact, base_url: str) -> CloudEvent:
+    """A fact as published; `base_url` is the address of the API, without a slash at its end."""
+    fact = numbered.fact
+    registration = fact.registration
+    made = CloudEvent(
+        specversion="1.0",
+        id=f"{numbered.partition}-{numbered.seq}",
+        source=base_url,
+        type=_TYPES[fact.kind],
+        time=rfc3339(numbered.log_time_ms),
+        subject=fact.event if registration is None else registration.id,
+        partitionkey=fact.event,
+        sequence=str(numbered.seq).zfill(SEQUENCE_DIGITS),
+        datacontenttype="application/json",
+        data=FactData(fact.organizer, fact.event, PublicDecision(numbered.partition, numbered.offset)),
+    )
+    if numbered.trace:
+        made.traceparent = numbered.trace
+    if registration is not None:
+        made.data.registration = _registration(registration, base_url)
+    if fact.event_after is not None:
+        made.data.event_after = _event(fact.event_after, base_url)
+    if fact.seat is not None:
+        made.data.seat = fact.seat
+    if fact.reason:
+        made.data.reason = str(fact.reason)
+    return made
+
+
+def encode_public_fact(numbered: NumberedFact, base_url: str) -> bytes:
+    """The same as bytes, which are always the same for one fact."""
+    return _encoder.encode(public_fact(numbered, base_url))
+
+
+def encode_ping(ping: str, organizer: str, endpoint: str, at_ms: int, base_url: str) -> bytes:
+    """The body of a test message; `ping` is its id."""
+    return _encoder.encode(
+        Ping(
+            specversion="1.0",
+            id=ping,
+            source=base_url,
+            type=PING,
+            time=rfc3339(at_ms),
+            subject=endpoint,
+            datacontenttype="application/json",
+            data=PingData(organizer, endpoint),
+        )
+    )
+
+
+def _registration(registration: Registration, base_url: str) -> PublicRegistration:
+    generation, offset = split_arrival(registration.arrival)
+    deadline_ms = registration.hold_deadline_ms
+    return PublicRegistration(
+        registration.id,
+        registration.status.value,
+        f"{generation}.{offset}",
+        registration.version,
+        [_seat(seat) for seat in registration.seats],
+        None if deadline_ms is None else rfc3339(deadline_ms),
+        registration.source.value,
+        registration.external_ref,
+        rfc3339(registration.decided_ms),
+        rfc3339(registration.changed_ms),
+        f"{base_url}/v1/registrations/{registration.id}",
+        UNSET
+        if registration.payment is UNSET
+        else PublicPayment(
+            registration.payment.method, registration.total_minor(), registration.payment.paid_minor
+        ),
+        UNSET if registration.visit is UNSET else registration.visit.card,
+    )
+
+
+def _seat(seat: Seat) -> PublicSeat:
+    status = "active" if seat.active else "cancelled"
+    if seat.active and seat.addon is not UNSET:
+        status = {AddOnStatus.HELD: "held", AddOnStatus.WAITING: "waiting"}.get(seat.addon.status, status)
+    return PublicSeat(
+        seat.number,
+        seat.category,
+        PublicPrice(seat.price_minor, seat.currency),
+        status,
+        None if seat.checked_in_ms is None else rfc3339(seat.checked_in_ms),
+        UNSET if seat.addon is UNSET else seat.addon.ticket,
+        seat.passed_on,
+        [
+            PublicCheckIns(each.list_key, each.times, rfc3339(each.at_ms))
+            for each in seat.visits or ()
+            if each.list_key
+        ]
+        or UNSET,
+    )
+
+
+def _event(event: Event, base_url: str) -> PublicEvent:
+    return PublicEvent(
+        event.id, event.spec.slug, event.status.value, event.version, f"{base_url}/v1/events/{event.id}"
+    )

@@ -1,0 +1,1 @@
+"""Creates, reads, changes, copies and cancels events, and lists their access codes."""

@@ -1,0 +1,143 @@
+"""Lists the single-use codes of an event, and says what a code is good for."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+import msgspec
+from msgspec import Meta
+
+from veltrix.commands.core import Core
+from veltrix.commands.event_cache import CachedEvent
+from veltrix.commands.single_use_codes import codes_of
+from veltrix.domain.codes import locked_categories, times_used
+from veltrix.domain.event import AccessCode, EventStatus
+from veltrix.domain.outcomes import Refusal
+from veltrix.events.operations import owned
+from veltrix.ports.access import Scope
+from veltrix.schemas.registration_responses import Price
+from veltrix.web.authorization import Who
+from veltrix.web.operations import EVENTS, PUBLIC, Operation, Shape
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Answer, Call, json_answer
+
+
+class SingleUseCode(msgspec.Struct):
+    """One code, and whether a seat uses it."""
+
+    code: str
+    used: bool
+
+
+class SingleUseCodes(msgspec.Struct):
+    """All codes of a batch."""
+
+    key: str
+    label: str
+    codes: list[SingleUseCode]
+
+
+class CodeBody(msgspec.Struct, forbid_unknown_fields=True):
+    """A code that somebody entered."""
+
+    code: Annotated[str, Meta(min_length=1, max_length=200)]
+
+
+class CodePrice(msgspec.Struct):
+    """A category that the code is good for, and its price with the code."""
+
+    category: str
+    price: Price
+
+
+class CodeOut(msgspec.Struct):
+    """What a code is good for. `seats_left`: how many more seats it can be used for; null is unlimited."""
+
+    categories: list[CodePrice]
+    seats_left: int | None
+
+
+_code = msgspec.json.Decoder(CodeBody)
+
+
+class Codes:
+    """Handlers of codes."""
+
+    def __init__(self, core: Core) -> None:
+        self._core = core
+
+    @Operation(
+        "GET",
+        "/v1/events/{event}/code-batches/{batch}",
+        "getCodeBatch",
+        "List single-use codes",
+        EVENTS,
+        "The codes of a batch stay the same, so they can be read at any time.",
+        scope=Scope.READ,
+        answers={200: Shape(SingleUseCodes, meaning="The codes")},
+        problems=("unknown_event", "unknown_batch"),
+    )
+    async def listed(self, call: Call) -> Answer:
+        """All codes of a batch."""
+        entry = await owned(self._core, call)
+        batch = next(
+            (each for each in entry.event.spec.code_batches if each.batch == call.params["batch"]), None
+        )
+        if batch is None:
+            raise Problem("unknown_batch")
+        uses = await self._uses(entry)
+        codes = [
+            SingleUseCode(code, times_used(uses, f"{batch.batch}/{number}") > 0)
+            for number, code in enumerate(codes_of(entry.hashes, batch))
+        ]
+        return json_answer(SingleUseCodes(batch.batch, batch.effect.label, codes))
+
+    @Operation(
+        "POST",
+        "/v1/events/{event}/codes",
+        "checkCode",
+        "See what a code is good for",
+        PUBLIC,
+        "The number of wrong codes that an address may try in an event is limited.",
+        open_to=Who.EVERYBODY,
+        body=(Shape(CodeBody, example={"code": "K7QM-3F9T-XA2B"}),),
+        answers={200: Shape(CodeOut, meaning="The categories that it is for, with their prices")},
+        problems=(
+            "unknown_event",
+            Refusal.ACCESS_CODE_INVALID,
+            Refusal.ACCESS_CODE_USED_UP,
+            "too_many_codes",
+        ),
+    )
+    async def check(self, call: Call) -> Answer:
+        """What a code is good for."""
+        body = await call.json(_code, self._core.settings.body_max_bytes)
+        entry = await self._core.event_cache.find(call.params["event"])
+        if entry.event.status is EventStatus.DRAFT:
+            raise Problem("unknown_event")
+        code = self.find(call, entry, body.code)
+        left = None if code.uses is None else code.uses - times_used(await self._uses(entry), code.hash)
+        if left is not None and left <= 0:
+            raise Problem(Refusal.ACCESS_CODE_USED_UP.value)
+        prices, locked = [], locked_categories(entry.event.spec)
+        for category in entry.event.spec.categories:
+            reserved = category.hidden or category.key in locked
+            if code.unlocks((category.key,)) if reserved else code.opens((category.key,)):
+                price_minor = category.price_minor
+                if code.discount is not None:
+                    price_minor = code.discount.applied(price_minor)
+                prices.append(CodePrice(category.key, Price(price_minor, category.currency)))
+        return json_answer(CodeOut(prices, left))
+
+    def find(self, call: Call, entry: CachedEvent, text: str) -> AccessCode:
+        """The event's code that somebody entered. Raises `Problem` if there is none, if it is not valid now,
+        or if the address has tried too many wrong ones."""
+        code = self._core.typed_codes.find(call, entry, text)
+        now_ms = self._core.ports.clock.now_ms()
+        if code is None or (code.valid is not None and not code.valid.contains(now_ms)):
+            raise Problem(Refusal.ACCESS_CODE_INVALID.value)
+        return code
+
+    async def _uses(self, entry: CachedEvent) -> dict[str, int]:
+        view = await self._core.ports.queries.event(entry.event.id)
+        return {} if view is None else dict(view.code_uses or {})

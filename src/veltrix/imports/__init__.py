@@ -1,0 +1,1 @@
+"""Imports registrations from lists of people."""

@@ -1,0 +1,79 @@
+"""Dry run of an import: decides its rows by the real rules, on a temporary copy of the event."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from veltrix.commands.core import Core
+from veltrix.commands.event_cache import CachedEvent
+from veltrix.domain import limits
+from veltrix.domain.commands import Actor, Envelope, Register
+from veltrix.domain.decider import NEWEST_RULES, judge
+from veltrix.domain.outcomes import Decision
+from veltrix.domain.registration import ACTIVE, EncryptedPayload, Registration, RegistrationStatus, Source
+from veltrix.domain.state import EventState, PartitionState, Person, Pool
+from veltrix.imports.duplicates import Wanted
+from veltrix.ports.queries import Filter
+from veltrix.web.problems import Problem
+
+_NOTHING: Final = EncryptedPayload("", "", 1, b"")
+
+
+class DryRun:
+    """A copy of the event's state, changed by each row that is decided."""
+
+    def __init__(self, core: Core, entry: CachedEvent, state: PartitionState, event: EventState) -> None:
+        self._core = core
+        self._entry = entry
+        self._state = state
+        self._event = event
+
+    @classmethod
+    async def of(cls, core: Core, entry: CachedEvent) -> DryRun:
+        """Load the event with its waitlist."""
+        queries = core.ports.queries
+        view, head = await queries.event(entry.event.id), await queries.head(entry.partition)
+        if view is None:
+            raise Problem("unknown_event")
+        pools = {pool.key: Pool(pool.capacity, pool.taken) for pool in view.pools}
+        event = EventState(view.event, pools, code_uses=dict(view.code_uses or {}))
+        waitlisted = Filter(view.event.id, frozenset({RegistrationStatus.WAITLISTED}))
+        for waiting, line_up in (
+            (waitlisted, event.line_up),
+            (Filter(view.event.id, waiting_addons=True), event.line_up_addons),
+        ):
+            after = -1
+            while page := await queries.registrations(waiting, after, limits.PAGE_MAX_ROWS):
+                line_up(page)
+                after = page[-1].arrival
+        state = PartitionState(
+            entry.partition,
+            next_offset=view.next_offset,
+            log_time_ms=0 if head is None else head.log_time_ms,
+            rules_version=NEWEST_RULES if head is None else head.rules_version,
+            events={view.event.id: event},
+        )
+        return cls(core, entry, state, event)
+
+    async def decide(self, row: Wanted, form_version: int) -> tuple[Decision, Registration | None]:
+        """The decision about a row, and its registration if accepted."""
+        if row.person not in self._event.people:
+            self._event.people[row.person] = await self._has(row.person)
+        event, now_ms = self._entry.event, self._core.ports.clock.now_ms()
+        body = Register(row.person, _NOTHING, row.categories, form_version, None, Source.IMPORT)
+        envelope = Envelope(
+            row.command, event.organizer, event.id, body, Actor.ORGANIZER, now_ms, row.command
+        )
+        judged = judge(self._state, envelope, self._state.next_offset, now_ms)
+        decision = judged.decision
+        if decision.own_seq is None:
+            return decision, None
+        return decision, judged.facts[decision.own_seq - decision.first_seq].registration
+
+    async def _has(self, person: str) -> Person:
+        """A person's present registrations and seats; read only if the event limits them."""
+        if not self._event.event.spec.limits_people:
+            return Person()
+        of_person = Filter(self._event.event.id, frozenset(ACTIVE), person)
+        found = await self._core.ports.queries.registrations(of_person, -1, limits.PAGE_MAX_ROWS)
+        return Person(len(found), sum(len(each.tickets()) for each in found))

@@ -1,0 +1,236 @@
+"""All documents of a month for the books: an archive with their files, and a workbook with their sums.
+
+The workbook also has the month's payments and refunds, so that both sides can be compared.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import io
+import zipfile
+from collections.abc import AsyncIterator, Iterator, Sequence
+from itertools import chain
+from typing import Annotated, Any, Final
+
+import msgspec
+from msgspec import UNSET, Meta
+
+from veltrix.commands.core import Core
+from veltrix.domain import limits
+from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.registration import Invoice, Registration, RegistrationStatus
+from veltrix.formatting.formats import language_of
+from veltrix.invoices.accounting_workbook import sheets_of
+from veltrix.invoices.content import read_texts
+from veltrix.invoices.layout import sheet_of
+from veltrix.invoices.monthly_report import Document, Month
+from veltrix.invoices.operations import InvoiceOperations
+from veltrix.invoices.pdf import Drawing, draw
+from veltrix.invoices.uninvoiced_sales import needs_history
+from veltrix.jobs.files import Files
+from veltrix.jobs.runner import Jobs, Running
+from veltrix.organizers.bulk.job_operations import JobOut, job_out
+from veltrix.ports.access import Scope
+from veltrix.ports.isolation import Isolation
+from veltrix.ports.queries import Filter
+from veltrix.records.bookings import taken_dates
+from veltrix.registrations.history import facts_about
+from veltrix.schemas.personal_data import decrypt_registrations
+from veltrix.spreadsheets import xlsx_export
+from veltrix.web.operations import ORGANIZER, Operation, Shape
+from veltrix.web.requests import Answer, Call, json_answer
+
+KIND: Final = "invoice_books"
+_ZIP: Final = "application/zip"
+
+
+class BooksBody(msgspec.Struct, forbid_unknown_fields=True):
+    """The books of a month. Without `files`, only the workbook."""
+
+    month: Annotated[str, Meta(pattern=r"^[0-9]{4}-(0[1-9]|1[0-2])$", examples=["2027-05"])]
+    files: bool = True
+
+
+_decoder = msgspec.json.Decoder(BooksBody)
+
+
+class InvoiceBooks:
+    """Starts the jobs that write the books, and does them."""
+
+    def __init__(
+        self, core: Core, jobs: Jobs, files: Files, isolation: Isolation, operations: InvoiceOperations
+    ) -> None:
+        self._core = core
+        self._jobs = jobs
+        self._files = files
+        self._isolation = isolation
+        self._operations = operations
+        self._taken = taken_dates(core.ports.documents, core.signer, core.ports.entropy)
+        jobs.add_kind(KIND, self.step)
+
+    @Operation(
+        "POST",
+        "/v1/invoice-books",
+        "writeInvoiceBooks",
+        "Write the books of a month",
+        ORGANIZER,
+        "All invoices and cancellations of all your events, with the payments and refunds of the month. When "
+        "the job is done, `getJobFile` downloads the file.",
+        scope=Scope.ADMIN,
+        keyed=True,
+        body=(Shape(BooksBody, example={"month": "2027-05"}),),
+        answers={201: Shape(JobOut, meaning="The job")},
+    )
+    async def start(self, call: Call) -> Answer:
+        """Start the job."""
+        body = await call.json(_decoder, self._core.settings.body_max_bytes)
+        started = await self._jobs.start(
+            call.organizer_key,
+            KIND,
+            msgspec.to_builtins(body),
+            once=call.idempotency_key() or "",
+            language=call.language,
+        )
+        job = await self._jobs.rested(started, limits.JOB_PREVIEW_WAIT_S)
+        return json_answer(job_out(job, call.language), 201, [(b"location", f"/v1/jobs/{job.id}".encode())])
+
+    async def step(self, running: Running) -> int | None:
+        """Write the whole file. If the process dies, another begins again."""
+        order = msgspec.convert(running.job.order, BooksBody)
+        month = await self.read(running.organizer, order.month, running)
+        running.job.done, running.job.total = 0, len(month.documents)
+        taxes, unpaid = month.taxes(), month.open(language_of(running.job.language))
+        running.job.state |= {
+            "taxes": msgspec.to_builtins(taxes.invoiced),
+            "taxes_uninvoiced": msgspec.to_builtins(taxes.uninvoiced),
+            "taxes_together": msgspec.to_builtins(taxes.together),
+            "open": msgspec.to_builtins(unpaid[: limits.OPEN_INVOICES_LISTED]),
+        }
+        workbook = await xlsx_export.write_workbook(
+            self._isolation, *sheets_of(month, language_of(running.job.language))
+        )
+        with workbook:
+            if order.files:
+                name, content_type = f"{order.month}.zip", _ZIP
+                content: AsyncIterator[bytes] = self._archive(running, order.month, month, workbook.read())
+            else:
+                name, content_type = f"{order.month}.xlsx", xlsx_export.XLSX
+                content = xlsx_export.chunks(workbook)
+            file = await self._files.write(running.organizer, "", name, content_type, content)
+        running.job.state["file"] = msgspec.to_builtins(file)
+        return None
+
+    async def read(self, organizer: str, month: str, running: Running) -> Month:
+        """All documents and movements of a month, by event and number."""
+        queries, found = self._core.ports.queries, Month(month)
+        after = ""
+        while views := await queries.events(organizer, after, limits.PAGE_MAX_ROWS):
+            for view in views:
+                if not running.key.sees(view.event.id):
+                    continue
+                arrival = -1
+                while page := await queries.registrations(
+                    Filter(view.event.id), arrival, limits.PAGE_MAX_ROWS
+                ):
+                    arrival = page[-1].arrival
+                    await self._add(found, view.event, page)
+                    await running.give_way()
+            after = views[-1].event.id
+        found.sort()
+        payers = list({each.registration.id: each.registration for each in found.movements}.values())
+        for begin in range(0, len(payers), limits.PAGE_MAX_ROWS):
+            some = payers[begin : begin + limits.PAGE_MAX_ROWS]
+            opened = await decrypt_registrations(self._core.ports.vault, some)
+            for each, data in zip(some, opened, strict=True):
+                found.names[each.id] = "" if data.person is None else data.person.name
+            await running.give_way()
+        return found
+
+    async def _add(self, found: Month, event: Event, page: Sequence[Registration]) -> None:
+        invoiced = [each for each in page if each.invoices]
+        said = await read_texts(self._core.ports.vault, invoiced)
+        texts = {each.id: theirs for each, theirs in zip(invoiced, said, strict=True)}
+        for each in page:
+            facts = await facts_about(self._core.ports.queries, each) if needs_history(event, each) else []
+            history = [then for numbered in facts if (then := numbered.fact.registration) is not None]
+            found.add(event, each, texts.get(each.id, ()), history)
+            gone = event.status is EventStatus.CANCELLED or each.status is RegistrationStatus.CANCELLED
+            if gone and event.spec.series is not None and each.payment is not UNSET:
+                taken = await self._taken.get(event.organizer, each.id)
+                if taken is not None and taken.value.registration:
+                    found.add_change(event, each, taken.value.registration, taken.document.created_ms)
+
+    async def _archive(
+        self, running: Running, name: str, month: Month, workbook: bytes
+    ) -> AsyncIterator[bytes]:
+        """The workbook, and the files of all documents. Two processes draw at the same time."""
+        sink = _Sink()
+        with zipfile.ZipFile(sink, "w") as archive:
+            archive.writestr(f"{name}.xlsx", workbook)
+            for some in _portions(month.documents):
+                await running.give_way()
+                drawings = [await _sheets(part) for part in some]
+                looks = await self._operations.looks(some[0][0].event, chain(*drawings))
+                drawn = await asyncio.gather(
+                    *(draw(self._isolation, looks, part, background=True) for part in drawings)
+                )
+                for part, sheets, pdfs in zip(some, drawings, drawn, strict=True):
+                    kept = [each.invoice for each in part if each.texts is not None]
+                    await _add_files(archive, kept, sheets, pdfs)
+                    running.job.done += len(part)
+                yield sink.taken()
+        yield sink.taken()
+
+
+async def _sheets(documents: Sequence[Document]) -> list[Drawing]:
+    """What to draw. Registrations come in between."""
+    sheets = []
+    for each in documents:
+        if each.texts is not None:
+            sheets.append(sheet_of(each.invoice, each.texts))
+            await asyncio.sleep(0)
+    return sheets
+
+
+async def _add_files(
+    archive: zipfile.ZipFile, invoices: Sequence[Invoice], sheets: Sequence[Drawing], pdfs: Sequence[bytes]
+) -> None:
+    for invoice, sheet, pdf in zip(invoices, sheets, pdfs, strict=True):
+        archive.writestr(f"{invoice.name}.pdf", pdf)
+        if sheet.xml:
+            archive.writestr(f"{invoice.name}.xml", sheet.xml, zipfile.ZIP_DEFLATED)
+        await asyncio.sleep(0)
+
+
+class _Sink(io.RawIOBase):
+    """Collects what an archive writes until it is taken."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._waiting = bytearray()
+
+    def writable(self) -> bool:
+        """An archive asks for this."""
+        return True
+
+    def write(self, part: Any) -> int:
+        """Keep a part."""
+        self._waiting += part
+        return len(part)
+
+    def taken(self) -> bytes:
+        """What was written since the last time."""
+        waiting, self._waiting = bytes(self._waiting), bytearray()
+        return waiting
+
+
+def _portions(documents: Sequence[Document]) -> Iterator[list[list[Document]]]:
+    """Documents of one event at a time, in two parts that are drawn together."""
+    together, begin = limits.INVOICES_TOGETHER, 0
+    while begin < len(documents):
+        some = [
+            each for each in documents[begin : begin + 2 * together] if each.event is documents[begin].event
+        ]
+        begin += len(some)
+        half = (len(some) + 1) // 2
+        yield [part for part in (some[:half], some[half:]) if part]

@@ -1,0 +1,171 @@
+"""Invoices for mails: the port `Attachments`.
+
+Drawing one takes 50 milliseconds of CPU and more than a second of time, so it happens in a process of its own
+and mails wait for it in the store of notices. After a restart, they ask again.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import OrderedDict
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import date
+from functools import partial
+from typing import Final
+
+from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
+from veltrix.domain.event import Event
+from veltrix.domain.money.invoicing import is_settled, open_invoice
+from veltrix.domain.registration import Invoice, Registration
+from veltrix.formatting.formats import amount, calendar_day
+from veltrix.invoices.branding import looks_of
+from veltrix.invoices.content import InvoiceTexts, lacks_address, read_texts
+from veltrix.invoices.layout import sheet_of
+from veltrix.invoices.pdf import Drawing, Looks, draw
+from veltrix.observability.logging import get_logger
+from veltrix.organizers.images import images_of, read_image
+from veltrix.ports.branding import Brandings
+from veltrix.ports.documents import Documents
+from veltrix.ports.isolation import Isolation
+from veltrix.ports.notification.attachments import Attachment
+from veltrix.ports.system import Entropy
+from veltrix.ports.vault import Vault
+from veltrix.texts import texts
+
+_log = get_logger("notification")
+_FIRST_S: Final = 1.0
+_EACH_S: Final = 0.06
+"""At first. Then it is as fast as the last ones."""
+
+
+@dataclass(slots=True)
+class _Wanted:
+    """The invoices of one mail."""
+
+    notice: str
+    event: Event
+    registration: Registration
+    invoices: Sequence[Invoice]
+
+
+class MailedInvoices:
+    """Draws the invoices of mails, some at a time. What no mail fetches is forgotten."""
+
+    def __init__(
+        self,
+        vault: Vault,
+        documents: Documents,
+        brandings: Brandings,
+        signer: Signer,
+        entropy: Entropy,
+        isolation: Isolation,
+    ) -> None:
+        self._vault = vault
+        self._read_image = partial(read_image, images_of(documents, signer, entropy))
+        self._brandings = brandings
+        self._isolation = isolation
+        self._waiting: OrderedDict[str, _Wanted] = OrderedDict()
+        self._drawn: OrderedDict[str, list[Attachment]] = OrderedDict()
+        self._task: asyncio.Task[None] | None = None
+        self._each_s = _EACH_S
+
+    def find(
+        self, notice: str, event: Event, registration: Registration, invoices: Sequence[Invoice]
+    ) -> Sequence[Attachment] | float:
+        """The files of a notice. If that takes too long, there are only links, because tickets are urgent."""
+        if notice in self._drawn:
+            return self._drawn.pop(notice)
+        places = {each: place for place, each in enumerate(self._waiting)}
+        wait_s = _FIRST_S + places.get(notice, len(places)) * self._each_s
+        if wait_s > limits.INVOICES_MAILED_S:
+            self._waiting.pop(notice, None)
+            return _undrawn(registration, invoices)
+        if notice not in self._waiting:
+            self._waiting[notice] = _Wanted(notice, event, registration, invoices)
+            if self._task is None or self._task.done():
+                self._task = asyncio.create_task(self._run(), name="notification/invoices")
+        return wait_s
+
+    async def close(self) -> None:
+        """Stop drawing."""
+        if self._task is not None:
+            self._task.cancel()
+            await asyncio.gather(self._task, return_exceptions=True)
+
+    async def _run(self) -> None:
+        clock = asyncio.get_running_loop().time
+        while self._waiting:
+            began_s = clock()
+            first = next(iter(self._waiting.values()))
+            alike = [each for each in self._waiting.values() if each.event.id == first.event.id]
+            some = alike[: limits.INVOICES_TOGETHER]
+            try:
+                files = await self._files(some)
+            except Exception as error:  # mails must not wait for what cannot be drawn
+                _log.exception("invoices_not_drawn", event=first.event.id, error=type(error).__name__)
+                files = [_undrawn(each.registration, each.invoices) for each in some]
+            for wanted, theirs in zip(some, files, strict=True):
+                if self._waiting.pop(wanted.notice, None) is not None:
+                    self._drawn[wanted.notice] = theirs
+            self._each_s = (self._each_s + (clock() - began_s) / len(some)) / 2
+            while len(self._drawn) > limits.INVOICES_MAILED_KEPT:
+                self._drawn.popitem(last=False)
+
+    async def _files(self, some: Sequence[_Wanted]) -> list[list[Attachment]]:
+        """The files of each mail. If they cannot be drawn together, each is tried alone."""
+        said = await read_texts(self._vault, [each.registration for each in some])
+        sheets, said_of = list[tuple[_Wanted, Invoice, Drawing]](), dict[str, InvoiceTexts]()
+        for wanted, theirs in zip(some, said, strict=True):
+            for invoice, says in zip(wanted.registration.invoices or (), theirs, strict=True):
+                if says is not None and invoice in wanted.invoices:
+                    sheets.append((wanted, invoice, sheet_of(invoice, says)))
+                    said_of[invoice.name] = says
+        drawings = [each for _, _, each in sheets]
+        looks = await looks_of(self._brandings, self._read_image, some[0].event, drawings)
+        drawn = await self._drawings(looks, drawings)
+        files: dict[str, list[Attachment]] = {each.notice: [] for each in some}
+        for (wanted, invoice, sheet), pdf in zip(sheets, drawn, strict=True):
+            name, notes = f"{invoice.name}.pdf", _notes(wanted.registration, invoice, said_of[invoice.name])
+            files[wanted.notice].append(
+                Attachment(sheet.data["title"], name, invoice.number, pdf, invoice.cancels is True, notes)
+            )
+        return list(files.values())
+
+    async def _drawings(self, looks: Looks, sheets: Sequence[Drawing]) -> list[bytes]:
+        try:
+            return await draw(self._isolation, looks, sheets)
+        except Exception as error:
+            if len(sheets) > 1:
+                return [(await self._drawings(looks, [sheet]))[0] for sheet in sheets]
+            _log.warning("invoice_not_drawn", invoice=sheets[0].data["title"], error=type(error).__name__)
+            return [b""]
+
+
+def _notes(registration: Registration, invoice: Invoice, said: InvoiceTexts | None = None) -> list[str]:
+    """What the mail says about an invoice: its days if it is for several dates, that it is paid, because the
+    document still asks for money, and that the buyer's address is missing."""
+    if invoice != open_invoice(registration):
+        return []
+    words, values = texts(invoice.language, "invoices")["mail"], {"name": invoice.name}
+    values["amount"] = amount(invoice.total_minor(), invoice.currency, invoice.language)
+    days = sorted({date.fromisoformat(line.day) for line in invoice.lines if line.day})
+    values["days"] = " · ".join(calendar_day(each, invoice.language) for each in days)
+    keys = ["dates_receipt" if said is not None and said.receipt else "dates"] if days else []
+    keys += ["settled"] if is_settled(registration) else []
+    keys += ["no_address"] if said is not None and lacks_address(invoice, said) else []
+    return [words[key].format(**values) for key in keys]
+
+
+def _undrawn(registration: Registration, invoices: Sequence[Invoice]) -> list[Attachment]:
+    return [
+        Attachment(
+            each.name,
+            f"{each.name}.pdf",
+            each.number,
+            cancels=each.cancels is True,
+            notes=_notes(registration, each),
+        )
+        for each in invoices
+    ]

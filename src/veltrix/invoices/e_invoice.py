@@ -1,0 +1,230 @@
+"""Writes the electronic invoice: EN 16931 as UN/CEFACT Cross Industry Invoice, profile EN 16931 of Factur-X.
+
+Line amounts are net, and share the odd cents, so that they add up to the sum of their rate.
+"""
+
+from __future__ import annotations
+
+import re
+from decimal import Decimal
+from html import escape
+from typing import Final
+
+from msgspec import UNSET
+
+from veltrix.domain.countries import COUNTRIES
+from veltrix.domain.currencies import MINOR_DIGITS
+from veltrix.domain.money.invoicing import line_nets, rate_sums
+from veltrix.domain.registration import Invoice
+from veltrix.invoices.content import InvoiceTexts, Party, owed_minor, title_of
+
+FILE_NAME: Final = "factur-x.xml"
+_DIGITS_MAX: Final = 2
+"""The standard has no amounts with more decimals."""
+_INVOICE, _CREDIT_NOTE = "380", "381"
+_GREEK: Final = "EL"
+_SEPA, _TRANSFER = "58", "30"
+_NAMESPACES: Final = " ".join(
+    f'xmlns:{prefix}="urn:un:unece:uncefact:{name}:100"'
+    for prefix, name in (
+        ("rsm", "data:standard:CrossIndustryInvoice"),
+        ("ram", "data:standard:ReusableAggregateBusinessInformationEntity"),
+        ("udt", "data:standard:UnqualifiedDataType"),
+        ("qdt", "data:standard:QualifiedDataType"),
+    )
+)
+_NOT_IN_XML: Final = re.compile("[^\t\n\r\u0020-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
+
+
+def has_electronic(invoice: Invoice, texts: InvoiceTexts) -> bool:
+    """Whether there is an electronic form: not of a receipt. In a currency with three decimals, such as the
+    Kuwaiti dinar, no amount may need the third."""
+    unit = 10 ** max(0, MINOR_DIGITS.get(invoice.currency, 2) - _DIGITS_MAX)
+    sums = [amount for each in rate_sums(invoice.lines) for amount in (each.net_minor, each.tax_minor)]
+    amounts = [*sums, *line_nets(invoice.lines), owed_minor(invoice)]
+    return not texts.receipt and not any(amount % unit for amount in amounts)
+
+
+def write_electronic(invoice: Invoice, texts: InvoiceTexts, terms: str) -> bytes:
+    """The invoice as XML. `terms` say in words how to pay, or what this document is about."""
+    type_code = _CREDIT_NOTE if invoice.cancels else _INVOICE
+    content = (
+        _in(
+            "rsm:ExchangedDocumentContext",
+            _in("ram:GuidelineSpecifiedDocumentContextParameter", _is("ram:ID", "urn:cen.eu:en16931:2017")),
+        )
+        + _in(
+            "rsm:ExchangedDocument",
+            _is("ram:ID", invoice.name),
+            _is("ram:TypeCode", type_code),
+            _in("ram:IssueDateTime", _date(invoice.date)),
+            _in("ram:IncludedNote", _is("ram:Content", texts.note)),
+        )
+        + _in(
+            "rsm:SupplyChainTradeTransaction",
+            *_lines(invoice, texts),
+            _agreement(texts),
+            _in(
+                "ram:ApplicableHeaderTradeDelivery",
+                _in(
+                    "ram:ActualDeliverySupplyChainEvent",
+                    _in("ram:OccurrenceDateTime", _date(invoice.ends[:10])),
+                ),
+            ),
+            _settlement(invoice, texts, terms),
+        )
+    )
+    return (
+        '<?xml version="1.0" encoding="UTF-8"?>\n'
+        f"<rsm:CrossIndustryInvoice {_NAMESPACES}>{content}</rsm:CrossIndustryInvoice>\n"
+    ).encode()
+
+
+def _lines(invoice: Invoice, texts: InvoiceTexts) -> list[str]:
+    made = []
+    for number, (line, net_minor) in enumerate(
+        zip(invoice.lines, line_nets(invoice.lines), strict=True), start=1
+    ):
+        net, count = _amount(net_minor, invoice.currency), str(len(line.seats))
+        title = title_of(line, invoice.language)
+        names = ", ".join(texts.names[seat] for seat in line.seats if seat in texts.names)
+        made.append(
+            _in(
+                "ram:IncludedSupplyChainTradeLineItem",
+                _in("ram:AssociatedDocumentLineDocument", _is("ram:LineID", str(number))),
+                _in("ram:SpecifiedTradeProduct", _is("ram:Name", title), _is("ram:Description", names)),
+                _in(
+                    "ram:SpecifiedLineTradeAgreement",
+                    _in(
+                        "ram:NetPriceProductTradePrice",
+                        _is("ram:ChargeAmount", net),
+                        _is("ram:BasisQuantity", count, 'unitCode="C62"'),
+                    ),
+                ),
+                _in("ram:SpecifiedLineTradeDelivery", _is("ram:BilledQuantity", count, 'unitCode="C62"')),
+                _in(
+                    "ram:SpecifiedLineTradeSettlement",
+                    _in("ram:ApplicableTradeTax", _is("ram:TypeCode", "VAT"), *_rate(line.tax_bp)),
+                    _in("ram:SpecifiedTradeSettlementLineMonetarySummation", _is("ram:LineTotalAmount", net)),
+                ),
+            )
+        )
+    return made
+
+
+def _agreement(texts: InvoiceTexts) -> str:
+    return _in(
+        "ram:ApplicableHeaderTradeAgreement",
+        _party("ram:SellerTradeParty", texts.seller),
+        _party("ram:BuyerTradeParty", texts.buyer),
+        _in("ram:BuyerOrderReferencedDocument", _is("ram:IssuerAssignedID", texts.buyer.order)),
+    )
+
+
+def _party(name: str, party: Party) -> str:
+    return _in(
+        name,
+        # A seller needs one of these numbers besides the tax number.
+        _is("ram:ID", "" if party.vat_id or party.registration else party.tax_number),
+        _is("ram:Name", party.name),
+        _in("ram:SpecifiedLegalOrganization", _is("ram:ID", party.registration)),
+        _in(
+            "ram:PostalTradeAddress",
+            _is("ram:PostcodeCode", party.postal_code),
+            _is("ram:LineOne", party.street),
+            _is("ram:CityName", party.city),
+            _is("ram:CountryID", party.country),
+        ),
+        _in("ram:URIUniversalCommunication", _is("ram:URIID", party.email, 'schemeID="EM"')),
+        _in("ram:SpecifiedTaxRegistration", _is("ram:ID", party.tax_number, 'schemeID="FC"')),
+        _in(
+            "ram:SpecifiedTaxRegistration",
+            _is("ram:ID", _vat_id(party), 'schemeID="VA"'),
+        ),
+    )
+
+
+def _vat_id(party: Party) -> str:
+    """The VAT ID for programs. The standard has only those that begin with their country."""
+    number = "".join(party.vat_id.split()).upper()
+    return number if number[:2] in COUNTRIES or number.startswith(_GREEK) else ""
+
+
+def _settlement(invoice: Invoice, texts: InvoiceTexts, terms: str) -> str:
+    currency, account = invoice.currency, texts.account
+    sums, total_minor = rate_sums(invoice.lines), invoice.total_minor()
+    tax_minor = sum(each.tax_minor for each in sums)
+    owes_minor = total_minor if invoice.cancels else owed_minor(invoice)
+    means = ""
+    if account is not None and owes_minor and not invoice.cancels:
+        means = _in(
+            "ram:SpecifiedTradeSettlementPaymentMeans",
+            _is("ram:TypeCode", _SEPA if currency == "EUR" else _TRANSFER),
+            _in(
+                "ram:PayeePartyCreditorFinancialAccount",
+                _is("ram:IBANID", account.iban.replace(" ", "")),
+                _is("ram:AccountName", account.holder),
+            ),
+            _in("ram:PayeeSpecifiedCreditorFinancialInstitution", _is("ram:BICID", account.bic)),
+        )
+    taxes = [
+        _in(
+            "ram:ApplicableTradeTax",
+            _is("ram:CalculatedAmount", _amount(each.tax_minor, currency)),
+            _is("ram:TypeCode", "VAT"),
+            _is("ram:ExemptionReason", "" if each.tax_bp else texts.exempt),
+            _is("ram:BasisAmount", _amount(each.net_minor, currency)),
+            *_rate(each.tax_bp),
+        )
+        for each in sums
+    ]
+    due = "" if invoice.due is UNSET else _in("ram:DueDateDateTime", _date(invoice.due))
+    net = _amount(total_minor - tax_minor, currency)
+    return _in(
+        "ram:ApplicableHeaderTradeSettlement",
+        _is("ram:PaymentReference", account.reference if account and means else ""),
+        _is("ram:InvoiceCurrencyCode", currency),
+        means,
+        *taxes,
+        _in("ram:SpecifiedTradePaymentTerms", _is("ram:Description", terms), due),
+        _in(
+            "ram:SpecifiedTradeSettlementHeaderMonetarySummation",
+            _is("ram:LineTotalAmount", net),
+            _is("ram:TaxBasisTotalAmount", net),
+            _is("ram:TaxTotalAmount", _amount(tax_minor, currency), f'currencyID="{currency}"'),
+            _is("ram:GrandTotalAmount", _amount(total_minor, currency)),
+            _is("ram:TotalPrepaidAmount", _amount(total_minor - owes_minor, currency)),
+            _is("ram:DuePayableAmount", _amount(owes_minor, currency)),
+        ),
+        _in("ram:InvoiceReferencedDocument", _is("ram:IssuerAssignedID", invoice.about or "")),
+    )
+
+
+def _rate(tax_bp: int) -> tuple[str, str]:
+    """Category and rate: `S` is taxed, `E` is exempt for a reason."""
+    return (
+        _is("ram:CategoryCode", "S" if tax_bp else "E"),
+        _is("ram:RateApplicablePercent", f"{Decimal(tax_bp) / 100:.2f}"),
+    )
+
+
+def _amount(minor: int, currency: str) -> str:
+    digits = MINOR_DIGITS.get(currency, 2)
+    amount = Decimal(minor).scaleb(-digits)
+    return str(amount if digits <= _DIGITS_MAX else amount.quantize(Decimal("0.01")))
+
+
+def _date(day: str) -> str:
+    return _is("udt:DateTimeString", day.replace("-", ""), 'format="102"')
+
+
+def _is(name: str, text: str, attribute: str = "") -> str:
+    """An element with a text; nothing if that is empty."""
+    written = escape(_NOT_IN_XML.sub("", text), quote=False).strip()
+    return f"<{name}{' ' if attribute else ''}{attribute}>{written}</{name}>" if written else ""
+
+
+def _in(name: str, *parts: str) -> str:
+    """An element with others inside; nothing if there are none."""
+    inner = "".join(parts)
+    return f"<{name}>{inner}</{name}>" if inner else ""

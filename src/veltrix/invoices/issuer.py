@@ -1,0 +1,147 @@
+"""What the organizer says once for all invoices: who they are, and what else stands there."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Annotated, Final
+
+import msgspec
+from msgspec import Meta
+
+from veltrix.commands.core import Core
+from veltrix.domain import limits
+from veltrix.domain.outcomes import Refusal
+from veltrix.invoices.content import Party
+from veltrix.ports.access import Scope
+from veltrix.records.cache import RecentRecords
+from veltrix.records.store import Records
+from veltrix.schemas.registration_requests import CountryCode, Line, check_lines
+from veltrix.schemas.vat_ids import read_vat_id
+from veltrix.web.operations import ORGANIZER, Operation, Shape
+from veltrix.web.problems import FaultAt, Problem, invalid_body
+from veltrix.web.requests import Answer, Call, json_answer
+
+_ID: Final = "details"
+
+
+class InvoiceDetails(msgspec.Struct, forbid_unknown_fields=True):
+    """Who writes your invoices. With `receipts`, people get receipts, which are no tax invoices.
+    They show VAT all the same for tickets that have a `tax_percent`.
+
+    `exempt` is why no tax is due for tickets without one, and `note` stands below every invoice. With
+    `deductible`, receipts say which part of the price is a gift.
+    """
+
+    name: Line
+    street: Line = ""
+    postal_code: Line = ""
+    city: Line = ""
+    country: CountryCode = ""
+    vat_id: Line = ""
+    tax_number: Line = ""
+    registration: Line = ""
+    email: Line = ""
+    exempt: Annotated[str, Meta(max_length=limits.INVOICE_NOTE_MAX_CHARS)] = ""
+    note: Annotated[str, Meta(max_length=limits.INVOICE_NOTE_MAX_CHARS)] = ""
+    receipts: bool = False
+    deductible: bool = False
+
+    @property
+    def seller(self) -> Party:
+        """The seller on an invoice."""
+        return Party(
+            self.name,
+            self.street,
+            self.postal_code,
+            self.city,
+            self.country,
+            self.vat_id,
+            self.email,
+            self.tax_number,
+            self.registration,
+        )
+
+
+_EXAMPLE: Final = {
+    "name": "Harbour Society",
+    "street": "Quay Street 1",
+    "postal_code": "20457",
+    "city": "Hamburg",
+    "country": "DE",
+    "vat_id": "DE123456788",
+}
+_decoder = msgspec.json.Decoder(InvoiceDetails)
+_SHOWN: Final = {200: Shape(InvoiceDetails, meaning="The details")}
+
+
+class DetailsOperations:
+    """Handlers of the details, and the details for those who write invoices."""
+
+    def __init__(self, core: Core) -> None:
+        self._core = core
+        ports = core.ports
+        self._records = Records(
+            ports.documents, core.signer, ports.entropy, "invoice_details", InvoiceDetails
+        )
+        self._recent = RecentRecords(self._records, ports.clock, InvoiceDetails(""))
+
+    async def offered(self, organizer: str) -> InvoiceDetails | None:
+        """The details, at most some seconds old; None if people can get no invoices."""
+        found = await self._recent.get(organizer, _ID)
+        return found if found.name else None
+
+    async def of(self, organizer: str) -> InvoiceDetails:
+        """The organizer's details. Raises `Problem` no_invoice_details."""
+        found = await self._records.get(organizer, _ID)
+        if found is None:
+            raise Problem("no_invoice_details")
+        return found.value
+
+    @Operation(
+        "GET",
+        "/v1/invoice-details",
+        "getInvoiceDetails",
+        "Read what stands on all your invoices",
+        ORGANIZER,
+        scope=Scope.READ,
+        answers=_SHOWN,
+        problems=("no_invoice_details",),
+    )
+    async def read(self, call: Call) -> Answer:
+        """The details."""
+        call.query()
+        return json_answer(await self.of(call.organizer_key.organizer))
+
+    @Operation(
+        "PUT",
+        "/v1/invoice-details",
+        "saveInvoiceDetails",
+        "Save what stands on all your invoices",
+        ORGANIZER,
+        "From then on, people can get invoices. Those that are written already stay as they are.",
+        scope=Scope.ADMIN,
+        body=(Shape(InvoiceDetails, example=_EXAMPLE),),
+        answers=_SHOWN,
+    )
+    async def save(self, call: Call) -> Answer:
+        """Replace the details."""
+        body = await call.json(_decoder, self._core.settings.body_max_bytes)
+        if faults := [*check_lines("", body), *_missing(body)]:
+            raise invalid_body(*faults)
+        body.vat_id = read_vat_id(body.vat_id, body.country) or ""
+        organizer, now_ms = call.organizer_key.organizer, self._core.ports.clock.now_ms()
+        known = await self._records.get(organizer, _ID)
+        if not await self._records.put(organizer, _ID, known, body, now_ms):
+            raise Problem(Refusal.VERSION_CONFLICT.value, status=409)
+        self._recent.forget(organizer, _ID)
+        return json_answer(body)
+
+
+def _missing(body: InvoiceDetails) -> Iterator[FaultAt]:
+    """What the law wants on an invoice."""
+    wanted = ["name"] if body.receipts else ["name", "street", "city", "country"]
+    for name in wanted:
+        if not getattr(body, name).strip():
+            yield FaultAt(f"/{name}", "missing")
+    if not body.receipts and not (body.vat_id.strip() or body.tax_number.strip()):
+        yield FaultAt("/vat_id", "no_tax_number")

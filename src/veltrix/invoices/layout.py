@@ -1,0 +1,221 @@
+"""The words and numbers on an invoice, in its language."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from datetime import date
+from typing import Any
+
+import msgspec
+from msgspec import UNSET
+
+from veltrix.domain.money.invoicing import rate_sums
+from veltrix.domain.registration import Invoice, InvoiceLine
+from veltrix.formatting.formats import amount, calendar_day, percent
+from veltrix.invoices.content import InvoiceTexts, Party, gift_minor, owed_minor, title_of
+from veltrix.invoices.e_invoice import has_electronic, write_electronic
+from veltrix.invoices.pdf import Drawing
+from veltrix.schemas.countries import country_names
+from veltrix.texts import texts
+
+
+def sheet_of(invoice: Invoice, said: InvoiceTexts) -> Drawing:
+    """All that the template shows of one invoice, with its electronic form."""
+    return _Sheet(invoice, said).drawing()
+
+
+def electronic_of(invoice: Invoice, said: InvoiceTexts) -> bytes | None:
+    """The electronic form alone; None if there is none."""
+    return _Sheet(invoice, said).electronic()
+
+
+class _Sheet:
+    def __init__(self, invoice: Invoice, said: InvoiceTexts) -> None:
+        self._invoice = invoice
+        self._said = said
+        self._words: Mapping[str, Any] = texts(invoice.language, "invoices")
+        self._taxed = any(line.tax_bp for line in invoice.lines)
+
+    def electronic(self) -> bytes | None:
+        if not has_electronic(self._invoice, self._said):
+            return None
+        said = self._said
+        if not said.exempt:
+            said = msgspec.structs.replace(said, exempt=self._words["exempt"])
+        return write_electronic(self._invoice, said, self._terms() or self._about())
+
+    def drawing(self) -> Drawing:
+        invoice, said, words = self._invoice, self._said, self._words
+        kind, abroad = self._kind(), said.buyer.country != said.seller.country
+        seller = self._address(said.seller, with_country=abroad and said.look is not None)
+        electronic = self.electronic()
+        data: dict[str, Any] = {
+            "title": f"{kind} {invoice.name}",
+            "kind": f"{kind} {invoice.name}",
+            "language": invoice.language,
+            "organizer": said.seller.name,
+            "seller": [said.seller.name, *seller, *self._numbers(said.seller)],
+            "buyer": [said.buyer.name, *self._address(said.buyer, with_country=abroad)],
+            "facts": self._facts(),
+            "heading": invoice.title,
+            "about": self._about(),
+            "heads": self._heads(),
+            "rows": [self._row(line) for line in invoice.lines],
+            "sums": self._sums(),
+            "glance": self._glance(),
+            "total": [
+                words["credited" if invoice.cancels and not said.receipt else "total"],
+                self._amount(invoice.total_minor()),
+            ],
+            "after": self._after(),
+            "terms": self._terms(),
+            "account": self._account(),
+            "notes": self._notes(),
+            "footer": [each for each in (said.seller.name, said.seller.email) if each],
+        }
+        return Drawing(data, invoice.date, "" if electronic is None else electronic.decode(), said.look)
+
+    def _kind(self) -> str:
+        name = "receipt" if self._said.receipt else "invoice"
+        return str(self._words[f"{name}_cancelled" if self._invoice.cancels else name])
+
+    def _amount(self, minor: int) -> str:
+        return amount(minor, self._invoice.currency, self._invoice.language)
+
+    def _day(self, day: str) -> str:
+        return calendar_day(date.fromisoformat(day[:10]), self._invoice.language)
+
+    def _address(self, party: Party, *, with_country: bool) -> list[str]:
+        """The lines of an address."""
+        place = f"{party.postal_code} {party.city}".strip()
+        country = country_names(self._invoice.language).get(party.country, "") if with_country else ""
+        return [each for each in (party.street, place, country) if each]
+
+    def _numbers(self, party: Party) -> list[str]:
+        given = {
+            "vat_id": party.vat_id,
+            "tax_number": party.tax_number,
+            "registration": party.registration,
+        }
+        return [self._words[name].format(number=number) for name, number in given.items() if number]
+
+    def _facts(self) -> list[list[str]]:
+        invoice, words, buyer = self._invoice, self._words, self._said.buyer
+        service = " – ".join(dict.fromkeys(self._day(each) for each in (invoice.starts, invoice.ends)))
+        paid_on = "" if invoice.cancels or not self._said.paid_on else self._day(self._said.paid_on)
+        rows = [
+            (words["number"], invoice.name),
+            (words["date"], self._day(invoice.date)),
+            (words["paid_on"], paid_on),
+            (words["service"], service),
+            (words["order"], buyer.order),
+            (words["buyer_vat_id"], buyer.vat_id),
+        ]
+        return [[label, value] for label, value in rows if value]
+
+    def _heads(self) -> list[str]:
+        words = self._words
+        if self._taxed:
+            return [words["item"], words["count"], words["price_taxed"], words["tax"], words["amount"]]
+        return [words["item"], words["count"], words["price"], words["amount"]]
+
+    def _row(self, line: InvoiceLine) -> dict[str, Any]:
+        names = [self._said.names[seat] for seat in line.seats if seat in self._said.names]
+        numbers = [str(len(line.seats)), self._amount(line.price_minor)]
+        if self._taxed:
+            numbers.append(percent(line.tax_bp, self._invoice.language))
+        numbers.append(self._amount(line.price_minor * len(line.seats)))
+        title = title_of(line, self._invoice.language)
+        return {"title": title, "names": ", ".join(dict.fromkeys(names)), "numbers": numbers}
+
+    def _sums(self) -> list[list[str]]:
+        """Net and tax for each rate, if there is any tax."""
+        if not self._taxed:
+            return []
+        sums, language = rate_sums(self._invoice.lines), self._invoice.language
+        rows = [[self._words["net"], self._amount(sum(each.net_minor for each in sums))]]
+        for each in sums:
+            if not each.gross_minor:  # free tickets
+                continue
+            label = self._words["tax_on"].format(
+                rate=percent(each.tax_bp, language), net=self._amount(each.net_minor)
+            )
+            rows.append([label, self._amount(each.tax_minor)])
+        return rows
+
+    def _after(self) -> list[list[str]]:
+        """What was paid already, and which part is a gift."""
+        invoice, words = self._invoice, self._words
+        total_minor, rows = invoice.total_minor(), list[list[str]]()
+        if self._said.deductible and not invoice.cancels:
+            given_minor = gift_minor(invoice, self._said)
+            rows.append([words["worth"], self._amount(total_minor - given_minor)])
+            rows.append([words["gift"], self._amount(given_minor)])
+        owes_minor = owed_minor(invoice)
+        if 0 < owes_minor < total_minor:
+            rows.append([words["paid"], self._amount(total_minor - owes_minor)])
+            rows.append([words["open"], self._amount(owes_minor)])
+        return rows
+
+    def _terms(self) -> str:
+        invoice, words = self._invoice, self._words
+        owes_minor = owed_minor(invoice)
+        if invoice.cancels:
+            return ""
+        if not owes_minor:
+            return str(words["thanks"]) if invoice.paid_minor else ""
+        day = invoice.starts if invoice.due is UNSET else invoice.due
+        return str(words[self._how_to_pay()].format(amount=self._amount(owes_minor), day=self._day(day)))
+
+    def _how_to_pay(self) -> str:
+        """The name of the text that asks for the money. Places are held until some time of the due day, which
+        may be just after midnight. Documents without a look are of version 0.5 and before, and say what they
+        said."""
+        invoice, is_old = self._invoice, self._said.look is None
+        if invoice.due is not UNSET:
+            return "pay_until" if is_old or invoice.due <= invoice.date else "pay_before"
+        if not self._said.at_door:
+            return "pay"
+        if is_old or (invoice.date <= invoice.starts and not self._said.any_day):
+            return "pay_at_door"
+        return "pay_at_door_begun" if invoice.date <= invoice.ends else "pay"
+
+    def _account(self) -> list[list[str]]:
+        account, words = self._said.account, self._words
+        if account is None or not owed_minor(self._invoice):
+            return []
+        rows = [
+            (words["holder"], account.holder),
+            ("IBAN", " ".join(re.findall(".{1,4}", account.iban.replace(" ", "")))),
+            ("BIC", account.bic),
+            (words["reference"], account.reference),
+        ]
+        return [[label, value] for label, value in rows if value]
+
+    def _about(self) -> str:
+        if self._invoice.about is UNSET:
+            return ""
+        name = "cancels" if self._invoice.cancels else "replaces"
+        return str(self._words[self._of_part(name)].format(name=self._invoice.about))
+
+    def _of_part(self, name: str) -> str:
+        return f"{name}_part" if self._invoice.partly else name
+
+    def _glance(self) -> str:
+        """What a cancellation means, so that nobody pays it."""
+        if not self._invoice.cancels:
+            return ""
+        meaning = "no_receipt" if self._said.receipt else "nothing_to_pay"
+        amount = self._amount(self._invoice.total_minor())
+        return str(self._words[self._of_part(meaning)].format(amount=amount, name=self._invoice.about or ""))
+
+    def _notes(self) -> list[str]:
+        untaxed = any(not line.tax_bp and line.price_minor for line in self._invoice.lines)
+        exempt = (self._said.exempt or self._words["exempt"]) if untaxed and not self._said.receipt else ""
+        if exempt and self._taxed:  # it is about some lines only
+            colon = texts(self._invoice.language, "formats")["colon"]
+            exempt = f"{percent(0, self._invoice.language)}{colon} {exempt}"
+        # What an organizer writes below receipts makes them valid for the tax office.
+        note = "" if self._said.receipt and self._invoice.cancels else self._said.note
+        return [each for each in (exempt, note) if each]

@@ -1,0 +1,143 @@
+"""What the numbers of an event's invoices begin with. No two events of an organizer have the same."""
+
+from __future__ import annotations
+
+import re
+from typing import Annotated, Final
+
+import msgspec
+from msgspec import Meta
+
+from veltrix.commands.core import Core
+from veltrix.domain import limits
+from veltrix.domain.event import Event
+from veltrix.domain.state import invoices_counted
+from veltrix.events.operations import owned
+from veltrix.ports.access import Scope
+from veltrix.records.store import Records
+from veltrix.web.operations import ORGANIZER, Operation, Shape
+from veltrix.web.problems import FaultAt, Problem, invalid_body
+from veltrix.web.requests import Answer, Call, json_answer
+
+_PREFIX: Final = r"^[A-Za-z0-9][A-Za-z0-9._-]*$"
+_TRIES: Final = 50
+_NUMBER_CHARS: Final = 4
+
+
+class Prefix(msgspec.Struct, forbid_unknown_fields=True):
+    """What the numbers begin with: `HC27-` for HC27-0001."""
+
+    prefix: Annotated[
+        str, Meta(pattern=_PREFIX, max_length=limits.INVOICE_PREFIX_MAX_CHARS, examples=["HC27-"])
+    ]
+
+
+_decoder = msgspec.json.Decoder(Prefix)
+_SHOWN: Final = {200: Shape(Prefix, meaning="The beginning of its numbers")}
+
+
+class SeriesOperations:
+    """Handlers of the prefix, and the prefix for those who write invoices.
+
+    A record for each prefix has the event that took it. Its id is the prefix without regard to case. It falls
+    due when somebody should look at the event's invoices: see `Reviews`.
+    """
+
+    def __init__(self, core: Core) -> None:
+        self._core = core
+        ports = core.ports
+        self.records = Records(ports.documents, core.signer, ports.entropy, "invoice_prefix", Prefix)
+
+    @Operation(
+        "GET",
+        "/v1/events/{event}/invoice-prefix",
+        "getInvoicePrefix",
+        "Read what an event's invoice numbers begin with",
+        ORGANIZER,
+        scope=Scope.WRITE,
+        answers=_SHOWN,
+        problems=("unknown_event",),
+    )
+    async def read(self, call: Call) -> Answer:
+        """The prefix; without one, the event takes one that is free."""
+        call.query()
+        return json_answer(Prefix(await self.of((await owned(self._core, call)).event)))
+
+    @Operation(
+        "PUT",
+        "/v1/events/{event}/invoice-prefix",
+        "saveInvoicePrefix",
+        "Choose what an event's invoice numbers begin with",
+        ORGANIZER,
+        "Before its first invoice. No other event of yours may have the same.",
+        scope=Scope.WRITE,
+        body=(Shape(Prefix, example={"prefix": "HC27-"}),),
+        answers=_SHOWN,
+        problems=("unknown_event",),
+    )
+    async def save(self, call: Call) -> Answer:
+        """Take another prefix, and give back the old one."""
+        try:
+            body = await call.json(_decoder, self._core.settings.body_max_bytes)
+        except Problem as problem:
+            if [each.code for each in problem.errors] != ["wrong_form"]:
+                raise
+            raise invalid_body(FaultAt("/prefix", "invoice_prefix_form")) from None
+        event = (await owned(self._core, call)).event
+        before = await self.of(event)
+        if body.prefix == before:
+            return json_answer(body)
+        view = await self._core.ports.queries.event(event.id)
+        if view is not None and invoices_counted(view.code_uses or {}):
+            raise invalid_body(FaultAt("/prefix", "invoice_prefix_used"))
+        if body.prefix.upper() != before.upper() and not await self._take(event, body.prefix):
+            raise invalid_body(FaultAt("/prefix", "invoice_prefix_taken"))
+        await self.records.remove(event.organizer, before.upper())
+        if body.prefix.upper() == before.upper():
+            await self._take(event, body.prefix)
+        return json_answer(body)
+
+    async def of(self, event: Event) -> str:
+        """The event's prefix. If it has none, it takes one made of its address."""
+        found = await self.records.page(event.organizer, 1, event=event.id)
+        if found:
+            return found[0].value.prefix
+        stem = _stem(event.spec.slug)
+        for number in range(1, _TRIES):
+            prefix = f"{stem}{number if number > 1 else ''}-"
+            if await self._take(event, prefix):
+                return prefix
+        prefix = f"{event.id[-limits.INVOICE_PREFIX_MAX_CHARS + 1 :].upper()}-"  # many have like addresses
+        if await self._take(event, prefix):
+            return prefix
+        raise Problem("unavailable").retry_after(1)
+
+    async def look_now(self, organizer: str, event: str) -> None:
+        """Have its record fall due, because the event was cancelled."""
+        for record in await self.records.page(organizer, 1, event=event):
+            await self.records.change(record, record.value, due_ms=self._core.ports.clock.now_ms())
+
+    async def _take(self, event: Event, prefix: str) -> bool:
+        """Whether the event has this prefix now, or had it already."""
+        now_ms, record = self._core.ports.clock.now_ms(), prefix.upper()
+        (added,) = await self.records.add(
+            self.records.new(
+                event.organizer, record, Prefix(prefix), now_ms, event=event.id, due_ms=now_ms + limits.DAY_MS
+            )
+        )
+        if added:
+            return True
+        known = await self.records.get(event.organizer, record)
+        return known is not None and known.document.event == event.id
+
+
+def _stem(slug: str) -> str:
+    """The beginning of an event's numbers, made of its address. Dates of a series differ only at its end, so
+    that is kept: `pottery-2031-03-18` gives `POTTERY-310318`."""
+    most = limits.INVOICE_PREFIX_MAX_CHARS - _NUMBER_CHARS
+    words = re.sub("[^A-Z0-9]+", "-", slug.upper()).strip("-") or "R"
+    dated = re.fullmatch(r"(.+)-\d\d(\d\d)-(\d\d)-(\d\d)(?:-.*)?", words)
+    if dated is None:
+        return words[:most].rstrip("-")
+    day = "".join(dated.groups()[1:])
+    return f"{dated[1][: most - len(day) - 1].rstrip('-')}-{day}"

@@ -1,0 +1,282 @@
+"""Operations on the invoices of a registration: writing, listing, and their files."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from http import HTTPStatus
+from typing import Final
+
+import msgspec
+from msgspec import UNSET
+
+from veltrix.commands.core import Core
+from veltrix.domain import limits
+from veltrix.domain.commands import IssueInvoice
+from veltrix.domain.event import Event
+from veltrix.domain.money.invoicing import open_invoice
+from veltrix.domain.outcomes import Refusal
+from veltrix.domain.registration import Invoice
+from veltrix.invoices.booking_invoices import Standing
+from veltrix.invoices.branding import looks_of
+from veltrix.invoices.content import InvoiceTexts, buyer_of, lacks_address
+from veltrix.invoices.e_invoice import has_electronic
+from veltrix.invoices.issuing import Invoices
+from veltrix.invoices.layout import electronic_of, sheet_of
+from veltrix.invoices.pdf import Drawing, Looks, draw
+from veltrix.organizers.images import Images
+from veltrix.ports.access import Scope
+from veltrix.ports.isolation import Isolation
+from veltrix.printing.typesetting import PDF, pdf_answer
+from veltrix.registrations.actions import Registrations, Subject
+from veltrix.schemas.registration_requests import Buyer
+from veltrix.web.authorization import Who
+from veltrix.web.disconnects import unless_gone
+from veltrix.web.operations import BY_REF, BY_REF_CHANGING, PUBLIC, Operation, Shape
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Answer, Call, json_answer
+
+_XML: Final = "application/xml"
+
+
+class InvoiceIn(msgspec.Struct, forbid_unknown_fields=True):
+    """Write an invoice. Without a `buyer`, it is for the contact."""
+
+    buyer: Buyer = msgspec.field(default_factory=Buyer)
+
+
+class InvoiceOut(msgspec.Struct):
+    """An invoice, or the cancellation of one. `id` is its place in the event, and `number` stands on it.
+
+    `about` is the number of the document that it cancels or replaces. `receipt`: it is no tax invoice.
+    `electronic`: there is an XML file too. It is deleted after `kept_until`; then `buyer` is null, and there
+    are no files. `settled`: it asked for money, and all has arrived since. `lacks_address`: it needs the
+    buyer's address and has none; write another one with it.
+    """
+
+    id: int
+    number: str
+    cancels: bool
+    date: str
+    total_minor: int
+    currency: str
+    about: str | None
+    buyer: Buyer | None
+    receipt: bool
+    electronic: bool
+    kept_until: str
+    settled: bool
+    lacks_address: bool
+    outdated: bool
+
+
+class InvoiceList(msgspec.Struct):
+    """The invoices of a registration, the oldest first. `may_ask`: people can get one themselves now.
+
+    `total_minor` is what a new one would be over; 0 if there is nothing to pay for. `needs_address`: then it
+    needs the buyer's address. `receipts`: it would be a receipt.
+    """
+
+    items: list[InvoiceOut]
+    may_ask: bool
+    total_minor: int
+    needs_address: bool
+    receipts: bool
+
+
+_decoder = msgspec.json.Decoder(InvoiceIn)
+_LIST: Final = {200: Shape(InvoiceList, meaning="The invoices")}
+_EXAMPLE: Final = {
+    "buyer": {
+        "name": "Example Engines Ltd",
+        "street": "1 Example Road",
+        "postal_code": "N1 1AA",
+        "city": "London",
+        "country": "GB",
+        "order": "PO 7781",
+    }
+}
+
+
+class InvoiceOperations:
+    """Handlers of invoices."""
+
+    def __init__(
+        self,
+        core: Core,
+        registrations: Registrations,
+        invoices: Invoices,
+        images: Images,
+        isolation: Isolation,
+    ) -> None:
+        self._core = core
+        self._registrations = registrations
+        self._invoices = invoices
+        self._images = images
+        self._isolation = isolation
+        self._drawing = 0
+
+    @Operation(
+        "POST",
+        "/v1/registrations/{ref}/invoices",
+        "writeInvoice",
+        "Write an invoice",
+        PUBLIC,
+        "For another buyer, the invoice that holds is cancelled, and there is a new one. If somebody gives "
+        "tickets back later or gets money back, that follows by itself.",
+        scope=Scope.WRITE,
+        open_to=Who.CONTACT,
+        keyed=True,
+        body=(Shape(InvoiceIn, example=_EXAMPLE),),
+        answers=_LIST,
+        problems=(
+            *BY_REF_CHANGING,
+            Refusal.ORGANIZER_MUST_CHANGE,
+            Refusal.PAYMENT_REFUSED,
+            Refusal.EVENT_ENDED,
+            "no_invoice_details",
+            "practice_invoice",
+            "receipt_unpaid",
+            "person_erased",
+            "upgrade_in_progress",
+        ),
+    )
+    async def write(self, call: Call) -> Answer:
+        """Write an invoice."""
+        body = await call.json(_decoder, self._core.settings.body_max_bytes, empty=b"{}")
+        subject = await self._subject(call)
+
+        async def submit(command: IssueInvoice) -> None:
+            answer = await self._registrations.act(call, "invoices", subject, command, body)
+            if answer.status == HTTPStatus.ACCEPTED:  # it is not decided yet
+                raise Problem("unavailable").retry_after(1)
+
+        await self._invoices.write(subject, body.buyer, call.language, submit)
+        after = await self._core.ports.queries.registration(subject.registration.id)
+        subject.registration = after or subject.registration
+        return json_answer(await self._list(subject))
+
+    @Operation(
+        "GET",
+        "/v1/registrations/{ref}/invoices",
+        "listInvoices",
+        "List the invoices of a registration",
+        PUBLIC,
+        scope=Scope.READ,
+        open_to=Who.CONTACT,
+        answers=_LIST,
+        problems=BY_REF,
+    )
+    async def list(self, call: Call) -> Answer:
+        """The invoices."""
+        call.query()
+        return json_answer(await self._list(await self._subject(call)))
+
+    @Operation(
+        "GET",
+        "/v1/registrations/{ref}/invoices/{invoice}/pdf",
+        "getInvoiceFile",
+        "Get an invoice as PDF",
+        PUBLIC,
+        "PDF/A-3 with the electronic invoice inside (Factur-X, ZUGFeRD).",
+        scope=Scope.READ,
+        open_to=Who.CONTACT,
+        answers={200: Shape(None, PDF, "The invoice")},
+        problems=(*BY_REF, "unknown_file", "overloaded"),
+    )
+    async def printed(self, call: Call) -> Answer:
+        """The PDF. Only some are drawn at once, so that a rush leaves room for registrations."""
+        call.query()
+        subject, invoice, texts = await self._found(call)
+        if self._drawing >= limits.TICKET_FILES_AT_ONCE:
+            raise Problem("overloaded").retry_after(5)
+        self._drawing += 1
+        try:
+            sheets = [sheet_of(invoice, texts)]
+            looks = await self.looks(subject.entry.event, sheets)
+            (drawn,) = await unless_gone(call, draw(self._isolation, looks, sheets))
+        finally:
+            self._drawing -= 1
+        return pdf_answer(drawn, invoice.name)
+
+    @Operation(
+        "GET",
+        "/v1/registrations/{ref}/invoices/{invoice}/xml",
+        "getElectronicInvoice",
+        "Get an invoice as XML",
+        PUBLIC,
+        "The electronic invoice alone: EN 16931 as Cross Industry Invoice.",
+        scope=Scope.READ,
+        open_to=Who.CONTACT,
+        answers={200: Shape(None, _XML, "The electronic invoice")},
+        problems=(*BY_REF, "unknown_file", "no_electronic_invoice"),
+    )
+    async def electronic(self, call: Call) -> Answer:
+        """The electronic invoice."""
+        call.query()
+        _, invoice, texts = await self._found(call)
+        written = electronic_of(invoice, texts)
+        if written is None:
+            raise Problem("no_electronic_invoice")
+        name = b"content-disposition", f'attachment; filename="{invoice.name}.xml"'.encode()
+        return Answer(200, written, [name], _XML.encode())
+
+    async def looks(self, event: Event, drawings: Iterable[Drawing]) -> Looks:
+        """How these invoices of an event look."""
+        return await looks_of(self._core.brandings, self._images.content, event, drawings)
+
+    async def _list(self, subject: Subject) -> InvoiceList:
+        found = await self._visible(subject)
+        years = self._core.settings.invoice_years
+        holds = open_invoice(subject.registration)
+        standing = await self._invoices.together.standing(subject.registration)
+        shown = [
+            _shown(each, texts, subject.registration.kept_until(each, years), standing, holds=each == holds)
+            for each, texts in found
+        ]
+        total_minor = await self._invoices.total_minor(subject)
+        details = await self._invoices.details.offered(subject.entry.event.organizer)
+        return InvoiceList(
+            shown,
+            await self._invoices.may_ask(subject),
+            total_minor,
+            await self._invoices.needs_address(subject),
+            details is not None and details.receipts,
+        )
+
+    async def _subject(self, call: Call) -> Subject:
+        """The registration of the request, or the one that has the invoice for it."""
+        return await self._invoices.together.first(await self._registrations.subject(call), call.key)
+
+    async def _found(self, call: Call) -> tuple[Subject, Invoice, InvoiceTexts]:
+        """The invoice in the path, which is still kept. Raises `Problem`."""
+        subject = await self._subject(call)
+        for invoice, texts in await self._visible(subject):
+            if str(invoice.number) == call.params["invoice"] and texts is not None:
+                return subject, invoice, texts
+        raise Problem("unknown_file")
+
+    async def _visible(self, subject: Subject) -> Sequence[tuple[Invoice, InvoiceTexts | None]]:
+        """The organizer sees all invoices, and a holder those that were written for them."""
+        read = self._invoices.read if subject.link is None else self._invoices.of_holder
+        return await read(subject.registration)
+
+
+def _shown(
+    invoice: Invoice, texts: InvoiceTexts | None, until: str, standing: Standing, *, holds: bool
+) -> InvoiceOut:
+    return InvoiceOut(
+        invoice.number,
+        invoice.name,
+        invoice.cancels is True,
+        invoice.date,
+        invoice.total_minor(),
+        invoice.currency,
+        None if invoice.about is UNSET else invoice.about,
+        None if texts is None else buyer_of(texts),
+        texts is not None and texts.receipt,
+        texts is not None and has_electronic(invoice, texts),
+        until,
+        invoice == standing.settled,
+        holds and texts is not None and lacks_address(invoice, texts),
+        invoice == standing.outdated,
+    )

@@ -1,0 +1,118 @@
+"""Keeps invoices as long as the law wants, and then destroys their keys.
+
+A key's end is stored before the key is used, so none outlives its invoice.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from datetime import UTC, datetime
+
+from msgspec import UNSET
+
+from veltrix.commands.core import Core
+from veltrix.commands.event_cache import CachedEvent
+from veltrix.domain import limits
+from veltrix.domain.commands import AttributeKey, ErasePerson
+from veltrix.domain.event import Event
+from veltrix.domain.registration import Registration
+from veltrix.invoices.content import asking_ends_ms
+from veltrix.jobs.system_commands import SystemCommands
+from veltrix.observability.logging import get_logger
+from veltrix.ports.errors import PortError
+from veltrix.records.invoice_keys import KeptKey, invoice_key_records
+from veltrix.records.store import Record
+from veltrix.web.problems import Problem
+
+_log = get_logger("registration")
+
+
+class InvoiceKeys:
+    """The keys of all invoices with their ends."""
+
+    def __init__(self, core: Core) -> None:
+        self._core = core
+        ports = core.ports
+        self._records = invoice_key_records(ports.documents, core.signer, ports.entropy)
+        self._commands = SystemCommands(core)
+
+    async def keep(self, organizer: str, registration: Registration, key_id: str, logo: str) -> None:
+        """Remember when the key of a new invoice ends, and the path of its logo."""
+        now_ms = self._core.ports.clock.now_ms()
+        year = datetime.fromtimestamp(now_ms / 1000, UTC).year
+        record = self._records.new(
+            organizer,
+            key_id,
+            KeptKey(registration.id),
+            now_ms,
+            event=registration.event,
+            about=logo,
+            due_ms=_end_ms(year + self._core.settings.invoice_years),
+        )
+        await self._records.add(record)
+
+    async def keep_wish(self, event: Event, command: str, key_id: str, logo: str) -> None:
+        """Remember the key of an invoice that is only written when there is something to pay for."""
+        ends_ms = asking_ends_ms(event.spec)
+        value, now_ms = KeptKey(command=command), self._core.ports.clock.now_ms()
+        await self._records.add(
+            self._records.new(
+                event.organizer, key_id, value, now_ms, event=event.id, about=logo, due_ms=ends_ms
+            )
+        )
+
+    async def forget_wish(self, registration: Registration) -> None:
+        """Destroy the key of an invoice that was never written, because its buyer is erased."""
+        if registration.invoice_wish is not UNSET:
+            entry = await self._core.event_cache.latest(registration.event)
+            await self.destroy(entry, registration.invoice_wish.box.key_id)
+
+    async def run(self) -> None:
+        """Destroy the keys whose time is over, until cancelled."""
+        while True:
+            try:
+                while await self.sweep():
+                    pass
+            except (PortError, Problem) as error:
+                _log.warning("invoices_not_read", error=str(error))
+            await asyncio.sleep(limits.INVOICE_KEYS_LOOK_S)
+
+    async def sweep(self) -> int:
+        """Destroy some keys; how many were due. One lasts longer if a later correction needs it too.
+
+        As in an erasure, that goes through the log: a vault that is restored destroys them again.
+        """
+        now_ms = self._core.ports.clock.now_ms()
+        due = await self._records.due(now_ms, limits.JOB_CHUNK)
+        for record in due:
+            if await self._is_needed(record, now_ms):
+                continue
+            entry = await self._core.event_cache.latest(record.document.event)
+            await self.destroy(entry, record.id)
+        return len(due)
+
+    async def destroy(self, entry: CachedEvent, key_id: str) -> None:
+        """Delete the names and addresses on the invoices under a key."""
+        nobody = entry.hashes.person(f"invoice {key_id}")  # no e-mail address has a space
+        await self._commands.ask_one(entry, AttributeKey(nobody, key_id, whole=True))
+        await self._commands.ask_one(entry, ErasePerson(nobody))
+        await self._records.remove(entry.event.organizer, key_id)
+
+    async def _is_needed(self, record: Record[KeptKey], now_ms: int) -> bool:
+        queries, registration = self._core.ports.queries, record.value.registration
+        if not registration:
+            decided = await queries.decision(record.value.command)
+            registration = "" if decided is None else decided[0].subject
+        found = await queries.registration(registration) if registration else None
+        written = [] if found is None else found.invoices_under(record.id)
+        years = [int(each.date[:4]) for each in written]
+        end_ms = _end_ms(max(years) + self._core.settings.invoice_years) if years else 0
+        if end_ms <= now_ms:
+            return False
+        await self._records.change(record, record.value, due_ms=end_ms)
+        return True
+
+
+def _end_ms(year: int) -> int:
+    """When the year is over everywhere."""
+    return round(datetime(year + 1, 1, 1, 12, tzinfo=UTC).timestamp() * 1000)

@@ -1,0 +1,83 @@
+"""Requests of background jobs to operations of the API, inside the process."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, Final
+
+import msgspec
+
+from veltrix.commands.core import Core
+from veltrix.domain.event import OfSeries
+from veltrix.jobs.runner import Jobs, Running
+from veltrix.observability.tracing import ENTROPY_BYTES
+from veltrix.web.authentication import call_as
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Answer, Call
+from veltrix.web.routing import Router
+
+_UNDECIDED: Final = 202
+
+
+class JobRequests:
+    """Sends requests with the permissions of whoever started the job."""
+
+    def __init__(self, core: Core, jobs: Jobs, router: Callable[[], Router]) -> None:
+        self._core = core
+        self._jobs = jobs
+        self._router = router
+
+    async def ask(
+        self,
+        running: Running,
+        method: str,
+        path: str,
+        body: object = None,
+        *,
+        key: str = "",
+        once: str = "",
+        version: int | None = None,
+        series: OfSeries | None = None,
+    ) -> Any:
+        """The JSON of an answer. `key` names the item, so that repeating a step changes nothing; `once` is a
+        whole Idempotency-Key, which several jobs may share. `series`: it changes a date of this series.
+
+        Raises `Problem`; overloaded if there is no decision yet, after which the step is repeated.
+        """
+        headers = {"accept-language": running.job.language, "content-type": "application/json"}
+        if key or once:
+            headers["idempotency-key"] = once or f"{running.id}-{key}"
+        if version is not None:
+            headers["if-match"] = f'"{version}"'
+        call = self.call(running, method, path, b"" if body is None else msgspec.json.encode(body), headers)
+        call.series = series
+        operation = self._router().find(path)[0].operations[method]
+        self._jobs.requests += 1
+        try:
+            answer = await call_as(running.key, operation, call)
+        finally:
+            self._jobs.requests -= 1
+        assert isinstance(answer, Answer), "jobs call no operation that streams"
+        if answer.status == _UNDECIDED:
+            raise Problem("overloaded")
+        return msgspec.json.decode(answer.body) if answer.body else None
+
+    def call(self, running: Running, method: str, path: str, body: bytes, headers: dict[str, str]) -> Call:
+        """A request as its operation sees it."""
+        scope = {
+            "type": "http",
+            "method": method,
+            "path": path,
+            "query_string": b"",
+            "headers": [(name.encode(), value.encode()) for name, value in headers.items()],
+            "client": None,
+        }
+
+        async def receive() -> Any:
+            return {"type": "http.request", "body": body, "more_body": False}
+
+        random = self._core.random_bytes.token(ENTROPY_BYTES).hex()
+        params = self._router().find(path)[1]
+        made = Call(scope, receive, params, random[:32], f"00-{random[:32]}-{random[32:]}-00")
+        made.key = running.key
+        return made

@@ -1,0 +1,444 @@
+"""Background jobs: work that takes longer than a request, such as bulk actions, exports and messages.
+
+A job is a record that any registration process claims for a while and works on in steps. Its progress is
+saved after each step. If the process dies, another repeats the step that was not saved, so a step must be
+safe to repeat: send requests with an Idempotency-Key made of the job's id and the item.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Mapping
+from contextlib import suppress
+from copy import deepcopy
+from dataclasses import dataclass
+from enum import StrEnum
+from hashlib import blake2b
+from typing import Any, Final
+
+import msgspec
+
+from veltrix.commands.core import Core, canonical
+from veltrix.domain import limits
+from veltrix.domain.identifiers import command_id
+from veltrix.observability.logging import get_logger
+from veltrix.ports.access import ApiKey, Scope
+from veltrix.ports.errors import PortError
+from veltrix.records.store import Record, Records
+from veltrix.web.problems import Problem
+
+_log = get_logger("registration")
+
+JOB: Final = "job_"
+KIND: Final = "job"
+_PAUSE_S: Final = 0.05
+_REST_MAX_S: Final = 0.5
+_DUE_READ: Final = 50
+_EXPIRED_AT_ONCE: Final = 500
+_PERSONAL: Final = ("q", "answer")
+
+PREVIEWED: Final = -1
+"""Returned by a step that has found out what the job would do: the rest is done after `begin`."""
+
+
+class JobStatus(StrEnum):
+    """Where a job is. `preview`: it waits for somebody to begin it. The last three are final."""
+
+    PREVIEW = "preview"
+    WAITING = "waiting"
+    RUNNING = "running"
+    DONE = "done"
+    STOPPED = "stopped"
+    FAILED = "failed"
+
+
+ENDED: Final = frozenset({JobStatus.DONE, JobStatus.STOPPED, JobStatus.FAILED})
+
+
+class Job(msgspec.Struct):
+    """A job as it is stored. `order` says what to do, and `asked` is its hash; `state` is for the steps.
+
+    `done` and `total` count items, and `counts` their results; `ahead` are those of the step in progress,
+    which may be repeated. The job acts as the key `by`, with its `name`, `scopes` and `events`. `begun`:
+    somebody has seen its preview and begun it. `claim` names who works on it, and `attempts` counts claims
+    since the last saved step. `problem` is the code of the problem that ended it.
+    """
+
+    kind: str
+    order: dict[str, Any]
+    by: str
+    scopes: list[Scope]
+    name: str = ""
+    language: str = "en"
+    asked: str = ""
+    state: dict[str, Any] = {}
+    status: JobStatus = JobStatus.WAITING
+    done: int = 0
+    ahead: int = 0
+    total: int = 0
+    counts: dict[str, int] = {}
+    begun: bool = False
+    stopping: bool = False
+    claim: str = ""
+    attempts: int = 0
+    problem: str = ""
+    ended_ms: int = 0
+    events: list[str] = []
+
+
+GiveWay = Callable[[], Awaitable[None]]
+
+
+@dataclass(slots=True)
+class Running:
+    """A job as its steps see it. A step changes `job`, which is saved when the step ends.
+
+    `give_way` waits while many requests are open; call it between items. A long step should end soon when
+    `stopping` is true.
+    """
+
+    organizer: str
+    id: str
+    event: str
+    job: Job
+    give_way: GiveWay
+    stopping: bool = False
+
+    @property
+    def key(self) -> ApiKey:
+        """Whoever started the job, to call operations with the same permissions."""
+        scopes, events = frozenset(self.job.scopes), frozenset(self.job.events)
+        return ApiKey(self.job.by, self.organizer, scopes, "", 0, self.job.name, events)
+
+    def count(self, result: str, number: int = 1) -> None:
+        """Count items with this result as done."""
+        self.job.done += number
+        self.job.counts[result] = self.job.counts.get(result, 0) + number
+
+
+Step = Callable[[Running], Awaitable[int | None]]
+"""One step of a job. Returns the time in ms from which to go on, 0 for at once, or None if all is done; or
+`PREVIEWED`.
+
+Raising a `Problem` below 500 ends the job with it. After other errors the step is repeated later."""
+
+
+def forget_search(running: Running) -> None:
+    """Remove what somebody searched for from a finished job, because it may be a name."""
+    people = running.job.order.get("people", {})
+    running.job.order["people"] = {name: text for name, text in people.items() if name not in _PERSONAL}
+
+
+class Jobs:
+    """Starts jobs and works on those that are due."""
+
+    def __init__(self, core: Core) -> None:
+        self._core = core
+        self.records = Records(core.ports.documents, core.signer, core.ports.entropy, KIND, Job)
+        self.requests = 0
+        """Open requests of jobs, which do not count as a crowd."""
+        self._steps: dict[str, Step] = {}
+        self._wake = asyncio.Event()
+        self._working: dict[str, asyncio.Task[None]] = {}
+        self._claimed: dict[str, Record[Job]] = {}
+        self._expired_s = 0.0
+        self._closing = False
+
+    def add_kind(self, kind: str, step: Step) -> None:
+        """Say how to do the jobs of this kind. Processes that do not know a kind leave its jobs to others."""
+        self._steps[kind] = step
+
+    async def start(
+        self,
+        key: ApiKey,
+        kind: str,
+        order: dict[str, Any],
+        *,
+        event: str = "",
+        total: int = 0,
+        once: str = "",
+        due_ms: int = 0,
+        language: str = "en",
+    ) -> Record[Job]:
+        """Start a job, from `due_ms` on if given. Repeating `once`, an Idempotency-Key, gives the same job.
+
+        Raises `Problem` key_reused for another order under the same key.
+        """
+        now_ms = self._core.ports.clock.now_ms()
+        job_id = self.id_of(key, kind, event, once or self._core.ports.entropy.token(16).hex())
+        job = Job(kind, order, key.id, sorted(key.scopes), key.label, language, total=total)
+        job.events, job.asked = sorted(key.events), blake2b(canonical(order), digest_size=16).hexdigest()
+        record = self.records.new(key.organizer, job_id, job, now_ms, event=event, due_ms=due_ms or now_ms)
+        (added,) = await self.records.add(record)
+        if not added:
+            known = await self.records.get(key.organizer, job_id)
+            if known is None or known.value.asked != job.asked:
+                raise Problem("key_reused")
+            return known
+        self._wake.set()
+        return record
+
+    @staticmethod
+    def id_of(key: ApiKey, kind: str, event: str, once: str) -> str:
+        """The id of the job that was started with these."""
+        return JOB + command_id((key.organizer, KIND, kind, event, key.id, once)).partition("_")[2]
+
+    async def begin(self, organizer: str, job_id: str, choices: Mapping[str, Any]) -> Record[Job]:
+        """Begin a job after its preview, with these choices in its order. Raises `Problem` unknown_job.
+
+        Nothing happens if it has begun or ended.
+        """
+        while True:
+            record = await self.records.get(organizer, job_id)
+            if record is None:
+                raise Problem("unknown_job")
+            if record.value.status is not JobStatus.PREVIEW:
+                return record
+            job, now_ms = deepcopy(record.value), self._core.ports.clock.now_ms()
+            job.begun, job.status = True, JobStatus.WAITING
+            job.order |= choices
+            begun = await self.records.change(record, job, due_ms=now_ms, expires_ms=0)
+            if begun is not None:
+                self._wake.set()
+                return begun
+
+    async def rested(self, record: Record[Job], wait_s: float) -> Record[Job]:
+        """The job when it has a preview or has ended, or as it is after `wait_s`."""
+        now_s = self._core.ports.clock.monotonic_s
+        until_s = now_s() + wait_s
+        while record.value.status in (JobStatus.WAITING, JobStatus.RUNNING) and now_s() < until_s:
+            await asyncio.sleep(_PAUSE_S)  # another process may work on it
+            record = await self.records.get(record.document.organizer, record.id) or record
+        return record
+
+    async def hurry(self, record: Record[Job], wait_s: float) -> Record[Job]:
+        """Begin a job that was to begin later, and return it as `rested` does."""
+        if record.value.status is JobStatus.WAITING:
+            now_ms = self._core.ports.clock.now_ms()
+            record = await self.records.change(record, record.value, due_ms=now_ms) or record
+            self._wake.set()
+        return await self.rested(record, wait_s)
+
+    async def find(self, key: ApiKey, job_id: str) -> Record[Job]:
+        """The job, if whoever has the key may see it. Raises `Problem` unknown_job."""
+        found = await self.records.get(key.organizer, job_id)
+        if found is None or not key.sees(found.document.event):
+            raise Problem("unknown_job")
+        return found
+
+    async def stop(self, organizer: str, job_id: str) -> Record[Job]:
+        """Stop a job after the items in progress. Raises `Problem` unknown_job."""
+        while True:
+            record = await self.records.get(organizer, job_id)
+            if record is None:
+                raise Problem("unknown_job")
+            if record.value.status in ENDED or record.value.stopping:
+                return record
+            job = deepcopy(record.value)
+            job.stopping = True
+            if job.status in (JobStatus.WAITING, JobStatus.PREVIEW):
+                stopped = await self._end(record, job, JobStatus.STOPPED)
+            else:
+                stopped = await self.records.change(record, job)
+            if stopped is not None:
+                return stopped
+
+    async def run(self) -> None:
+        """Work on jobs that are due, and delete expired documents, until cancelled."""
+        while True:
+            self._wake.clear()
+            try:
+                await self._claim_due()
+                await self._expire()
+            except PortError as error:
+                _log.warning("jobs_not_read", error=str(error))
+            with suppress(TimeoutError):
+                async with asyncio.timeout(limits.JOB_POLL_S):
+                    await self._wake.wait()
+
+    async def close(self) -> None:
+        """Stop working, and leave the jobs to other processes."""
+        self._closing = True
+        working = list(self._working.values())
+        for task in working:
+            task.cancel()
+        await asyncio.gather(*working, return_exceptions=True)
+        for record in list(self._claimed.values()):
+            with suppress(PortError):
+                await self.records.change(record, record.value, due_ms=self._core.ports.clock.now_ms())
+        self._claimed.clear()
+
+    def courtesy(self) -> GiveWay:
+        """A function for `Running.give_way`. While requests are open, a job rests as long as it worked. While
+        many are, it waits, but only for some time, so that it ends under a steady load."""
+        gateway, now_s = self._core.gateway, self._core.ports.clock.monotonic_s
+        began_s = now_s()
+
+        async def give_way() -> None:
+            nonlocal began_s
+            worked_s, until_s = now_s() - began_s, now_s() + limits.CROWD_FIRST_S
+            await asyncio.sleep(min(worked_s, _REST_MAX_S) if gateway.held > self.requests else 0)
+            while gateway.held - self.requests >= limits.CROWD_HELD and now_s() < until_s:  # noqa: ASYNC110 - no event signals the number of requests
+                await asyncio.sleep(_PAUSE_S)
+            began_s = now_s()
+
+        return give_way
+
+    @property
+    def requests_at_once(self) -> int:
+        """How many requests a job may send at once: few while others are open."""
+        alone = self._core.gateway.held <= self.requests
+        return limits.JOB_REQUESTS_AT_ONCE if alone else limits.JOB_REQUESTS_BESIDE_OTHERS
+
+    async def _claim_due(self) -> None:
+        """Claim due jobs, the longest waiting first, as long as this process has room."""
+        if self._closing or len(self._working) >= limits.JOBS_AT_ONCE:
+            return
+        for record in await self.records.due(self._core.ports.clock.now_ms(), _DUE_READ):
+            if len(self._working) >= limits.JOBS_AT_ONCE:
+                return
+            if record.value.kind not in self._steps:
+                continue
+            job = deepcopy(record.value)
+            if job.attempts >= limits.JOB_ATTEMPTS_MAX or job.stopping:
+                job.problem = job.problem or ("" if job.stopping else "internal")
+                await self._end(record, job, JobStatus.STOPPED if job.stopping else JobStatus.FAILED)
+                continue
+            job.claim = self._core.ports.entropy.token(8).hex()
+            job.status, job.attempts = JobStatus.RUNNING, job.attempts + 1
+            claimed = await self.records.change(record, job, due_ms=self._lease_ms())
+            if claimed is not None:
+                task = asyncio.create_task(self._work(claimed), name=f"jobs/{job.kind}")
+                self._working[job.claim] = task
+
+    async def _work(self, record: Record[Job]) -> None:
+        """Do steps until the job ends or its turn is over."""
+        claim, now_s = record.value.claim, self._core.ports.clock.monotonic_s
+        until_s, give_way = now_s() + limits.JOB_TURN_S, self.courtesy()
+        following: Record[Job] | None = record
+        self._claimed[claim] = record
+        try:
+            while following is not None:
+                record = following
+                following = await self._step(record, give_way, last=now_s() >= until_s)
+        except PortError as error:  # the claim runs out, and the step is repeated
+            _log.warning("job_interrupted", job=record.id, kind=record.value.kind, error=str(error))
+        finally:
+            self._working.pop(claim, None)
+            self._wake.set()
+        self._claimed.pop(claim, None)  # not when cancelled: then `close` gives the job back
+
+    async def _step(self, record: Record[Job], give_way: GiveWay, *, last: bool) -> Record[Job] | None:
+        """Do one step and save it. Returns None if this process has nothing more to do for the job."""
+        document = record.document
+        await give_way()
+        running = Running(document.organizer, record.id, document.event, deepcopy(record.value), give_way)
+        task = asyncio.ensure_future(self._steps[record.value.kind](running))
+        try:
+            while not (await asyncio.wait([task], timeout=limits.JOB_RENEW_S))[0]:
+                if running.stopping:
+                    return await self._save(record, deepcopy(record.value), JobStatus.STOPPED)
+                kept = await self._renewed(record, running)
+                if kept is None:
+                    return None
+                record = kept
+            return await self._stepped(record, running, task.result(), last=last)
+        except PortError as error:
+            await self._again(record, "unavailable", str(error))
+        except Problem as problem:
+            if problem.status < 500 and problem.status != 429:
+                running.job.problem = problem.code
+                return await self._save(record, running.job, JobStatus.FAILED)
+            await self._again(record, problem.code, problem.code)
+        except Exception as error:
+            _log.exception("job_failed", job=record.id, kind=record.value.kind)
+            await self._again(record, "internal", type(error).__name__)
+        finally:
+            task.cancel()
+            await asyncio.gather(task, return_exceptions=True)
+        return None
+
+    async def _stepped(
+        self, record: Record[Job], running: Running, due_ms: int | None, *, last: bool
+    ) -> Record[Job] | None:
+        """Save a step that succeeded."""
+        job = running.job
+        job.attempts, job.ahead, job.problem = 0, 0, ""
+        if due_ms is None:
+            return await self._save(record, job, JobStatus.DONE)
+        if running.stopping:
+            return await self._save(record, job, JobStatus.STOPPED)
+        if due_ms == PREVIEWED:
+            return await self._save(record, job, JobStatus.PREVIEW)
+        if due_ms or last:
+            return await self._save(record, job, JobStatus.WAITING, due_ms=due_ms)
+        return await self._save(record, job, JobStatus.RUNNING)
+
+    async def _renewed(self, record: Record[Job], running: Running) -> Record[Job] | None:
+        """Keep the claim during a long step, and show how far it is. None if another process has the job."""
+        value = deepcopy(record.value)
+        value.ahead, value.total = running.job.done - value.done, running.job.total
+        kept = await self.records.change(record, value, due_ms=self._lease_ms())
+        if kept is None:
+            running.stopping = True
+            return await self._still_ours(record)
+        self._claimed[value.claim] = kept
+        return kept
+
+    async def _again(self, record: Record[Job], problem: str, error: str) -> None:
+        """Repeat the step later."""
+        _log.warning("job_interrupted", job=record.id, kind=record.value.kind, error=error)
+        job = deepcopy(record.value)
+        job.problem = problem
+        pause_s = min(2.0**job.attempts, limits.JOB_RETRY_MAX_S)
+        due_ms = self._core.ports.clock.now_ms() + round(pause_s * 1000)
+        await self._save(record, job, JobStatus.WAITING, due_ms=due_ms)
+
+    async def _save(
+        self, record: Record[Job], job: Job, status: JobStatus, *, due_ms: int = 0
+    ) -> Record[Job] | None:
+        """Save a step. Returns the record if this process shall go on with the job."""
+        while True:
+            job.status = status
+            if status in ENDED or status is JobStatus.PREVIEW:
+                saved = await self._end(record, job, status)
+            else:
+                going_on = status is JobStatus.RUNNING
+                due = self._lease_ms() if going_on else due_ms or self._core.ports.clock.now_ms()
+                saved = await self.records.change(record, job, due_ms=due)
+                if saved is not None and going_on:
+                    self._claimed[job.claim] = saved
+                    return saved
+            if saved is not None:
+                return None
+            found = await self._still_ours(record)
+            if found is None:
+                return None
+            record, job.stopping = found, True
+            status = status if status in ENDED else JobStatus.STOPPED
+
+    async def _still_ours(self, record: Record[Job]) -> Record[Job] | None:
+        """The job as it is now; None if another process has claimed it. Only a request to stop changes a
+        claimed job."""
+        found = await self.records.get(record.document.organizer, record.id)
+        return None if found is None or found.value.claim != record.value.claim else found
+
+    async def _end(self, record: Record[Job], job: Job, status: JobStatus) -> Record[Job] | None:
+        """Save a job that nobody has to work on."""
+        now_ms, previewed = self._core.ports.clock.now_ms(), status is JobStatus.PREVIEW
+        job.status, job.ended_ms = status, 0 if previewed else now_ms
+        expires_ms = now_ms + (limits.JOB_PREVIEW_DAYS if previewed else limits.JOB_KEPT_DAYS) * limits.DAY_MS
+        return await self.records.change(record, job, due_ms=0, expires_ms=expires_ms)
+
+    def _lease_ms(self) -> int:
+        return self._core.ports.clock.now_ms() + round(limits.JOB_LEASE_S * 1000)
+
+    async def _expire(self) -> None:
+        """Delete expired documents of all kinds now and then."""
+        clock = self._core.ports.clock
+        if clock.monotonic_s() < self._expired_s + limits.DOCUMENTS_EXPIRE_S:
+            return
+        self._expired_s = clock.monotonic_s()
+        expired = _EXPIRED_AT_ONCE
+        while expired == _EXPIRED_AT_ONCE:
+            expired = await self._core.ports.documents.expire(clock.now_ms(), _EXPIRED_AT_ONCE)

@@ -1,0 +1,378 @@
+"""Organizers' mail templates: list, read, save, remove, preview, and send a test mail."""
+
+from __future__ import annotations
+
+from typing import Annotated, Final
+
+import msgspec
+from msgspec import UNSET, Meta, UnsetType
+
+from veltrix.commands.core import Core
+from veltrix.domain import limits
+from veltrix.domain.event import Event
+from veltrix.domain.languages import spelled
+from veltrix.encoding.encryption import NONCE_BYTES, seal_secret
+from veltrix.formatting.email_addresses import mailable_email
+from veltrix.messaging.suppressions import hashes_of
+from veltrix.messaging.webhook_endpoints import Ordered
+from veltrix.messaging.webhook_operations import action_response, request_id
+from veltrix.ports.access import ApiKey, Scope
+from veltrix.ports.branding import Branding
+from veltrix.ports.errors import Rejected
+from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
+from veltrix.ports.notification.previews import Draft, Previews
+from veltrix.ports.notification.settings import NoticeTemplate
+from veltrix.ports.registration import NotificationPorts
+from veltrix.schemas.registration_requests import check_email
+from veltrix.schemas.registration_responses import time_of
+from veltrix.web.headers import etag
+from veltrix.web.operations import TEMPLATES, Operation, Shape
+from veltrix.web.problems import FaultAt, Problem, invalid_body
+from veltrix.web.requests import Answer, Call, json_answer
+
+Source = Annotated[str, Meta(max_length=limits.TEMPLATE_MAX_CHARS)]
+Subject = Annotated[
+    str, Meta(max_length=limits.TEMPLATE_SUBJECT_MAX_CHARS, examples=["See you: {{ title }}"])
+]
+_OTHERS_SAVED: Final = 3
+
+
+class TemplateIn(msgspec.Struct, forbid_unknown_fields=True):
+    """A template for one kind of notice in one language. Without `html`, that is made from `text`."""
+
+    subject: Subject
+    text: Source
+    html: Source = ""
+
+
+class TemplateHead(msgspec.Struct):
+    """One of your templates."""
+
+    kind: str
+    locale: str
+    version: int
+    subject: str
+    changed_at: str
+
+
+class TemplateOut(msgspec.Struct):
+    """One of your templates. `warnings`: what is allowed, but probably a mistake."""
+
+    kind: str
+    locale: str
+    version: int
+    subject: str
+    text: str
+    html: str
+    changed_at: str
+    warnings: list[str]
+
+
+class VariableOut(msgspec.Struct):
+    """A variable for templates. A personal one can be inserted, but not used in conditions or filters."""
+
+    name: str
+    meaning: str
+    personal: bool
+
+
+class TemplateList(msgspec.Struct):
+    """Your templates, and the kinds and variables for new ones. Kinds without a template use the standard
+    text."""
+
+    items: list[TemplateHead]
+    kinds: list[str]
+    variables: list[VariableOut]
+
+
+class PreviewBody(msgspec.Struct, forbid_unknown_fields=True):
+    """The text to preview; without one, the present text. `event`: one of yours; without one, a sample
+    event."""
+
+    subject: Subject | UnsetType = UNSET
+    text: Source | UnsetType = UNSET
+    html: Source | UnsetType = UNSET
+    event: Annotated[str, Meta(max_length=64)] | UnsetType = UNSET
+
+
+class TestBody(PreviewBody, kw_only=True):
+    """A preview that is sent to your address."""
+
+    to: Annotated[str, Meta(min_length=3, max_length=limits.EMAIL_MAX_CHARS, examples=["me@example.org"])]
+
+
+class Preview(msgspec.Struct):
+    """A mail to a sample person. `source`: `draft` (the text in the request), `yours`, or `standard`."""
+
+    source: str
+    subject: str
+    text: str
+    html: str
+    warnings: list[str]
+
+
+_template = msgspec.json.Decoder(TemplateIn)
+_preview = msgspec.json.Decoder(PreviewBody)
+_test = msgspec.json.Decoder(TestBody)
+_EXAMPLE: Final = {
+    "subject": "See you soon: {{ title }}",
+    "text": "Hello {{ name }},\n\n{{ title }} begins on {{ date }} at {{ time }}.\n\n{{ link }}\n",
+}
+_TEMPLATE: Final = {200: Shape(TemplateOut, meaning="The template")}
+
+
+class TemplateHandlers:
+    """Handlers of templates."""
+
+    def __init__(self, core: Core, notification_ports: NotificationPorts, previews: Previews) -> None:
+        self._core = core
+        self._notification_ports = notification_ports
+        self._previews = previews
+
+    @Operation(
+        "GET",
+        "/v1/templates",
+        "listTemplates",
+        "List your templates",
+        TEMPLATES,
+        "Also lists the kinds of notices, and the variables for templates.",
+        scope=Scope.READ,
+        answers={200: Shape(TemplateList, meaning="All of them")},
+    )
+    async def listed(self, call: Call) -> Answer:
+        """All templates of the organizer."""
+        call.query()
+        saved = await self._notification_ports.notification_settings.templates(call.organizer_key.organizer)
+        heads = [
+            TemplateHead(each.kind, each.locale, each.version, each.subject, time_of(each.created_ms))
+            for each in saved
+        ]
+        variables = [VariableOut(each.name, each.meaning, each.personal) for each in self._previews.variables]
+        return json_answer(TemplateList(heads, list(self._previews.kinds), variables))
+
+    @Operation(
+        "GET",
+        "/v1/templates/{kind}/{locale}",
+        "getTemplate",
+        "Read a template",
+        TEMPLATES,
+        scope=Scope.READ,
+        etag=True,
+        answers=_TEMPLATE,
+        problems=("unknown_template",),
+    )
+    async def read(self, call: Call) -> Answer:
+        """One template."""
+        call.query()
+        return self._shown(await self._saved(call))
+
+    @Operation(
+        "PUT",
+        "/v1/templates/{kind}/{locale}",
+        "saveTemplate",
+        "Save a template",
+        TEMPLATES,
+        "The template is first rendered for every case, and errors are reported. From then on, people"
+        " with this locale get this text.",
+        scope=Scope.WRITE,
+        etag=True,
+        if_match=True,
+        body=(Shape(TemplateIn, example=_EXAMPLE),),
+        answers=_TEMPLATE,
+        problems=("too_many_templates",),
+    )
+    async def save(self, call: Call) -> Answer:
+        """Save a template after checking that it renders for every kind of recipient."""
+        call.query()
+        body = await call.json(_template, self._core.settings.body_max_bytes)
+        draft = self._checked(call, body.subject, body.text, body.html)
+        organizer = call.organizer_key.organizer
+        notification_settings = self._notification_ports.notification_settings
+        accepted = call.if_match()
+        for _ in range(_OTHERS_SAVED):
+            last = await notification_settings.template(organizer, draft.kind, draft.locale)
+            if accepted is not None and (last.version if last else 0) not in accepted:
+                raise Problem("precondition_failed")
+            if last is None:
+                await self._check_limit(organizer)
+            made = NoticeTemplate(
+                organizer,
+                draft.kind,
+                draft.locale,
+                last.version + 1 if last else 1,
+                draft.subject,
+                draft.text,
+                draft.html,
+                self._core.ports.clock.now_ms(),
+            )
+            try:
+                await notification_settings.save_template(made)
+            except Rejected:  # another version was saved meanwhile: save after it, unless If-Match forbids it
+                continue
+            return self._shown(made)
+        raise Problem("overloaded").retry_after(1)
+
+    @Operation(
+        "DELETE",
+        "/v1/templates/{kind}/{locale}",
+        "removeTemplate",
+        "Delete a template",
+        TEMPLATES,
+        "People get the standard text again.",
+        scope=Scope.WRITE,
+        answers={204: None},
+        problems=("unknown_template",),
+    )
+    async def remove(self, call: Call) -> Answer:
+        """Remove a template: the standard text is used again."""
+        call.query()
+        organizer, (kind, locale) = call.organizer_key.organizer, _place(call)
+        if not await self._notification_ports.notification_settings.drop_template(organizer, kind, locale):
+            raise Problem("unknown_template")
+        return Answer(204)
+
+    @Operation(
+        "POST",
+        "/v1/templates/{kind}/{locale}/preview",
+        "previewTemplate",
+        "Preview a mail",
+        TEMPLATES,
+        "With the text in the request; without one, as people get it now.",
+        scope=Scope.READ,
+        body=(Shape(PreviewBody, example={}),),
+        body_required=False,
+        problems=("unknown_event",),
+        answers={200: Shape(Preview, meaning="Subject, text and HTML, with sample data")},
+    )
+    async def preview(self, call: Call) -> Answer:
+        """Render a mail as a preview."""
+        call.query()
+        body = await call.json(_preview, self._core.settings.body_max_bytes, b"{}")
+        draft, source = await self._meant(call, body)
+        event = await self._event(call, body)
+        preview = self._previews.preview(draft, event, await self._branding(call, event))
+        warnings = self._previews.warnings(draft) if draft.text else []
+        return json_answer(Preview(source, preview.subject, preview.text, preview.html, warnings))
+
+    @Operation(
+        "POST",
+        "/v1/templates/{kind}/{locale}/test",
+        "testTemplate",
+        "Send a test mail",
+        TEMPLATES,
+        "Sent within seconds, with sample data.",
+        scope=Scope.WRITE,
+        keyed=True,
+        problems=("unknown_event",),
+        body=(Shape(TestBody, example={"to": "me@example.org"}),),
+        answers={200: Shape(Ordered, meaning="The request was accepted")},
+    )
+    async def test(self, call: Call) -> Answer:
+        """Send a test mail."""
+        call.query()
+        body = await call.json(_test, self._core.settings.body_max_bytes)
+        faults = list(check_email("/to", body.to, self._core.settings.private_domains))
+        recipient = mailable_email(body.to)
+        if faults or recipient is None:
+            raise invalid_body(*faults)
+        draft, _ = await self._meant(call, body)
+        event = await self._event(call, body)
+        organizer = call.organizer_key.organizer
+        request = self._core.request(call, f"POST /v1/templates/{draft.kind}/{draft.locale}/test")
+        identity = request_id(organizer, request)
+        message = self._previews.mail(
+            draft, event, recipient, identity.replace("cmd_", "tst_"), await self._branding(call, event)
+        )
+        number = await send_test_mail(
+            self._core, self._notification_ports, call.organizer_key, recipient, message, identity
+        )
+        return action_response(Ordered(number), request)
+
+    async def _meant(self, call: Call, body: PreviewBody) -> tuple[Draft, str]:
+        """The text to preview, and its source."""
+        if isinstance(body.text, str) or isinstance(body.subject, str) or isinstance(body.html, str):
+            parts = [part if isinstance(part, str) else "" for part in (body.subject, body.text, body.html)]
+            return self._checked(call, *parts), "draft"
+        organizer, (kind, locale) = call.organizer_key.organizer, _place(call)
+        saved = await self._notification_ports.notification_settings.template(organizer, kind, locale)
+        if saved is not None:
+            return Draft(kind, locale, saved.subject, saved.text, saved.html), "yours"
+        self._raise_faults(Draft(kind, locale, "-", "-"))
+        return Draft(kind, locale, "", ""), "standard"
+
+    def _checked(self, call: Call, subject: str, text: str, html: str) -> Draft:
+        draft = Draft(*_place(call), subject, text, html)
+        self._raise_faults(draft)
+        return draft
+
+    def _raise_faults(self, draft: Draft) -> None:
+        faults = self._previews.faults(draft)
+        if faults:
+            raise invalid_body(*(FaultAt(f"/{each.field}", each.code, each.params) for each in faults))
+
+    async def _branding(self, call: Call, event: Event | None) -> Branding:
+        return await self._core.brandings.find(call.organizer_key.organizer, event.id if event else "")
+
+    async def _event(self, call: Call, body: PreviewBody) -> Event | None:
+        if not isinstance(body.event, str):
+            return None
+        event = (await self._core.event_cache.find(body.event)).event
+        if event.organizer != call.organizer_key.organizer:
+            raise Problem("unknown_event")
+        return event
+
+    async def _check_limit(self, organizer: str) -> None:
+        if (
+            len(await self._notification_ports.notification_settings.templates(organizer))
+            >= limits.TEMPLATES_PER_ORGANIZER_MAX
+        ):
+            raise Problem("too_many_templates", params={"most": limits.TEMPLATES_PER_ORGANIZER_MAX})
+
+    async def _saved(self, call: Call) -> NoticeTemplate:
+        organizer = call.organizer_key.organizer
+        found = await self._notification_ports.notification_settings.template(organizer, *_place(call))
+        if found is None:
+            raise Problem("unknown_template")
+        return found
+
+    def _shown(self, saved: NoticeTemplate) -> Answer:
+        draft = Draft(saved.kind, saved.locale, saved.subject, saved.text, saved.html)
+        made = TemplateOut(
+            saved.kind,
+            saved.locale,
+            saved.version,
+            saved.subject,
+            saved.text,
+            saved.html,
+            time_of(saved.created_ms),
+            [] if self._previews.faults(draft) else self._previews.warnings(draft),
+        )
+        return json_answer(made, headers=[(b"etag", etag(saved.version))])
+
+
+async def send_test_mail(
+    core: Core, ports: NotificationPorts, key: ApiKey, recipient: str, mail: bytes, request: str
+) -> int:
+    """Have notification send a finished mail to an address of the organizer. Returns the action's number."""
+    sealed = seal_secret(
+        msgspec.msgpack.encode((recipient, mail)),
+        ports.secret_key,
+        core.random_bytes.token(NONCE_BYTES),
+        key.organizer,
+        AdminActionKind.TEST_MAIL,
+    )
+    action = AdminAction(
+        AdminActionKind.TEST_MAIL,
+        key.organizer,
+        core.ports.clock.now_ms(),
+        addresses=tuple(hashes_of(core.signer, key.organizer, recipient)[:1]),
+        payload=sealed,
+        by=key.id,
+        request=request,
+    )
+    return await ports.notification_settings.add_action(action)
+
+
+def _place(call: Call) -> tuple[str, str]:
+    """The kind, and the locale as it is stored."""
+    return call.params["kind"], spelled(call.params["locale"])

@@ -1,0 +1,245 @@
+"""Messages as they are stored, sent to the API and answered, and their checks."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from enum import StrEnum
+from typing import Annotated, Final
+
+import msgspec
+from msgspec import UNSET, Meta, UnsetType
+
+from veltrix.domain import limits
+from veltrix.domain.event import Event
+from veltrix.domain.languages import spelled
+from veltrix.domain.notices import NoticeKind
+from veltrix.domain.registration import ACTIVE
+from veltrix.ports.notification.notices import NoticeStatus
+from veltrix.ports.notification.previews import Draft, Previews
+from veltrix.records.store import Record
+from veltrix.schemas.registration_requests import instant
+from veltrix.schemas.registration_responses import time_of
+from veltrix.web.problems import FaultAt
+
+HOUR_MS: Final = 3_600_000
+
+
+class MessageStatus(StrEnum):
+    """Where a message is."""
+
+    DRAFT = "draft"
+    SCHEDULED = "scheduled"
+    SENDING = "sending"
+    SENT = "sent"
+    STOPPED = "stopped"
+
+
+class When(StrEnum):
+    """What the time of a message is counted from."""
+
+    NOW = "now"
+    AT = "at"
+    BEFORE_START = "before_start"
+    AFTER_END = "after_end"
+
+
+class Send(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
+    """When to send a message: `now`, `at` a `time`, or `hours` `before_start` or `after_end` of the event.
+
+    The last two move with the event.
+    """
+
+    when: When
+    time: Annotated[str, Meta(max_length=40, examples=["2031-05-01T08:00:00Z"])] | None = None
+    hours: Annotated[int, Meta(ge=0, le=limits.MESSAGE_AHEAD_H)] | None = None
+
+
+class MessageWords(msgspec.Struct, forbid_unknown_fields=True):
+    """A message in one language, with the variables of mail templates, such as `{{ name }}`."""
+
+    subject: Annotated[str, Meta(max_length=limits.TEMPLATE_SUBJECT_MAX_CHARS)]
+    text: Annotated[str, Meta(max_length=limits.MESSAGE_MAX_CHARS)]
+
+
+_Short = Annotated[str, Meta(max_length=64)]
+Group = Annotated[
+    dict[_Short, Annotated[str, Meta(max_length=500)]],
+    Meta(max_length=16, examples=[{"status": "waitlisted"}]),
+]
+Texts = Annotated[
+    dict[Annotated[str, Meta(max_length=35)], MessageWords],
+    Meta(min_length=1, max_length=limits.MESSAGE_LANGUAGES_MAX),
+]
+
+
+class MessageIn(msgspec.Struct, forbid_unknown_fields=True):
+    """A message to people of an event.
+
+    `to` has the query parameters that choose them in the list of registrations; without `status`, only
+    active registrations count. `guests`: also to guests who have a ticket of their own. `texts` are by
+    language (BCP 47). Without `send` it is a draft.
+
+    With `earlier`, ids of other events, it goes to those of their people who agreed, and not to people of
+    this event. Then `to` and `guests` mean nothing.
+    """
+
+    texts: Texts
+    to: Group = {}
+    guests: bool = True
+    send: Send | None = None
+    earlier: Annotated[list[_Short], Meta(max_length=limits.EARLIER_EVENTS_MAX)] | UnsetType = UNSET
+
+
+class Message(msgspec.Struct):
+    """A message as it is stored.
+
+    `turn` counts how often it was scheduled, and `job` sends it. `number` is that of the admin action that
+    has its text, once it is being sent. `reason` says why it was stopped, if nobody did that. `request` is a
+    hash of the first body. `after_cancellation`: its event was already cancelled when it was last saved; None
+    if version 0.7.0 or an older one saved it.
+    """
+
+    body: MessageIn
+    changed_ms: int
+    request: str = ""
+    status: MessageStatus = MessageStatus.DRAFT
+    turn: int = 0
+    job: str = ""
+    number: int = 0
+    began_ms: int = 0
+    ended_ms: int = 0
+    people: int = 0
+    reason: str = ""
+    after_cancellation: bool | None = None
+
+
+class MessageDeliveries(msgspec.Struct):
+    """The mails of a message: `delivered` to the mail server, `refused` by it or given up, not sent because
+    the person wants none or the message was stopped (`suppressed`), and `waiting`."""
+
+    delivered: int
+    refused: int
+    suppressed: int
+    waiting: int
+
+
+class MessageOut(msgspec.Struct, kw_only=True):
+    """A message. `people` is how many it was sent to so far.
+
+    `reason` says why it was not sent to all: the event was `cancelled`, it was too `late`, or it `failed`,
+    for example because the question whose answer chose its people was removed.
+    """
+
+    id: str
+    event: str
+    status: str
+    to: dict[str, str]
+    guests: bool
+    texts: dict[str, MessageWords]
+    send: Send | None
+    sends_at: str | None
+    created_at: str
+    changed_at: str
+    began_at: str | None
+    ended_at: str | None
+    people: int
+    reason: str | None
+    earlier: list[str]
+
+
+class MessageView(msgspec.Struct):
+    """A message, and how its mails are doing."""
+
+    message: MessageOut
+    deliveries: MessageDeliveries
+
+
+class MessagePage(msgspec.Struct):
+    """A page of messages, the newest first."""
+
+    items: list[MessageOut]
+    next_cursor: str | None
+
+
+def message_out(record: Record[Message], event: Event) -> MessageOut:
+    """The response for a message."""
+    message, body = record.value, record.value.body
+    due_ms = None if body.send is None else due_of(body.send, event)
+    return MessageOut(
+        id=record.id,
+        event=event.id,
+        status=message.status.value,
+        to=body.to,
+        guests=body.guests,
+        texts=body.texts,
+        send=body.send,
+        sends_at=time_of(due_ms) if due_ms and message.status is MessageStatus.SCHEDULED else None,
+        created_at=time_of(record.document.created_ms),
+        changed_at=time_of(message.changed_ms),
+        began_at=time_of(message.began_ms) if message.began_ms else None,
+        ended_at=time_of(message.ended_ms) if message.ended_ms else None,
+        people=message.people,
+        reason=message.reason or None,
+        earlier=list(body.earlier or ()),
+    )
+
+
+def deliveries_out(counted: Mapping[NoticeStatus, int]) -> MessageDeliveries:
+    """The mails by what organizers want to know."""
+    given_up = (NoticeStatus.REFUSED, NoticeStatus.DEAD, NoticeStatus.EXPIRED)
+    waiting = (NoticeStatus.PENDING, NoticeStatus.ATTEMPTING, NoticeStatus.UNKNOWN)
+    return MessageDeliveries(
+        counted.get(NoticeStatus.ACCEPTED, 0),
+        sum(counted.get(each, 0) for each in given_up),
+        counted.get(NoticeStatus.SUPPRESSED, 0),
+        sum(counted.get(each, 0) for each in waiting),
+    )
+
+
+def due_of(send: Send, event: Event) -> int:
+    """When a message is due, ms since the epoch; 0 is at once."""
+    hours_ms = (send.hours or 0) * HOUR_MS
+    if send.when is When.BEFORE_START:
+        return event.spec.starts_ms() - hours_ms
+    if send.when is When.AFTER_END:
+        return event.spec.ends_ms() + hours_ms
+    return (instant(send.time or "") or 0) if send.when is When.AT else 0
+
+
+def group_of(body: MessageIn) -> dict[str, str]:
+    """The parameters that choose the people of a message: only active registrations, unless they say
+    otherwise."""
+    return {"status": ",".join(sorted(ACTIVE)), **body.to}
+
+
+def drafts_of(texts: Mapping[str, MessageWords]) -> list[Draft]:
+    """A message's texts as drafts of mails."""
+    return [
+        Draft(NoticeKind.MESSAGE, spelled(locale), words.subject, words.text)
+        for locale, words in texts.items()
+    ]
+
+
+def text_faults(previews: Previews, texts: Mapping[str, MessageWords]) -> Iterator[FaultAt]:
+    """What is wrong with the texts of a message."""
+    for locale, draft in zip(texts, drafts_of(texts), strict=True):
+        where = f"/texts/{locale.replace('~', '~0').replace('/', '~1')}"
+        for name, value in (("subject", draft.subject), ("text", draft.text)):
+            if not value.strip():
+                yield FaultAt(f"{where}/{name}", "blank")
+        if draft.subject.strip() and draft.text.strip():
+            for fault in previews.message_faults(draft):
+                at = where if fault.field == "locale" else f"{where}/{fault.field}"
+                yield FaultAt(at, fault.code, fault.params)
+
+
+def send_faults(send: Send | None, event: Event, now_ms: int) -> Iterator[FaultAt]:
+    """What is wrong with the time of a message."""
+    if send is None or send.when is When.NOW:
+        return
+    if send.when is When.AT and instant(send.time or "") is None:
+        yield FaultAt("/send/time", "no_time" if send.time else "missing")
+    elif send.when is not When.AT and send.hours is None:
+        yield FaultAt("/send/hours", "missing")
+    elif due_of(send, event) <= now_ms:
+        yield FaultAt("/send/time" if send.when is When.AT else "/send/hours", "past")

@@ -1,0 +1,395 @@
+"""Messages to people of an event: write, preview, schedule, follow and stop them."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from dataclasses import replace
+from typing import Annotated, Final
+
+import msgspec
+from msgspec import Meta
+
+from veltrix.commands.core import Core, canonical
+from veltrix.commands.event_cache import CachedEvent
+from veltrix.domain import limits
+from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.identifiers import REGISTRATION, is_id
+from veltrix.events.operations import owned
+from veltrix.formatting.email_addresses import mailable_email
+from veltrix.messaging.mail_templates import send_test_mail
+from veltrix.messaging.message_schemas import (
+    Group,
+    Message,
+    MessageIn,
+    MessagePage,
+    MessageStatus,
+    MessageView,
+    Texts,
+    deliveries_out,
+    drafts_of,
+    group_of,
+    message_out,
+    send_faults,
+    text_faults,
+)
+from veltrix.messaging.message_sending import MessageSender
+from veltrix.messaging.past_attendees import about
+from veltrix.messaging.webhook_endpoints import Ordered
+from veltrix.messaging.webhook_operations import action_response, request_id
+from veltrix.ports.access import Scope
+from veltrix.ports.notification.notice_partitions import MESSAGE_PARTITION
+from veltrix.ports.notification.previews import MailPreview, Previews, Reader
+from veltrix.ports.people_search import PeopleSearch
+from veltrix.ports.registration import NotificationPorts
+from veltrix.records.store import Record
+from veltrix.registrations.selections import people_query
+from veltrix.schemas.personal_data import decrypt_registrations
+from veltrix.schemas.registration_requests import check_email
+from veltrix.web.cursors import page_size, read_cursor, write_cursor
+from veltrix.web.headers import etag
+from veltrix.web.operations import CURSOR, LIMIT, MESSAGES, Operation, Shape
+from veltrix.web.problems import FaultAt, Problem, invalid_body
+from veltrix.web.requests import Answer, Call, json_answer
+
+MESSAGE: Final = "msg_"
+_CREATE: Final = "POST /v1/events/{event}/messages"
+_POSITION: Final = re.compile(r"(\d{1,18})\.(msg_[0-9a-f]{32})")
+_EXAMPLE: Final = {
+    "to": {"payment": "due"},
+    "texts": {"en": {"subject": "Please pay: {{ title }}", "text": "Hello {{ name }},\n\n{{ link }}"}},
+    "send": {"when": "before_start", "hours": 48},
+}
+_WAITING: Final = frozenset({MessageStatus.DRAFT, MessageStatus.SCHEDULED})
+
+
+class MessagePreviewBody(msgspec.Struct, forbid_unknown_fields=True):
+    """The message to preview, in its first language, or as the person of `registration` gets it."""
+
+    texts: Texts
+    to: Group = {}
+    guests: bool = True
+    earlier: Annotated[list[str], Meta(max_length=limits.EARLIER_EVENTS_MAX)] = []
+    registration: Annotated[str, Meta(max_length=64)] | None = None
+
+
+class MessageTestBody(msgspec.Struct, forbid_unknown_fields=True):
+    """A message, in its first language, to an address of your own."""
+
+    texts: Texts
+    email: Annotated[str, Meta(min_length=3, max_length=limits.EMAIL_MAX_CHARS, examples=["me@example.org"])]
+
+
+class MessagePreview(msgspec.Struct):
+    """The mail, and how many registrations are chosen now, as far as they are counted (`complete`)."""
+
+    subject: str
+    text: str
+    html: str
+    registrations: int
+    complete: bool
+
+
+_decoder = msgspec.json.Decoder(MessageIn)
+_preview = msgspec.json.Decoder(MessagePreviewBody)
+_test = msgspec.json.Decoder(MessageTestBody)
+_SHOWN: Final = Shape(MessageView, meaning="The message")
+
+
+class MessageHandlers:
+    """Handlers of messages."""
+
+    def __init__(
+        self,
+        core: Core,
+        ports: NotificationPorts,
+        previews: Previews,
+        people: PeopleSearch,
+        sender: MessageSender,
+    ) -> None:
+        self._core = core
+        self._ports = ports
+        self._previews = previews
+        self._people = people
+        self._sender = sender
+        self._records = sender.records
+
+    @Operation(
+        "POST",
+        "/v1/events/{event}/messages",
+        "createMessage",
+        "Write a message",
+        MESSAGES,
+        "It is sent when `send` says. Only then it chooses its people, and each gets it once.",
+        scope=Scope.WRITE,
+        keyed=True,
+        etag=True,
+        body=(Shape(MessageIn, example=_EXAMPLE),),
+        answers={201: _SHOWN},
+        problems=("unknown_event", "too_many_messages", "upgrade_in_progress"),
+    )
+    async def create(self, call: Call) -> Answer:
+        """Save a message, and schedule it if it has a time."""
+        call.query()
+        body = await call.json(_decoder, self._core.settings.body_max_bytes)
+        entry = await owned(self._core, call)
+        content = hashlib.blake2b(canonical(body), digest_size=16).hexdigest()
+        event, request = entry.event, self._core.request(call, f"{_CREATE} {entry.event.id}")
+        message_id = MESSAGE + request_id(event.organizer, request).partition("_")[2]
+        if await self._records.get(event.organizer, message_id) is None:
+            message = await self._checked(call, entry, message_id, Message(body, 0, content))
+            most = limits.MESSAGES_PER_EVENT_MAX
+            if len(await self._records.page(event.organizer, most, event=event.id)) == most:
+                raise Problem("too_many_messages", params={"most": most})
+            await self._records.add(
+                self._records.new(
+                    event.organizer, message_id, message, message.changed_ms, event=event.id, about=event.id
+                )
+            )
+        record = await self._found(call, message_id)
+        if record.value.request != content:
+            raise Problem("key_reused")
+        return await self._shown(record, event, 201)
+
+    @Operation(
+        "GET",
+        "/v1/events/{event}/messages",
+        "listMessages",
+        "List messages",
+        MESSAGES,
+        scope=Scope.READ,
+        query=(CURSOR, LIMIT),
+        answers={200: Shape(MessagePage, meaning="A page, the newest first")},
+        problems=("unknown_event", "bad_cursor"),
+    )
+    async def listed(self, call: Call) -> Answer:
+        """A page of an event's messages."""
+        query = call.query("cursor", "limit")
+        event = (await owned(self._core, call)).event
+        limit = page_size(query)
+        cursor, before = read_cursor(query, "messages", event.id, str), None
+        if cursor is not None:
+            position = _POSITION.fullmatch(cursor)
+            if position is None:
+                raise Problem("bad_cursor")
+            before = int(position[1]), position[2]
+        found = await self._records.page(event.organizer, limit + 1, event=event.id, before=before)
+        last = found[limit - 1].document if len(found) > limit else None
+        following = (
+            None if last is None else write_cursor("messages", event.id, f"{last.created_ms}.{last.id}")
+        )
+        page = [await self._sender.current(each) for each in found[:limit]]
+        return json_answer(MessagePage([message_out(each, event) for each in page], following))
+
+    @Operation(
+        "GET",
+        "/v1/events/{event}/messages/{message}",
+        "getMessage",
+        "Read a message and how its mails are doing",
+        MESSAGES,
+        scope=Scope.READ,
+        etag=True,
+        answers={200: _SHOWN},
+        problems=("unknown_event", "unknown_message"),
+    )
+    async def read(self, call: Call) -> Answer:
+        """One message."""
+        call.query()
+        event = (await owned(self._core, call)).event
+        return await self._shown(await self._sender.current(await self._found(call)), event)
+
+    @Operation(
+        "PUT",
+        "/v1/events/{event}/messages/{message}",
+        "changeMessage",
+        "Change a message that is not sent yet",
+        MESSAGES,
+        "Replaces all of it. Without `send` it is a draft again.",
+        scope=Scope.WRITE,
+        etag=True,
+        if_match=True,
+        body=(Shape(MessageIn, example=_EXAMPLE),),
+        answers={200: _SHOWN},
+        problems=("unknown_event", "unknown_message", "message_sent", "upgrade_in_progress"),
+    )
+    async def change(self, call: Call) -> Answer:
+        """Replace a message that waits."""
+        call.query()
+        body = await call.json(_decoder, self._core.settings.body_max_bytes)
+        entry = await owned(self._core, call)
+        record = await self._expected(call)
+        if record.value.status not in _WAITING:
+            raise Problem("message_sent")
+        changed = msgspec.structs.replace(record.value, body=body, turn=record.value.turn + 1, job="")
+        message = await self._checked(call, entry, record.id, changed)
+        saved = await self._records.change(record, message)
+        if saved is None:
+            raise Problem("overloaded").retry_after(1)  # it was just changed, or is being sent
+        await self._sender.stop(record)
+        return await self._shown(saved, entry.event)
+
+    @Operation(
+        "DELETE",
+        "/v1/events/{event}/messages/{message}",
+        "stopMessage",
+        "Stop or delete a message",
+        MESSAGES,
+        "One that is being sent stops: mails that are not sent yet never are, and it stays in the list. "
+        "Any other is deleted with its text.",
+        scope=Scope.WRITE,
+        if_match=True,
+        answers={204: None},
+        problems=("unknown_event", "unknown_message"),
+    )
+    async def stop(self, call: Call) -> Answer:
+        """Stop a message that is being sent, or delete another."""
+        call.query()
+        event = (await owned(self._core, call)).event
+        record = await self._expected(call)
+        counted = await self._ports.deliveries.statuses(MESSAGE_PARTITION, record.value.number)
+        waiting = deliveries_out(counted).waiting
+        sending = record.value.status is MessageStatus.SENDING
+        if not sending and not (record.value.status is MessageStatus.SENT and waiting):
+            # Stopped first, so that its job does not begin it meanwhile.
+            stopped = msgspec.structs.replace(record.value, status=MessageStatus.STOPPED)
+            if await self._records.change(record, stopped) is None:
+                raise Problem("overloaded").retry_after(1)
+            await self._sender.stop(record)
+            await self._records.remove(event.organizer, record.id)
+            return Answer(204)
+        now_ms, people = self._core.ports.clock.now_ms(), sum(counted.values())
+        stopped = msgspec.structs.replace(
+            record.value, status=MessageStatus.STOPPED, ended_ms=now_ms, people=people
+        )
+        if await self._records.change(record, stopped) is None:
+            raise Problem("overloaded").retry_after(1)
+        await self._sender.stop(record)
+        return Answer(204)
+
+    @Operation(
+        "POST",
+        "/v1/events/{event}/message-preview",
+        "previewMessage",
+        "Preview a message, and count its people",
+        MESSAGES,
+        "To a made-up person, or to the contact of a registration. Links and codes in it open nothing.",
+        scope=Scope.READ,
+        body=(Shape(MessagePreviewBody, example={"texts": _EXAMPLE["texts"]}),),
+        answers={200: Shape(MessagePreview, meaning="The mail")},
+        problems=("unknown_event", "unknown_registration", "person_erased"),
+    )
+    async def preview(self, call: Call) -> Answer:
+        """Show a message as one person gets it."""
+        call.query()
+        body = await call.json(_preview, self._core.settings.body_max_bytes)
+        entry = await owned(self._core, call)
+        event = entry.event
+        self._require(event, body.texts, body.to)
+        drafts = drafts_of(body.texts)
+        if body.earlier:
+            earlier = await self._sender.earlier.events(call.organizer_key, event, body.earlier)
+            branding = await self._core.brandings.find(event.organizer, event.id)
+            draft = about(event, self._core.links.event_page(event.id), drafts[0])
+            mail = self._previews.preview(draft, earlier[0].event, branding)
+            people, complete = await self._sender.earlier.count(entry, earlier)
+            return json_answer(MessagePreview(mail.subject, mail.text, mail.html, people, complete))
+        if body.registration is None:
+            branding = await self._core.brandings.find(event.organizer, event.id)
+            mail = self._previews.preview(drafts[0], event, branding)
+        else:
+            mail = await self._to_one(body.registration, event, body)
+        query = people_query(self._core.signer, event, group_of(MessageIn(body.texts, body.to)))
+        found = await self._people.find(replace(query, limit=1))
+        return json_answer(MessagePreview(mail.subject, mail.text, mail.html, found.total, found.complete))
+
+    @Operation(
+        "POST",
+        "/v1/events/{event}/message-test",
+        "testMessage",
+        "Send a message to yourself",
+        MESSAGES,
+        "Sent within seconds, with sample data.",
+        scope=Scope.WRITE,
+        keyed=True,
+        body=(Shape(MessageTestBody, example={"texts": _EXAMPLE["texts"], "email": "me@example.org"}),),
+        answers={200: Shape(Ordered, meaning="The request was accepted")},
+        problems=("unknown_event",),
+    )
+    async def test(self, call: Call) -> Answer:
+        """Send a test mail."""
+        call.query()
+        body = await call.json(_test, self._core.settings.body_max_bytes)
+        event = (await owned(self._core, call)).event
+        faults = list(check_email("/email", body.email, self._core.settings.private_domains))
+        recipient = mailable_email(body.email)
+        if faults or recipient is None:
+            raise invalid_body(*faults)
+        self._require(event, body.texts, {})
+        request = self._core.request(call, f"POST /v1/events/{event.id}/message-test")
+        identity = request_id(event.organizer, request)
+        branding = await self._core.brandings.find(event.organizer, event.id)
+        mail = self._previews.mail(
+            drafts_of(body.texts)[0], event, recipient, identity.replace("cmd_", "tst_"), branding
+        )
+        number = await send_test_mail(self._core, self._ports, call.organizer_key, recipient, mail, identity)
+        return action_response(Ordered(number), request)
+
+    async def _to_one(self, registration: str, event: Event, body: MessagePreviewBody) -> MailPreview:
+        found = None
+        if is_id(REGISTRATION, registration):
+            found = await self._core.ports.queries.registration(registration)
+        if found is None or found.event != event.id:
+            raise Problem("unknown_registration")
+        (opened,) = await decrypt_registrations(self._core.ports.vault, [found])
+        if opened.person is None:
+            raise Problem("person_erased")
+        reader = Reader(opened.person.name, opened.person.email, opened.person.locale)
+        branding = await self._core.brandings.find(event.organizer, event.id)
+        return self._previews.message(drafts_of(body.texts), event, found, reader, branding)
+
+    async def _checked(self, call: Call, entry: CachedEvent, message_id: str, message: Message) -> Message:
+        """The message as it is stored, scheduled if it has a time. Raises `Problem`."""
+        body, now_ms = message.body, self._core.ports.clock.now_ms()
+        self._require(entry.event, body.texts, body.to, *send_faults(body.send, entry.event, now_ms))
+        await self._sender.earlier.events(call.organizer_key, entry.event, body.earlier or ())
+        if body.send is not None:
+            await self._core.rules.require_ticketing(entry.partition)
+        status = MessageStatus.DRAFT if body.send is None else MessageStatus.SCHEDULED
+        cancelled = entry.event.status is EventStatus.CANCELLED
+        message = msgspec.structs.replace(
+            message, status=status, changed_ms=now_ms, after_cancellation=cancelled
+        )
+        return await self._sender.scheduled(call.organizer_key, message_id, message, entry.event)
+
+    def _require(self, event: Event, texts: Texts, to: Group, *more: FaultAt) -> None:
+        """Raise `Problem` for faults in the texts or the choice of people."""
+        faults = [*text_faults(self._previews, texts), *more]
+        try:
+            people_query(self._core.signer, event, to)
+        except Problem as problem:
+            faults += [each._replace(field=f"/to/{each.field.partition(':')[2]}") for each in problem.errors]
+        if faults:
+            raise invalid_body(*faults)
+
+    async def _expected(self, call: Call) -> Record[Message]:
+        """The message, if it has a version that the client expects. Raises `Problem`."""
+        record, accepted = await self._found(call), call.if_match()
+        if accepted is not None and record.document.version not in accepted:
+            raise Problem("precondition_failed")
+        return record
+
+    async def _found(self, call: Call, message_id: str = "") -> Record[Message]:
+        record = await self._records.get(call.organizer_key.organizer, message_id or call.params["message"])
+        if record is None or record.document.event != call.params["event"]:
+            raise Problem("unknown_message")
+        return record
+
+    async def _shown(self, record: Record[Message], event: Event, status: int = 200) -> Answer:
+        number = record.value.number
+        counted = await self._ports.deliveries.statuses(MESSAGE_PARTITION, number) if number else {}
+        shown = message_out(record, event)
+        shown.people = max(shown.people, sum(counted.values()))
+        headers = [(b"etag", etag(record.document.version))]
+        if status == 201:
+            headers.append((b"location", f"/v1/events/{event.id}/messages/{record.id}".encode()))
+        return json_answer(MessageView(shown, deliveries_out(counted)), status, headers)

@@ -1,0 +1,473 @@
+"""Webhook endpoints and their signing secrets: bodies, and the operations for the API and the command line.
+
+Secrets have the format of Standard Webhooks. `whsec_` is a symmetric key that both sides keep secret. `whsk_`
+is an ed25519 key pair that never leaves the server; the receiver gets its public key, `whpk_`. A pair that
+signs `v2a` ends with `.v2a`.
+
+Ids are computed from the request, so that a repeated request finds what the first one created.
+"""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Annotated, Any, Final
+
+import msgspec
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from msgspec import UNSET, Meta, UnsetType
+
+from veltrix.domain import limits
+from veltrix.domain.circuit_breakers import Target, TargetState
+from veltrix.domain.identifiers import ENDPOINT, SIGNING, is_id
+from veltrix.encoding.encryption import NONCE_BYTES, PayloadBroken, open_secret, seal_secret
+from veltrix.encoding.public_facts import PUBLIC_KINDS
+from veltrix.formatting.sanitizing import line
+from veltrix.ports.errors import Rejected
+from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind, ping_id
+from veltrix.ports.notification.channel import Unfit
+from veltrix.ports.notification.settings import Endpoint, OnUnknown, Scheme, SigningSecret
+from veltrix.ports.registration import NotificationPorts
+from veltrix.ports.system import Clock, Entropy
+from veltrix.schemas.registration_requests import check_line
+from veltrix.schemas.registration_responses import time_of
+from veltrix.web.problems import FaultAt, Problem, invalid_body
+
+RATE_MAX_PER_S: Final = 10_000
+KNOWN_KINDS: Final = tuple(sorted(kind.value for kind in PUBLIC_KINDS))
+
+Address = Annotated[
+    str,
+    Meta(
+        min_length=1,
+        max_length=limits.WEBHOOK_URL_MAX_CHARS,
+        description="Where to post: an https URL on the public internet",
+        examples=["https://crm.example.org/hooks/veltrix"],
+    ),
+]
+Kinds = Annotated[
+    list[Annotated[str, Meta(max_length=64)]],
+    Meta(max_length=64, description="Kinds of facts; empty for all", examples=[["registration.confirmed"]]),
+]
+Description = Annotated[str, Meta(max_length=limits.TEXT_MAX_CHARS)]
+Rate = Annotated[
+    float, Meta(ge=0, le=RATE_MAX_PER_S, description="Most posts a second; 0 for the deployment's default")
+]
+
+
+class EndpointIn(msgspec.Struct, forbid_unknown_fields=True):
+    """A new endpoint.
+
+    `ordered`: a fact is posted only after the previous one of the same event was delivered or given up.
+    `on_unknown`: what to do when the connection broke after a post. `retry` may deliver twice; `hold` waits
+    for an operator.
+    """
+
+    url: Address
+    kinds: Kinds = []
+    ordered: bool = False
+    on_unknown: OnUnknown = OnUnknown.RETRY
+    description: Description = ""
+    rate_per_s: Rate = 0.0
+    scheme: Scheme = Scheme.V1
+
+
+class EndpointChange(msgspec.Struct, forbid_unknown_fields=True):
+    """Changes to an endpoint; omitted fields stay. With `enabled: false` nothing is posted. Facts from that
+    time are not posted later either: read them by cursor."""
+
+    url: Address | UnsetType = UNSET
+    kinds: Kinds | UnsetType = UNSET
+    ordered: bool | UnsetType = UNSET
+    on_unknown: OnUnknown | UnsetType = UNSET
+    description: Description | UnsetType = UNSET
+    rate_per_s: Rate | UnsetType = UNSET
+    enabled: bool | UnsetType = UNSET
+
+
+class RotateBody(msgspec.Struct, forbid_unknown_fields=True):
+    """How to replace the secret: the old ones keep signing for `overlap_s`."""
+
+    overlap_s: Annotated[int, Meta(ge=0, le=limits.WEBHOOK_OVERLAP_MAX_S)] = limits.WEBHOOK_OVERLAP_S
+    scheme: Scheme | None = None
+
+
+class SecretOut(msgspec.Struct):
+    """An active secret. v1a and v2a have a `public_key`; a symmetric secret is shown only once."""
+
+    id: str
+    scheme: str
+    created_at: str
+    ends_at: str | None
+    public_key: str | UnsetType = UNSET
+
+
+class ContactState(msgspec.Struct):
+    """State of the circuit breaker: `closed` (working), `open` (paused after failures), `half_open` (one
+    trial request), `disabled` (answered 410, or failed for days). Nothing is sent before `retry_at`."""
+
+    state: str
+    since: str | None
+    why: str
+    failures: int
+    retry_at: str | None
+
+
+class EndpointOut(msgspec.Struct):
+    """An endpoint."""
+
+    id: str
+    url: str
+    kinds: list[str]
+    ordered: bool
+    on_unknown: str
+    description: str
+    rate_per_s: float
+    enabled: bool
+    contact: ContactState
+    secrets: list[SecretOut]
+    created_at: str
+    changed_at: str
+
+
+class EndpointPage(msgspec.Struct):
+    """All endpoints of an organizer, by id."""
+
+    items: list[EndpointOut]
+
+
+class EndpointMade(msgspec.Struct):
+    """An endpoint that is new, or has a new secret. Verify signatures with `secret`. It is shown only once:
+    the key itself for v1 (`whsec_…`), the public key for v1a and v2a (`whpk_…`)."""
+
+    endpoint: EndpointOut
+    secret: str | None
+    idempotency_key: str | UnsetType = UNSET
+
+
+class Ordered(msgspec.Struct):
+    """The action is accepted, and carried out within seconds. `notice`: the id of the notice that a ping
+    sends."""
+
+    order: int
+    notice: str | UnsetType = UNSET
+    idempotency_key: str | UnsetType = UNSET
+
+
+def check_kinds(kinds: Iterable[str]) -> Iterable[FaultAt]:
+    """What is invalid in a list of kinds."""
+    for index, kind in enumerate(kinds):
+        if kind not in KNOWN_KINDS:
+            yield FaultAt(f"/kinds/{index}", "wrong_value", {"expected": ", ".join(KNOWN_KINDS)})
+
+
+def check_description(description: str) -> Iterable[FaultAt]:
+    """What is invalid in a description."""
+    return check_line("/description", description) if description else ()
+
+
+def endpoint_out(
+    endpoint: Endpoint, secrets: Sequence[SigningSecret], public: Mapping[str, str], target: Target | None
+) -> EndpointOut:
+    """The response for an endpoint; `public` has the public keys by the ids of their secrets."""
+    return EndpointOut(
+        endpoint.id,
+        endpoint.url,
+        sorted(endpoint.kinds),
+        endpoint.ordered,
+        endpoint.on_unknown.value,
+        endpoint.description,
+        endpoint.rate_per_s,
+        endpoint.enabled,
+        _contact(target),
+        [_secret(secret, public.get(secret.id)) for secret in secrets],
+        time_of(endpoint.created_ms),
+        time_of(endpoint.changed_ms),
+    )
+
+
+def _contact(target: Target | None) -> ContactState:
+    if target is None:
+        return ContactState(TargetState.CLOSED.value, None, "", 0, None)
+    over = target.state is TargetState.DISABLED  # an earlier pause no longer counts
+    return ContactState(
+        target.state.value,
+        time_of(target.since_ms) if target.since_ms else None,
+        target.why,
+        target.failures,
+        time_of(target.blocked_until_ms) if target.blocked_until_ms and not over else None,
+    )
+
+
+def _secret(secret: SigningSecret, public_key: str | None) -> SecretOut:
+    return SecretOut(
+        secret.id,
+        secret.scheme.value,
+        time_of(secret.created_ms),
+        None if secret.ends_ms is None else time_of(secret.ends_ms),
+        UNSET if public_key is None else public_key,
+    )
+
+
+_SYMMETRIC: Final = "whsec_"
+_PRIVATE: Final = "whsk_"
+_PUBLIC: Final = "whpk_"
+_KEY_BYTES: Final = 32
+_V2A: Final = ".v2a"
+"""At the end, so that release 0.1 still finds the public key, and refuses to sign with the pair."""
+
+
+def new_secret(scheme: Scheme, entropy: Entropy) -> str:
+    """A new secret for this scheme."""
+    seed = entropy.token(_KEY_BYTES)
+    if scheme is Scheme.V1:
+        return _SYMMETRIC + base64.b64encode(seed).decode()
+    pair = _PRIVATE + base64.b64encode(seed + _public_of(seed)).decode()
+    return pair + _V2A if scheme is Scheme.V2A else pair
+
+
+def scheme_of(secret: str) -> Scheme:
+    """The scheme of a secret."""
+    if not secret.startswith(_PRIVATE):
+        return Scheme.V1
+    return Scheme.V2A if secret.endswith(_V2A) else Scheme.V1A
+
+
+def for_receiver(secret: str) -> str:
+    """What the receiver needs to verify signatures: the secret itself, or the public key of a pair."""
+    if not secret.startswith(_PRIVATE):
+        return secret
+    seed = base64.b64decode(secret.removeprefix(_PRIVATE).removesuffix(_V2A))[:_KEY_BYTES]
+    return _PUBLIC + base64.b64encode(_public_of(seed)).decode()
+
+
+def _public_of(seed: bytes) -> bytes:
+    return Ed25519PrivateKey.from_private_bytes(seed).public_key().public_bytes_raw()
+
+
+_HEX_CHARS: Final = 32
+_FAULTS: Final = {
+    Unfit.NO_URL: "no_url",
+    Unfit.NOT_HTTPS: "url_not_https",
+    Unfit.CREDENTIALS: "url_credentials",
+    Unfit.FRAGMENT: "url_fragment",
+    Unfit.NOT_PUBLIC: "url_not_public",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class EndpointWithSecret:
+    """An endpoint with its new secret, as the receiver needs it; None if that has ended since. `replayed`: an
+    earlier request with the same key had created it."""
+
+    endpoint: Endpoint
+    secret: str | None
+    replayed: bool = False
+
+
+@dataclass(slots=True)
+class EndpointService:
+    """Operations on endpoints. All raise `Problem` for invalid requests, and the ports' errors."""
+
+    notification_ports: NotificationPorts
+    clock: Clock
+    entropy: Entropy
+
+    async def owned(self, organizer: str, endpoint: str) -> Endpoint:
+        """The endpoint. Raises `Problem` unless it belongs to the organizer."""
+        found = (
+            await self.notification_ports.notification_settings.endpoint(endpoint)
+            if is_id(ENDPOINT, endpoint)
+            else None
+        )
+        if found is None or found.organizer != organizer:
+            raise Problem("unknown_endpoint")
+        return found
+
+    async def create(
+        self, organizer: str, request: str, fingerprint: str, body: EndpointIn
+    ) -> EndpointWithSecret:
+        """Create an endpoint with its first secret. `fingerprint` is the fingerprint of the request."""
+        name = ENDPOINT + request[-_HEX_CHARS:]
+        first = _secret_id(request, fingerprint)
+        known = await self.notification_ports.notification_settings.endpoint(name)
+        if known is not None:
+            return await self._repeated(known, first, body.scheme)
+        faults = await self._faults(body.url, body.kinds, body.description)
+        if faults:
+            raise invalid_body(*faults)
+        now_ms = self.clock.now_ms()
+        endpoint = Endpoint(
+            name,
+            organizer,
+            body.url,
+            frozenset(body.kinds),
+            body.ordered,
+            body.on_unknown,
+            line(body.description),
+            enabled=False,  # until it has a secret, because nothing is posted unsigned
+            created_ms=now_ms,
+            changed_ms=now_ms,
+            rate_per_s=body.rate_per_s,
+        )
+        try:
+            await self.notification_ports.notification_settings.put_endpoint(endpoint)
+        except Rejected:
+            raise Problem("too_many_endpoints", params={"most": limits.ENDPOINTS_PER_ORGANIZER_MAX}) from None
+        return await self._complete(endpoint, first, body.scheme)
+
+    async def _complete(self, endpoint: Endpoint, first: str, scheme: Scheme) -> EndpointWithSecret:
+        secret = await self._add(endpoint, first, scheme, None)
+        enabled = replace(endpoint, enabled=True)
+        await self.notification_ports.notification_settings.put_endpoint(enabled)
+        return EndpointWithSecret(enabled, secret)
+
+    async def _repeated(self, endpoint: Endpoint, first: str, scheme: Scheme) -> EndpointWithSecret:
+        """The request was repeated: return what it created, or complete what a crash interrupted."""
+        secrets = await self.notification_ports.notification_settings.secrets([endpoint.id])
+        if not secrets:
+            return await self._complete(endpoint, first, scheme)
+        for secret in secrets:
+            if secret.id == first:
+                return EndpointWithSecret(endpoint, self._receiver_secret(secret), replayed=True)
+        if any(secret.created_ms == endpoint.created_ms for secret in secrets):
+            raise Problem("key_reused")
+        return EndpointWithSecret(endpoint, None, replayed=True)  # the first secret has ended
+
+    async def change(self, endpoint: Endpoint, body: EndpointChange) -> Endpoint:
+        """Change the given fields."""
+        faults = await self._faults(
+            None if body.url is UNSET else body.url,
+            () if body.kinds is UNSET else body.kinds,
+            "" if body.description is UNSET else body.description,
+        )
+        if faults:
+            raise invalid_body(*faults)
+        changes: dict[str, Any] = {
+            name: value for name in body.__struct_fields__ if (value := getattr(body, name)) is not UNSET
+        }
+        if "description" in changes:
+            changes["description"] = line(changes["description"])
+        if "kinds" in changes:
+            changes["kinds"] = frozenset(changes["kinds"])
+        changed = replace(endpoint, **changes)
+        if changed != endpoint:
+            changed = replace(changed, changed_ms=self.clock.now_ms())
+            await self.notification_ports.notification_settings.put_endpoint(changed)
+        return changed
+
+    async def rotate(self, endpoint: Endpoint, request: str, body: RotateBody) -> EndpointWithSecret:
+        """Add a secret. The others end after the overlap."""
+        name = _secret_id(request, "")
+        secrets = await self.active_secrets(endpoint.id)
+        for secret in secrets:
+            if secret.id == name:
+                return EndpointWithSecret(endpoint, self._receiver_secret(secret), replayed=True)
+        current = next((secret.scheme for secret in secrets if secret.ends_ms is None), Scheme.V1)
+        scheme = body.scheme or current
+        ends_ms = self.clock.now_ms() + body.overlap_s * 1000
+        made = await self._add(endpoint, name, scheme, ends_ms)
+        for secret in secrets:  # those of the other scheme
+            if secret.scheme is not scheme and (secret.ends_ms is None or secret.ends_ms > ends_ms):
+                await self.notification_ports.notification_settings.end_secret(secret.id, ends_ms)
+        return EndpointWithSecret(endpoint, made)
+
+    async def request(self, endpoint: Endpoint, kind: AdminActionKind, by: str, request: str = "") -> Ordered:
+        """Request a test webhook (`PING`), or re-enable a disabled or paused endpoint (`ENABLE`)."""
+        if kind is AdminActionKind.ENABLE:
+            await self.change(endpoint, EndpointChange(enabled=True))
+        number = await self.notification_ports.notification_settings.add_action(
+            AdminAction(
+                kind, endpoint.organizer, self.clock.now_ms(), target=endpoint.id, by=by, request=request
+            )
+        )
+        answer = Ordered(number)
+        if kind is AdminActionKind.PING:
+            answer.notice = ping_id(number, endpoint.id)
+        return answer
+
+    async def end_secret(self, endpoint: Endpoint, secret: str) -> None:
+        """End a secret immediately. An endpoint keeps at least one without an end."""
+        secrets = await self.active_secrets(endpoint.id)
+        if all(each.id != secret for each in secrets):
+            raise Problem("unknown_secret")
+        if all(each.id == secret or each.ends_ms is not None for each in secrets):
+            raise Problem("last_secret")
+        await self.notification_ports.notification_settings.end_secret(secret, self.clock.now_ms())
+
+    async def active_secrets(self, endpoint: str) -> list[SigningSecret]:
+        """The active secrets, newest first."""
+        return self._active(await self.notification_ports.notification_settings.secrets([endpoint]))
+
+    def _active(self, secrets: Iterable[SigningSecret]) -> list[SigningSecret]:
+        """The active ones, each with its actual scheme."""
+        now_ms = self.clock.now_ms()
+        return [
+            secret if (text := self._decrypted(secret)) is None else replace(secret, scheme=scheme_of(text))
+            for secret in secrets
+            if secret.ends_ms is None or secret.ends_ms > now_ms
+        ]
+
+    async def responses(self, endpoints: list[Endpoint]) -> list[EndpointOut]:
+        """The responses for endpoints."""
+        names = [endpoint.id for endpoint in endpoints]
+        targets = {target.name: target for target in await self.notification_ports.deliveries.targets(names)}
+        secrets: dict[str, list[SigningSecret]] = {name: [] for name in names}
+        for secret in self._active(await self.notification_ports.notification_settings.secrets(names)):
+            secrets[secret.endpoint].append(secret)
+        public = {
+            secret.id: told
+            for each in secrets.values()
+            for secret in each
+            if secret.scheme is not Scheme.V1 and (told := self._receiver_secret(secret)) is not None
+        }
+        return [
+            endpoint_out(endpoint, secrets[endpoint.id], public, targets.get(endpoint.id))
+            for endpoint in endpoints
+        ]
+
+    async def _faults(self, url: str | None, kinds: Any, description: str) -> list[FaultAt]:
+        faults = [*check_kinds(kinds), *check_description(description)]
+        finding = None if url is None else await self.notification_ports.destinations.judge(url)
+        if finding is not None:
+            faults.insert(0, FaultAt("/url", _FAULTS[finding.unfit], {"shown": finding.shown}))
+        return faults
+
+    async def _add(
+        self, endpoint: Endpoint, name: str, scheme: Scheme, others_end_ms: int | None
+    ) -> str | None:
+        text = new_secret(scheme, self.entropy)
+        nonce = self.entropy.token(NONCE_BYTES)
+        sealed = seal_secret(text.encode(), self.notification_ports.secret_key, nonce, endpoint.id, name)
+        now_ms = endpoint.created_ms if others_end_ms is None else self.clock.now_ms()
+        stored = Scheme.V1 if scheme is Scheme.V1 else Scheme.V1A
+        try:
+            await self.notification_ports.notification_settings.add_secret(
+                SigningSecret(name, endpoint.id, stored, sealed, now_ms), others_end_ms=others_end_ms
+            )
+        except Rejected:
+            for secret in await self.notification_ports.notification_settings.secrets([endpoint.id]):
+                if secret.id == name:  # the same request came twice at the same time
+                    return self._receiver_secret(secret)
+            raise Problem("too_many_secrets", params={"most": limits.WEBHOOK_SECRETS_MAX}) from None
+        return for_receiver(text)
+
+    def _receiver_secret(self, secret: SigningSecret) -> str | None:
+        """What the receiver verifies with; None if it was encrypted under a lost master key."""
+        text = self._decrypted(secret)
+        return None if text is None else for_receiver(text)
+
+    def _decrypted(self, secret: SigningSecret) -> str | None:
+        """The decrypted secret, or None likewise."""
+        try:
+            return open_secret(
+                secret.sealed, self.notification_ports.secret_key, secret.endpoint, secret.id
+            ).decode()
+        except PayloadBroken:
+            return None
+
+
+def _secret_id(request: str, fingerprint: str) -> str:
+    return SIGNING + hashlib.blake2b(f"{request}\0{fingerprint}".encode(), digest_size=16).hexdigest()

@@ -1,0 +1,122 @@
+"""API keys of organizers: list, create and revoke them. A key is shown once: only its hash is stored."""
+
+from __future__ import annotations
+
+from typing import Annotated, Final
+
+import msgspec
+from msgspec import Meta
+
+from veltrix.commands.core import Core
+from veltrix.domain import limits
+from veltrix.ports.access import ApiKey, Scope
+from veltrix.schemas.registration_responses import time_of
+from veltrix.web.authentication import new_api_key
+from veltrix.web.operations import TEAM, Operation, Shape
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Answer, Call, json_answer
+
+
+class ApiKeyIn(msgspec.Struct, forbid_unknown_fields=True):
+    """A new key. `write` includes `read`."""
+
+    scopes: Annotated[list[Scope], Meta(min_length=1, max_length=len(Scope), examples=[["write"]])]
+    label: Annotated[str, Meta(max_length=limits.TEXT_MAX_CHARS, examples=["Website"])] = ""
+
+
+class ApiKeyOut(msgspec.Struct):
+    """A key without its secret. `label` is a note for your team."""
+
+    id: str
+    scopes: list[Scope]
+    label: str
+    created_at: str
+
+
+class ApiKeyPage(msgspec.Struct):
+    """All keys, the oldest first."""
+
+    items: list[ApiKeyOut]
+
+
+class NewApiKey(msgspec.Struct):
+    """A new key. `secret` is what programs send as `Authorization: Bearer …`, and is never shown again."""
+
+    key: ApiKeyOut
+    secret: str
+
+
+_decoder: Final = msgspec.json.Decoder(ApiKeyIn)
+
+
+class ApiKeys:
+    """Handlers of API keys."""
+
+    def __init__(self, core: Core) -> None:
+        self._core = core
+
+    @Operation(
+        "GET",
+        "/v1/keys",
+        "listKeys",
+        "List API keys",
+        TEAM,
+        scope=Scope.ADMIN,
+        answers={200: Shape(ApiKeyPage, meaning="All of them")},
+    )
+    async def listed(self, call: Call) -> Answer:
+        """All keys of the organizer."""
+        call.query()
+        return json_answer(ApiKeyPage([_shown(each) for each in await self._keys(call)]))
+
+    @Operation(
+        "POST",
+        "/v1/keys",
+        "createKey",
+        "Create an API key",
+        TEAM,
+        "The secret is shown once.",
+        scope=Scope.ADMIN,
+        body=(Shape(ApiKeyIn, example={"scopes": ["read"], "label": "Website"}),),
+        answers={200: Shape(NewApiKey, meaning="The key with its secret")},
+        problems=("too_many_api_keys",),
+    )
+    async def create(self, call: Call) -> Answer:
+        """Create a key."""
+        call.query()
+        body = await call.json(_decoder, self._core.settings.body_max_bytes)
+        if len(await self._keys(call)) >= limits.API_KEYS_PER_ORGANIZER_MAX:
+            raise Problem("too_many_api_keys", params={"most": limits.API_KEYS_PER_ORGANIZER_MAX})
+        ports = self._core.ports
+        organizer = call.organizer_key.organizer
+        stored, secret = new_api_key(organizer, body.scopes, ports.entropy, ports.clock, body.label)
+        await ports.access.add(stored)
+        return json_answer(NewApiKey(_shown(stored), secret))
+
+    @Operation(
+        "DELETE",
+        "/v1/keys/{key}",
+        "revokeKey",
+        "Revoke an API key",
+        TEAM,
+        "It stops working within seconds.",
+        scope=Scope.ADMIN,
+        answers={204: None},
+        problems=("unknown_api_key",),
+    )
+    async def revoke(self, call: Call) -> Answer:
+        """Revoke a key."""
+        call.query()
+        key = call.params["key"]
+        if all(each.id != key for each in await self._keys(call)):
+            raise Problem("unknown_api_key")
+        await self._core.ports.access.revoke(key)
+        return Answer(204)
+
+    async def _keys(self, call: Call) -> list[ApiKey]:
+        organizer = call.organizer_key.organizer
+        return [each for each in await self._core.ports.access.keys() if each.organizer == organizer]
+
+
+def _shown(key: ApiKey) -> ApiKeyOut:
+    return ApiKeyOut(key.id, sorted(key.scopes), key.label, time_of(key.created_ms))

@@ -1,0 +1,218 @@
+"""Operations on an organizer's branding, and the style sheet of its colour."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import Annotated, Final
+from urllib.parse import urlsplit
+
+import msgspec
+from msgspec import Meta
+
+from veltrix.commands.core import Core
+from veltrix.domain import limits
+from veltrix.domain.colours import is_colour, shades_of
+from veltrix.events.operations import owned
+from veltrix.organizers.images import Images
+from veltrix.ports.access import Scope
+from veltrix.records.brandings import StoredBranding, image_path
+from veltrix.schemas.registration_requests import check_email, check_line
+from veltrix.web.authorization import Who
+from veltrix.web.operations import WEBSITE, Operation, Shape
+from veltrix.web.problems import FaultAt, Problem, invalid_body
+from veltrix.web.requests import Answer, Call, json_answer
+
+_STYLE: Final = """\
+.branded, .branded-light {{ --accent: {light}; --accent-ink: {light_ink}; }}
+@media (prefers-color-scheme: dark) {{
+  :root:not(.light) .branded {{ --accent: {dark}; --accent-ink: {dark_ink}; }}
+}}
+.branded-dark {{ --accent: {dark}; --accent-ink: {dark_ink}; }}
+"""
+_SHEET: Final = re.compile(r"([0-9a-f]{6})\.css", re.ASCII)
+
+WebAddress = Annotated[str, Meta(max_length=limits.WEBHOOK_URL_MAX_CHARS)]
+
+
+class BrandingIn(msgspec.Struct, forbid_unknown_fields=True):
+    """How you look on public pages and in mails. Of an event: what is empty is as for all your events.
+
+    `logo` and `picture` are the `id`s of uploaded images; the picture is on the pages of events. `colour` is
+    made darker or lighter where it would be hard to read. `contact` is an e-mail address, and gets the
+    replies to mails. `address` is your postal address, and `terms` the URL of your terms of sale.
+    """
+
+    name: Annotated[str, Meta(max_length=limits.TEXT_MAX_CHARS)] = ""
+    logo: Annotated[str, Meta(max_length=64)] = ""
+    colour: Annotated[str, Meta(max_length=7, examples=["#3b3fb6"])] = ""
+    contact: Annotated[str, Meta(max_length=limits.EMAIL_MAX_CHARS)] = ""
+    imprint: WebAddress = ""
+    privacy: WebAddress = ""
+    picture: Annotated[str, Meta(max_length=64)] = ""
+    address: Annotated[str, Meta(max_length=limits.TEXT_MAX_CHARS)] = ""
+    terms: WebAddress = ""
+
+
+class BrandingOut(msgspec.Struct):
+    """How you look on public pages and in mails. `logo_url` and `picture_url` are where the images are,
+    or null."""
+
+    name: str
+    logo: str
+    logo_url: str | None
+    colour: str
+    contact: str
+    imprint: str
+    privacy: str
+    picture: str
+    picture_url: str | None
+    address: str
+    terms: str
+
+
+_decoder = msgspec.json.Decoder(BrandingIn)
+_EXAMPLE: Final = {
+    "name": "Acme e.V.",
+    "colour": "#0a7d5a",
+    "contact": "events@example.org",
+    "imprint": "https://www.example.org/imprint",
+    "privacy": "https://www.example.org/privacy",
+}
+_SHOWN: Final = {200: Shape(BrandingOut, meaning="The branding")}
+
+
+class BrandingHandlers:
+    """Handlers of branding."""
+
+    def __init__(self, core: Core, images: Images) -> None:
+        self._core = core
+        self._images = images
+
+    @Operation(
+        "GET", "/v1/branding", "getBranding", "Read your branding", WEBSITE, scope=Scope.READ, answers=_SHOWN
+    )
+    async def read(self, call: Call) -> Answer:
+        """The branding of the organizer."""
+        call.query()
+        return await self._shown(call, "")
+
+    @Operation(
+        "PUT",
+        "/v1/branding",
+        "saveBranding",
+        "Save your branding",
+        WEBSITE,
+        "Pages and mails show it within seconds.",
+        scope=Scope.WRITE,
+        body=(Shape(BrandingIn, example=_EXAMPLE),),
+        answers=_SHOWN,
+    )
+    async def save(self, call: Call) -> Answer:
+        """Replace the branding of the organizer."""
+        return await self._save(call, "")
+
+    @Operation(
+        "GET",
+        "/v1/events/{event}/branding",
+        "getEventBranding",
+        "Read how an event's branding differs",
+        WEBSITE,
+        scope=Scope.READ,
+        answers=_SHOWN,
+        problems=("unknown_event",),
+    )
+    async def read_event(self, call: Call) -> Answer:
+        """What differs for an event."""
+        call.query()
+        return await self._shown(call, (await owned(self._core, call)).event.id)
+
+    @Operation(
+        "PUT",
+        "/v1/events/{event}/branding",
+        "saveEventBranding",
+        "Save how an event's branding differs",
+        WEBSITE,
+        "Fields that are empty or left out are as for all your events.",
+        scope=Scope.WRITE,
+        body=(Shape(BrandingIn, example={"colour": "#a3182a"}),),
+        answers=_SHOWN,
+        problems=("unknown_event",),
+    )
+    async def save_event(self, call: Call) -> Answer:
+        """Replace what differs for an event."""
+        return await self._save(call, (await owned(self._core, call)).event.id)
+
+    @Operation(
+        "GET",
+        "/colours/{sheet}",
+        "colour",
+        "The style sheet of a colour",
+        documented=False,
+        open_to=Who.EVERYBODY,
+    )
+    async def style(self, call: Call) -> Answer:
+        """The readable shades of the colour in the path. It never changes."""
+        named = _SHEET.fullmatch(call.params["sheet"])
+        if named is None:
+            raise Problem("not_found")
+        text = _STYLE.format_map(shades_of(f"#{named[1]}")._asdict())
+        headers = [
+            (b"cache-control", b"public, max-age=31536000, immutable"),
+            (b"x-content-type-options", b"nosniff"),
+        ]
+        return Answer(200, text.encode(), headers, b"text/css; charset=utf-8", private=False)
+
+    async def _save(self, call: Call, event: str) -> Answer:
+        call.query()
+        body = await call.json(_decoder, self._core.settings.body_max_bytes)
+        organizer = call.organizer_key.organizer
+        body.colour = body.colour.lower()
+        faults = list(_faults(body, self._core.settings.private_domains))
+        for name in ("logo", "picture"):
+            image = getattr(body, name)
+            if image and not await self._images.exists(organizer, image):
+                faults.append(FaultAt(f"/{name}", "unknown_image"))
+        if faults:
+            raise invalid_body(*faults)
+        stored = StoredBranding(**msgspec.structs.asdict(body))
+        if not await self._core.brandings.save(organizer, event, stored):
+            raise Problem("overloaded").retry_after(1)
+        return await self._shown(call, event)
+
+    async def _shown(self, call: Call, event: str) -> Answer:
+        organizer = call.organizer_key.organizer
+        found = await self._core.brandings.stored(organizer, event)
+        logo, picture = (
+            self._core.links.file(image_path(organizer, name)) if name else None
+            for name in (found.logo, found.picture)
+        )
+        own = {name: getattr(found, name) for name in BrandingIn.__struct_fields__}
+        return json_answer(BrandingOut(**own, logo_url=logo, picture_url=picture))
+
+
+def _faults(body: BrandingIn, private_domains: tuple[str, ...]) -> Iterator[FaultAt]:
+    """What is invalid in a branding."""
+    if body.name:
+        yield from check_line("/name", body.name)
+    if body.colour and not is_colour(body.colour):
+        yield FaultAt("/colour", "no_colour")
+    if body.contact:
+        yield from check_email("/contact", body.contact, private_domains)
+    if body.address:
+        yield from check_line("/address", body.address)
+    for name in ("imprint", "privacy", "terms"):
+        address = getattr(body, name)
+        if address and not is_web_address(address):
+            yield FaultAt(f"/{name}", "no_web_address")
+
+
+def is_web_address(text: str) -> bool:
+    """Whether a text is an http or https URL that a link may lead to."""
+    try:
+        parts = urlsplit(text)
+        port = parts.port
+    except ValueError:
+        return False
+    plain = text.isprintable() and not re.search(r'[\s"<>\\]', text)
+    return plain and parts.scheme in ("http", "https") and bool(parts.hostname) and port != 0

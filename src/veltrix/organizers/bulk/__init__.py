@@ -1,0 +1,1 @@
+"""Actions and exports for many registrations, and the API that shows and stops jobs."""

@@ -1,0 +1,142 @@
+"""Exports in the background: a file with everybody whom a selection matches."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from enum import StrEnum
+from typing import Annotated, Final
+
+import msgspec
+from msgspec import UNSET, Meta, UnsetType
+
+from veltrix.commands.core import Core
+from veltrix.domain import limits
+from veltrix.domain.registration import Registration
+from veltrix.events.operations import owned
+from veltrix.jobs.files import Files
+from veltrix.jobs.runner import Jobs, Running, forget_search
+from veltrix.organizers.bulk.actions import read_registrations
+from veltrix.organizers.bulk.job_operations import JobOut, job_out
+from veltrix.ports.access import Scope
+from veltrix.ports.people_search import PeopleSearch
+from veltrix.registrations.exports import Exports
+from veltrix.registrations.selections import people_query, selected
+from veltrix.spreadsheets.xlsx_export import XLSX
+from veltrix.web.operations import ORGANIZER, Operation, Shape
+from veltrix.web.requests import Answer, Call, json_answer
+
+KIND: Final = "export"
+
+
+class ExportFormat(StrEnum):
+    """A file format. `excel` is CSV for spreadsheet programs, and `readable` a workbook for people: headings,
+    tickets and answers are words of their language."""
+
+    XLSX = "xlsx"
+    READABLE = "readable"
+    EXCEL = "excel"
+    CSV = "csv"
+    NDJSON = "ndjson"
+
+
+class ExportRows(StrEnum):
+    """What has a row."""
+
+    REGISTRATION = "registration"
+    SEAT = "seat"
+
+
+MetadataKeys = Annotated[
+    list[Annotated[str, Meta(min_length=1, max_length=limits.METADATA_KEY_MAX_CHARS)]],
+    Meta(max_length=limits.METADATA_MAX_KEYS),
+]
+
+
+class ExportBody(msgspec.Struct, forbid_unknown_fields=True):
+    """A file of people: query parameters of their list, such as `{"status": "waitlisted"}`.
+
+    `metadata` has the keys that get a column; without it, all that the event's registrations have.
+    """
+
+    people: Annotated[dict[str, str], Meta(max_length=20)] = {}
+    format: ExportFormat = ExportFormat.XLSX
+    by: ExportRows = ExportRows.REGISTRATION
+    metadata: MetadataKeys | UnsetType = UNSET
+
+
+_decoder = msgspec.json.Decoder(ExportBody)
+_TYPES: Final = {
+    ExportFormat.XLSX: XLSX,
+    ExportFormat.READABLE: XLSX,
+    ExportFormat.NDJSON: "application/x-ndjson",
+    ExportFormat.CSV: "text/csv; charset=utf-8",
+    ExportFormat.EXCEL: "text/csv; charset=utf-8",
+}
+
+
+class ExportJobs:
+    """Starts exports and writes their files."""
+
+    def __init__(self, core: Core, jobs: Jobs, files: Files, exports: Exports, people: PeopleSearch) -> None:
+        self._core = core
+        self._jobs = jobs
+        self._files = files
+        self._exports = exports
+        self._people = people
+        jobs.add_kind(KIND, self.step)
+
+    @Operation(
+        "POST",
+        "/v1/events/{event}/exports",
+        "startExport",
+        "Export people in the background",
+        ORGANIZER,
+        "For large events, and for groups that a search finds. When the job is done, `getJobFile` downloads"
+        " the file.",
+        scope=Scope.READ,
+        keyed=True,
+        body=(Shape(ExportBody, example={"people": {"status": "confirmed"}, "format": "xlsx"}),),
+        answers={201: Shape(JobOut, meaning="The job")},
+        problems=("unknown_event",),
+    )
+    async def start(self, call: Call) -> Answer:
+        """Start an export."""
+        body = await call.json(_decoder, self._core.settings.body_max_bytes)
+        entry = await owned(self._core, call)
+        people_query(self._core.signer, entry.event, body.people)  # refuses wrong parameters
+        started = await self._jobs.start(
+            call.organizer_key, KIND, msgspec.to_builtins(body),
+            event=entry.event.id, once=call.idempotency_key() or "", language=call.language,
+        )  # fmt: skip
+        job = await self._jobs.rested(started, limits.JOB_PREVIEW_WAIT_S)
+        return json_answer(job_out(job, call.language), 201, [(b"location", f"/v1/jobs/{job.id}".encode())])
+
+    async def step(self, running: Running) -> int | None:
+        """Write the whole file. If the process dies, another begins again."""
+        core, body = self._core, msgspec.convert(running.job.order, ExportBody)
+        entry = await core.event_cache.latest(running.event)
+        ids = await selected(self._people, core.signer, entry.event, body.people)
+        running.job.done, running.job.total = 0, len(ids)
+
+        async def pages() -> AsyncIterator[list[Registration]]:
+            async for page in read_registrations(core.ports.queries, running.event, ids):
+                yield page
+                running.job.done += len(page)
+                await running.give_way()
+
+        kept = body.metadata or []
+        if body.metadata is UNSET:
+            kept = await self._exports.metadata_keys(entry.event.id)
+        suffix = {ExportFormat.EXCEL: "csv", ExportFormat.READABLE: "xlsx"}.get(
+            body.format, body.format.value
+        )
+        file = await self._files.write(
+            running.organizer,
+            running.event,
+            f"{entry.event.spec.slug}-{body.by}s.{suffix}",
+            _TYPES[body.format],
+            self._exports.file(entry, pages(), body.by, body.format, kept, running.job.language),
+        )
+        running.job.state["file"] = msgspec.to_builtins(file)
+        forget_search(running)
+        return None

@@ -1,0 +1,238 @@
+"""Operations on background jobs: list, read and stop them."""
+
+from __future__ import annotations
+
+import re
+from typing import Any, Final
+
+import msgspec
+from msgspec import UNSET, UnsetType
+
+from veltrix.commands.core import Core
+from veltrix.jobs.runner import Job, Jobs, JobStatus
+from veltrix.ports.access import Scope
+from veltrix.records.store import Record
+from veltrix.schemas.registration_responses import time_of
+from veltrix.web.cursors import page_size, read_cursor, write_cursor
+from veltrix.web.operations import CURSOR, LIMIT, ORGANIZER, Operation, Param, Shape
+from veltrix.web.problem_codes import problem_words
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Answer, Call, json_answer
+
+_POSITION: Final = re.compile(r"(\d{1,18})\.(job_[0-9a-f]{32})")
+
+
+class JobFile(msgspec.Struct):
+    """A file that a job made. `getJobFile` downloads it."""
+
+    name: str
+    size: int
+    expires_at: str
+
+
+class TaxSum(msgspec.Struct):
+    """What was sold at one tax rate, less what was cancelled or given back."""
+
+    currency: str
+    tax_percent: float
+    net_minor: int
+    tax_minor: int
+    total_minor: int
+
+
+class OpenInvoice(msgspec.Struct):
+    """An invoice that was not paid at the end of a month, or that lacks the buyer's address. `due` is null if
+    it is paid at the door."""
+
+    event: str
+    event_title: str
+    registration: str
+    number: str
+    date: str
+    due: str | None
+    open_minor: int
+    currency: str
+    lacks_address: bool = False
+
+
+class JobOut(msgspec.Struct):
+    """A background job. `counts` has the number of items by result, and `problem` why it failed.
+
+    `order` says what it does. `begun`: somebody has begun it after its preview.
+    `total` is 0 while the number of items is unknown. `give_back_minor` is the money that the job gives back,
+    or that is to be given back when it has ended tickets, in minor units.
+    `unsent_minor` is owed beyond that, but not sent: a bank has it, or its refund failed before.
+    `record_minor` is what it records as paid.
+
+    For the books of a month, `taxes` has what was invoiced, `taxes_uninvoiced` what was paid without an
+    invoice, and `taxes_together` both. `open_invoices` are the first that were not paid at its end, or
+    that lack the buyer's address.
+    """
+
+    id: str
+    kind: str
+    order: dict[str, Any]
+    event: str | None
+    status: str
+    begun: bool
+    stopping: bool
+    created_at: str
+    ended_at: str | None
+    done: int
+    total: int
+    counts: dict[str, int]
+    file: JobFile | None
+    problem: str | None
+    mails: int | UnsetType = UNSET
+    give_back_minor: int | UnsetType = UNSET
+    unsent_minor: int | UnsetType = UNSET
+    record_minor: int | UnsetType = UNSET
+    taxes: list[TaxSum] | UnsetType = UNSET
+    taxes_uninvoiced: list[TaxSum] | UnsetType = UNSET
+    taxes_together: list[TaxSum] | UnsetType = UNSET
+    open_invoices: list[OpenInvoice] | UnsetType = UNSET
+
+
+class BeginBody(msgspec.Struct, forbid_unknown_fields=True):
+    """How to begin. `mail`: whether people who are imported get a mail about it."""
+
+    mail: bool = True
+
+
+class JobPage(msgspec.Struct):
+    """A page of jobs, the newest first."""
+
+    items: list[JobOut]
+    next_cursor: str | None
+
+
+_begin = msgspec.json.Decoder(BeginBody)
+
+
+def _taxes(job: Job, name: str) -> list[TaxSum] | UnsetType:
+    return msgspec.convert(job.state[name], list[TaxSum]) if name in job.state else UNSET
+
+
+def job_out(record: Record[Job], language: str) -> JobOut:
+    """A job as the API shows it."""
+    job, document, file = record.value, record.document, record.value.state.get("file")
+    return JobOut(
+        record.id,
+        job.kind,
+        job.order,
+        document.event or None,
+        job.status.value,
+        job.begun,
+        job.stopping,
+        time_of(document.created_ms),
+        time_of(job.ended_ms) if job.ended_ms else None,
+        job.done + job.ahead,
+        job.total,
+        job.counts,
+        None if file is None else JobFile(file["name"], file["size"], time_of(file["expires_ms"])),
+        problem_words(job.problem, language).title if job.problem else None,
+        job.state.get("mails", UNSET) if job.status is JobStatus.PREVIEW else UNSET,
+        job.state.get("give_back", UNSET),
+        job.state.get("unsent") or UNSET,
+        job.state.get("record", UNSET),
+        _taxes(job, "taxes"),
+        _taxes(job, "taxes_uninvoiced"),
+        _taxes(job, "taxes_together"),
+        msgspec.convert(job.state["open"], list[OpenInvoice]) if "open" in job.state else UNSET,
+    )
+
+
+class JobHandlers:
+    """Handlers of jobs of all kinds."""
+
+    def __init__(self, core: Core, jobs: Jobs) -> None:
+        self._core = core
+        self._jobs = jobs
+
+    @Operation(
+        "GET",
+        "/v1/jobs",
+        "listJobs",
+        "List background jobs",
+        ORGANIZER,
+        "Bulk actions, exports and other long work, until 30 days after their end.",
+        scope=Scope.READ,
+        by_event=True,
+        query=(Param("event", "Only jobs of this event.", {"type": "string"}), CURSOR, LIMIT),
+        answers={200: Shape(JobPage, meaning="A page, the newest first")},
+        problems=("bad_cursor",),
+    )
+    async def listed(self, call: Call) -> Answer:
+        """A page of the organizer's jobs."""
+        query = call.query("event", "cursor", "limit")
+        limit, organizer = page_size(query), call.organizer_key.organizer
+        event = query.get("event", "")
+        of = f"{organizer}?{event}"
+        cursor = read_cursor(query, "jobs", of, str)
+        before = None
+        if cursor is not None:
+            position = _POSITION.fullmatch(cursor)
+            if position is None:
+                raise Problem("bad_cursor")
+            before = int(position[1]), position[2]
+        found = await self._jobs.records.page(organizer, limit + 1, event=event, before=before)
+        last = found[limit - 1].document if len(found) > limit else None
+        following = None if last is None else write_cursor("jobs", of, f"{last.created_ms}.{last.id}")
+        seen = [each for each in found[:limit] if call.organizer_key.sees(each.document.event)]
+        return json_answer(JobPage([job_out(each, call.language) for each in seen], following))
+
+    @Operation(
+        "GET",
+        "/v1/jobs/{job}",
+        "getJob",
+        "Read a background job",
+        ORGANIZER,
+        scope=Scope.READ,
+        by_event=True,
+        answers={200: Shape(JobOut, meaning="The job with its progress")},
+        problems=("unknown_job",),
+    )
+    async def read(self, call: Call) -> Answer:
+        """One job."""
+        return json_answer(
+            job_out(await self._jobs.find(call.organizer_key, call.params["job"]), call.language)
+        )
+
+    @Operation(
+        "POST",
+        "/v1/jobs/{job}/begin",
+        "beginJob",
+        "Begin a background job after its preview",
+        ORGANIZER,
+        "Nothing happens if it has begun. A preview is deleted after a day.",
+        scope=Scope.WRITE,
+        by_event=True,
+        body=(Shape(BeginBody, example={"mail": True}),),
+        answers={200: Shape(JobOut, meaning="The job")},
+        problems=("unknown_job",),
+    )
+    async def begin(self, call: Call) -> Answer:
+        """Begin a job whose preview somebody has seen."""
+        body = await call.json(_begin, self._core.settings.body_max_bytes, b"{}")
+        found = await self._jobs.find(call.organizer_key, call.params["job"])
+        quiet = {} if body.mail else {"quiet": True}
+        begun = await self._jobs.begin(found.document.organizer, found.id, quiet)
+        return json_answer(job_out(begun, call.language))
+
+    @Operation(
+        "DELETE",
+        "/v1/jobs/{job}",
+        "stopJob",
+        "Stop a background job",
+        ORGANIZER,
+        "What it has done stays. Items in progress are finished. A job that has ended stays as it is.",
+        scope=Scope.WRITE,
+        by_event=True,
+        answers={200: Shape(JobOut, meaning="The job; `stopping` until the last items are finished")},
+        problems=("unknown_job",),
+    )
+    async def stop(self, call: Call) -> Answer:
+        """Stop a job."""
+        found = await self._jobs.find(call.organizer_key, call.params["job"])
+        stopped = await self._jobs.stop(found.document.organizer, found.id)
+        return json_answer(job_out(stopped, call.language))

@@ -1,0 +1,1 @@
+"""Exports and erases personal data, and deletes answers after their retention period."""

@@ -1,0 +1,1 @@
+"""Bank transfers: imports statements, matches payments, and writes SEPA files for refunds."""

@@ -1,0 +1,177 @@
+"""Bank files whose columns nobody can recognize: stored encrypted for a day, and recorded once the organizer
+said what the columns are."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Iterator
+from typing import Annotated, Final, Literal
+
+import msgspec
+from msgspec import Meta
+
+from veltrix.commands.core import Core
+from veltrix.domain import limits
+from veltrix.domain.rules.version_6 import MONEY_SOURCES
+from veltrix.events.operations import owned
+from veltrix.jobs.files import Files, StoredFile, files_of
+from veltrix.payments.bank.statement_import import TYPES, BankImport, BankReport
+from veltrix.payments.bank.statements.columns import Field
+from veltrix.ports.access import Scope
+from veltrix.records.store import Records
+from veltrix.spreadsheets.reader_protocol import Overview, SeenColumn
+from veltrix.web.disconnects import unless_gone
+from veltrix.web.operations import ORGANIZER, Operation, Shape
+from veltrix.web.problems import FaultAt, Problem, invalid_body
+from veltrix.web.requests import Answer, Call, json_answer, require_type
+
+UPLOAD: Final = "pay_"
+_BODY_TIMEOUT_S: Final = 600.0
+_SIGNS: Final = {"": "", "point": ".", "comma": ","}
+_MONEY: Final = (Field.AMOUNT, Field.CREDIT)
+_SEVERAL: Final = (Field.TEXT, Field.PAYER)
+
+
+class BankUploadOut(msgspec.Struct):
+    """An uploaded bank file. Each column has some of its cells, and the `field` that it probably is.
+
+    `fields` are all that a column can be. `amount` is negative for money that went out, or has a `direction`
+    beside it; `credit` and `debit` are columns for what came in and went out.
+    """
+
+    id: str
+    rows: int
+    columns: list[SeenColumn]
+    fields: list[str]
+
+
+class BankColumns(msgspec.Struct, forbid_unknown_fields=True):
+    """What the columns of a bank file are, by their letters. Others are ignored.
+
+    `decimal` is the sign before the cents, if the file does not tell it. With `dry_run`, nothing is recorded.
+    """
+
+    columns: Annotated[
+        dict[Annotated[str, Meta(pattern="^[A-Z]{1,3}$")], Annotated[str, Meta(max_length=20)]],
+        Meta(min_length=1, max_length=limits.SPREADSHEET_COLUMNS_MAX),
+    ]
+    decimal: Literal["", "point", "comma"] = ""
+    dry_run: bool = False
+
+
+class _Upload(msgspec.Struct):
+    """What is stored about a file."""
+
+    file: StoredFile
+    seen: Overview
+
+
+_decoder = msgspec.json.Decoder(BankColumns)
+
+
+class BankUploads:
+    """Takes bank files, shows their columns, and records them as the organizer reads them."""
+
+    def __init__(self, core: Core, files: Files, payments: BankImport) -> None:
+        self._core = core
+        self._files = files
+        self._payments = payments
+        self._uploads = Records(core.ports.documents, core.signer, core.ports.entropy, "bank-file", _Upload)
+
+    @Operation(
+        "POST",
+        "/v1/events/{event}/payments/uploads",
+        "uploadPayments",
+        "Upload a bank's file to say what its columns are",
+        ORGANIZER,
+        "For tables in which `importPayments` does not find the amounts. Nothing is recorded before"
+        " `recordUploadedPayments`. The file is deleted after a day.",
+        scope=Scope.WRITE,
+        body=tuple(Shape(None, media_type, "The file") for media_type in TYPES),
+        answers={201: Shape(BankUploadOut, meaning="The file's columns")},
+        problems=("unknown_event",),
+    )
+    async def upload(self, call: Call) -> Answer:
+        """Store a file and look at its columns."""
+        core = self._core
+        kind = require_type(call.headers.get(b"content-type"), TYPES)
+        entry = await owned(core, call)
+        event, raw = entry.event, await call.body(core.settings.import_max_bytes, _BODY_TIMEOUT_S)
+        seen = await unless_gone(call, self._payments.look(raw, entry))
+
+        async def content() -> AsyncIterator[bytes]:
+            yield raw
+
+        file = await self._files.write(event.organizer, event.id, "payments", kind, content())
+        upload, now_ms = UPLOAD + core.ports.entropy.token(16).hex(), core.ports.clock.now_ms()
+        record = self._uploads.new(
+            event.organizer, upload, _Upload(file, seen), now_ms,
+            event=event.id, about=files_of(event.id), expires_ms=file.expires_ms,
+        )  # fmt: skip
+        await self._uploads.add(record)
+        path = f"/v1/events/{event.id}/payments/uploads/{upload}"
+        return json_answer(_out(upload, seen), 201, [(b"location", path.encode())])
+
+    @Operation(
+        "GET",
+        "/v1/events/{event}/payments/uploads/{upload}",
+        "getUploadedPayments",
+        "Read the columns of an uploaded bank file",
+        ORGANIZER,
+        scope=Scope.WRITE,
+        answers={200: Shape(BankUploadOut, meaning="The file's columns")},
+        problems=("unknown_event", "unknown_file"),
+    )
+    async def read(self, call: Call) -> Answer:
+        """The columns again."""
+        event = (await owned(self._core, call)).event
+        found = await self._find(event.organizer, event.id, call.params["upload"])
+        return json_answer(_out(call.params["upload"], found.seen))
+
+    @Operation(
+        "POST",
+        "/v1/events/{event}/payments/uploads/{upload}/record",
+        "recordUploadedPayments",
+        "Record the payments in an uploaded bank file",
+        ORGANIZER,
+        "Like `importPayments`, with the columns that you choose.",
+        scope=Scope.WRITE,
+        body=(Shape(BankColumns, example={"columns": {"A": "day", "B": "text", "C": "amount"}}),),
+        answers={200: Shape(BankReport, meaning="What became of each payment")},
+        problems=("unknown_event", "unknown_file", "upgrade_in_progress"),
+    )
+    async def record(self, call: Call) -> Answer:
+        """Record the payments with these columns."""
+        body = await call.json(_decoder, self._core.settings.body_max_bytes)
+        entry = await owned(self._core, call)
+        event = entry.event
+        await self._core.rules.require(entry.partition, MONEY_SOURCES)
+        found = await self._find(event.organizer, event.id, call.params["upload"])
+        if faults := list(_faults(body)):
+            raise invalid_body(*faults)
+        raw = b"".join([part async for part in self._files.read(event.organizer, found.file)])
+        rows = self._payments.read(raw, entry, body.columns, _SIGNS[body.decimal])
+        report = await self._payments.take(call, entry, await unless_gone(call, rows), dry_run=body.dry_run)
+        return json_answer(report)
+
+    async def _find(self, organizer: str, event: str, upload: str) -> _Upload:
+        """An uploaded file. Raises `Problem` unknown_file."""
+        found = await self._uploads.get(organizer, upload)
+        if found is None or found.document.event != event:
+            raise Problem("unknown_file")
+        return found.value
+
+
+def _out(upload: str, seen: Overview) -> BankUploadOut:
+    return BankUploadOut(upload, seen.rows, seen.columns, [field.value for field in Field])
+
+
+def _faults(body: BankColumns) -> Iterator[FaultAt]:
+    """What is wrong with the chosen columns."""
+    known, chosen = [field.value for field in Field], list(body.columns.values())
+    for column, field in body.columns.items():
+        if field not in known:
+            yield FaultAt(f"/columns/{column}", "wrong_value", {"expected": ", ".join(known)})
+        elif chosen.count(field) > 1 and field not in _SEVERAL:
+            yield FaultAt(f"/columns/{column}", "twice")
+    if not set(_MONEY) & set(chosen):
+        yield FaultAt("/amount", "not_chosen")

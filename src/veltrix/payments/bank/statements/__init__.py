@@ -1,0 +1,1 @@
+"""Parses bank statements: CAMT, MT940, CSV and workbooks."""

@@ -1,0 +1,235 @@
+"""Recognizes what the columns of a bank's export are, by their headings and cells."""
+
+from __future__ import annotations
+
+import re
+import tomllib
+from collections.abc import Sequence
+from enum import StrEnum
+from importlib.resources import files
+from typing import Final, NamedTuple
+
+from veltrix.domain import limits
+from veltrix.domain.currencies import MINOR_DIGITS
+from veltrix.formatting.name_matching import folded
+from veltrix.formatting.number_parsing import Number, currency_of, parse_number
+
+
+class Field(StrEnum):
+    """What a column of a bank's export can be. `AMOUNT` has a sign, or a direction beside it."""
+
+    DAY = "day"
+    AMOUNT = "amount"
+    CREDIT = "credit"
+    DEBIT = "debit"
+    DIRECTION = "direction"
+    CURRENCY = "currency"
+    TEXT = "text"
+    PAYER = "payer"
+    ACCOUNT = "account"
+    BANK_ID = "bank_id"
+    STATUS = "status"
+    BALANCE = "balance"
+
+
+_WORDS_IN: Final = tomllib.loads((files(__package__) / "bank_words.toml").read_text("utf-8"))
+_HEADINGS: Final = {Field(field): frozenset(names.split()) for field, names in _WORDS_IN["headings"].items()}
+_FIELD_OF: Final = {name: field for field, names in _HEADINGS.items() for name in names}
+_MONEY: Final = frozenset({Field.AMOUNT, Field.CREDIT})
+# Headings that are not in the list are understood by a word in them, such as `Transaction amount`.
+_WORDS_OF: Final = {
+    field: _HEADINGS[field] - {"value", "total", "valor", "vs", "label"}
+    for field in (Field.AMOUNT, Field.TEXT)
+}
+_ANYBODY: Final = frozenset({"name", "naam", "payee"})
+"""Headings of the payer, unless another column is surely about the payer."""
+_IBAN: Final = "iban"
+"""Heading of the payer's account, unless another column is surely that."""
+_OTHER_MONEY: Final = re.compile(
+    "fee|gebuhr|entgelt|tax|steuer|ust|vat|original|ursprung|ausland|fremd|foreign|local|exchange|limit|cashback"
+)
+_LINKS: Final = frozenset(["in", "en", "em", "w", "v", "im", "der", "des", "de", "la", "le", "the", "of"])
+
+
+def _cells(name: str) -> frozenset[str]:
+    cells = _WORDS_IN["cells"]
+    return frozenset([*cells[name].split(), *cells[f"{name}_phrases"]])
+
+
+_IN: Final = _cells("came_in")
+_OUT: Final = _cells("went_out")
+_BOOKED: Final = _cells("booked")
+_NOT_ARRIVED: Final = _cells("not_arrived")
+_BALANCE_ROW: Final = re.compile(
+    "(?:opening|closing|start|end|final|initial|previous|new) balance|balance (?:brought|carried)|turnover$"
+    "|(?:anfangs|end|schluss)saldo|(?:alter|neuer) (?:saldo|kontostand)"
+    "|saldo(?:vortrag| inicial| final| iniziale)|solde (?:initial|final|precedent)|(?:in|ut)gaende saldo"
+    "|(?:begin|eind)saldo|(?:alg|lopp)saldo|kaive$|likutis |apyvarta$|(?:sakuma|beigu) atlikums|apgrozijums"
+)
+_WORDS: Final = re.compile(r"[^\W\d_]+")
+_BRACKETS: Final = re.compile(r"\(([^)]*)\)|\[([^]]*)\]")
+_SURE_HEADINGS: Final = 2
+
+
+class Column(NamedTuple):
+    """What a column is, and the currency that its heading names."""
+
+    field: Field | None
+    currency: str = ""
+
+
+def read_heading(text: str, usual: str) -> Column:
+    """The meaning of a heading such as `Amount (GBP)`, `Betrag in €` or `#Kwota`.
+
+    `usual` is the currency of signs that several share.
+    """
+    words = text.replace("*", "").replace("_", " ").split()
+    currencies = [_currency(word.strip("()[].:,"), usual) for word in words]
+    kept = [word for word, currency in zip(words, currencies, strict=True) if not currency]
+    while len(kept) not in (0, 1, len(words)) and folded(kept[-1]) in _LINKS:
+        kept.pop()
+    plain = " ".join(kept)
+    name = _name(plain)
+    field = _FIELD_OF.get(name) or _FIELD_OF.get(_name(_BRACKETS.sub("", plain)))
+    if field is None and not _OTHER_MONEY.search(name):
+        parts = set(_WORDS.findall(folded(plain)))
+        field = next((each for each, words in _WORDS_OF.items() if words & parts), None)
+    return Column(field, next(filter(None, currencies), ""))
+
+
+def _currency(word: str, usual: str) -> str:
+    """The currency that a word of a heading names: a code, a sign, or the euro."""
+    named = word in MINOR_DIGITS or not word.isalpha() or word.casefold() in ("eur", "euro", "euros")
+    return currency_of(word, usual) if named else ""
+
+
+def _name(text: str) -> str:
+    return "".join(_WORDS.findall(folded(text)))
+
+
+def score(row: Sequence[str]) -> int:
+    """How well a row fits as the heading: its number of known columns; 0 without an amount, or with nothing
+    else."""
+    cells = [cell for cell in row[: limits.SPREADSHEET_COLUMNS_MAX] if cell.strip()]
+    found = {read_heading(cell, "EUR").field for cell in cells} - {None}
+    return len(found) if found & _MONEY and len(found) >= _SURE_HEADINGS else 0
+
+
+def columns_of(heading: Sequence[str], rows: Sequence[Sequence[str]], usual: str) -> list[Column]:
+    """What each column is, by its heading and its cells. The cells decide where a word has two meanings, such
+    as `Valuta` or `Credit`, and where there is no heading."""
+    width = min(max(map(len, [heading, *rows]), default=0), limits.SPREADSHEET_COLUMNS_MAX)
+    found = []
+    for index in range(width):
+        text = heading[index] if index < len(heading) else ""
+        cells = {row[index].strip() for row in rows if index < len(row)} - {""}
+        column = read_heading(text, usual)
+        found.append(Column(_fitting(column.field, text, cells), column.currency))
+    accounts = [index for index, column in enumerate(found) if column.field is Field.ACCOUNT]
+    theirs = [index for index in accounts if index >= len(heading) or _name(heading[index]) != _IBAN]
+    for index in set(accounts) - set(theirs) if theirs else ():  # that of the organizer
+        found[index] = Column(None)
+    payers = [index for index, column in enumerate(found) if column.field is Field.PAYER]
+    sure = [index for index in payers if index >= len(heading) or _name(heading[index]) not in _ANYBODY]
+    for index in set(payers) - set(sure) if sure else ():
+        found[index] = Column(None)
+    return found
+
+
+def _fitting(field: Field | None, heading: str, cells: set[str]) -> Field | None:
+    """The field that the cells of a column can be."""
+    if not cells or field in (Field.TEXT, Field.PAYER, Field.ACCOUNT, Field.BANK_ID, Field.STATUS):
+        return field
+    words = {folded(cell) or cell for cell in cells}
+    # A single letter may be anything, such as a country, unless the heading says that it is a direction.
+    if words <= _IN | _OUT and (field or not heading.strip() or any(len(word) > 1 for word in words)):
+        return Field.DIRECTION
+    if words <= _BOOKED | _NOT_ARRIVED:
+        return Field.STATUS
+    if field in (Field.AMOUNT, Field.CREDIT, Field.DEBIT, Field.DIRECTION, Field.BALANCE):
+        numbers = sum(read_amount(cell, "") is not None for cell in cells)
+        if numbers * 2 > len(cells):
+            return Field.AMOUNT if field is Field.DIRECTION else field
+        return Field.DIRECTION if field is Field.DIRECTION else None
+    if all(cell.upper() in MINOR_DIGITS for cell in cells):
+        return Field.CURRENCY
+    return None if field is Field.CURRENCY else field
+
+
+def read_amount(cell: str, usual: str) -> tuple[Number, str] | None:
+    """An amount, negative if a letter beside it says so, and the currency beside it; None for another text.
+
+    `usual` is the currency of signs that several share.
+    """
+    number, currency = parse_number(cell), ""
+    for word in number.words if number else ():
+        way = direction(word)
+        currency = currency or currency_of(word, usual)
+        if way is None and not currency_of(word, usual):
+            return None
+        if number is not None and way == -1:
+            number = Number({point: -abs(value) for point, value in number.readings.items()}, number.words)
+    return None if number is None else (number, currency)
+
+
+def direction(text: str) -> int | None:
+    """1 for money that came in, -1 for money that went out, None for another text."""
+    word = folded(text) or text.strip()
+    return 1 if word in _IN else -1 if word in _OUT else None
+
+
+def has_not_arrived(text: str) -> bool:
+    """Whether a cell says that money has not arrived, or not for good."""
+    return folded(text) in _NOT_ARRIVED
+
+
+def is_balance(text: str) -> bool:
+    """Whether a row has a balance or a sum, by its text."""
+    return bool(_BALANCE_ROW.match(folded(text)))
+
+
+def guessed(rows: Sequence[Sequence[str]]) -> list[Column]:
+    """What the columns of a file without headings probably are: one amount, dates, and texts."""
+    columns = columns_of([], rows, "")
+    for index, column in enumerate(columns):
+        cells = [row[index].strip() for row in rows if index < len(row) and row[index].strip()]
+        if column.field is None and cells:
+            columns[index] = Column(next((field for field, fits in _SHAPES if all(map(fits, cells))), None))
+    amounts = [index for index, column in enumerate(columns) if column.field is Field.AMOUNT]
+    if len(amounts) == 2 and all(_is_one_way(*(_cell(row, index) for index in amounts)) for row in rows):
+        columns[amounts[0]], columns[amounts[1]] = Column(Field.DEBIT), Column(Field.CREDIT)
+    elif len(amounts) > 1 or not _have_direction(rows, amounts, columns):
+        for index in amounts:  # one may be the balance
+            columns[index] = Column(None)
+    return columns
+
+
+def _cell(row: Sequence[str], index: int) -> str:
+    return row[index].strip() if index < len(row) else ""
+
+
+def _is_one_way(went_out: str, came_in: str) -> bool:
+    """Whether a row has an amount in only one of two columns, and the first one is for debits."""
+    return not went_out or (went_out[0] == "-" and not came_in)
+
+
+def _have_direction(rows: Sequence[Sequence[str]], amounts: list[int], columns: list[Column]) -> bool:
+    """Whether amounts have signs. If none has one, a column with two short words may say their direction."""
+    if any("-" in _cell(row, index) for row in rows for index in amounts):
+        return True
+    for index, column in enumerate(columns):
+        cells = [cell for row in rows if (cell := _cell(row, index))]
+        short = column.field is Field.TEXT and max(map(len, cells)) <= _SHORT_CHARS
+        if short and len(set(cells)) == 2 < len(cells):
+            return False
+    return True
+
+
+_SHORT_CHARS: Final = 12
+_SHAPES: Final = (
+    (Field.DAY, re.compile(r"\d{1,4}[./-]\d{1,2}[./-]\d{1,4}(?:[ T].*)?").fullmatch),
+    (Field.AMOUNT, re.compile(r"[+-]?\d[\d.,' ]*[.,]\d\d?").fullmatch),
+    (Field.ACCOUNT, re.compile(r"[A-Z]{2}\d\d[A-Z0-9 ]{10,}").fullmatch),
+    (Field.CURRENCY, MINOR_DIGITS.__contains__),
+    (Field.TEXT, re.compile(r"(?s).*[^\W\d_].*").fullmatch),
+)

@@ -1,0 +1,109 @@
+"""Reads the incoming payments in MT940 files, as SWIFT defines them and banks vary them."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from datetime import date
+from decimal import Decimal
+from typing import Final
+
+from veltrix.payments.bank.statements.transactions import Booking
+
+_TAG: Final = re.compile(r"^:(\d\d[A-Z]?|NS):", re.MULTILINE)
+_STATEMENT: Final = re.compile(r"(?:\A|[\r\n]):(?:60[FM]:[CD]|61:)\d{6}")
+_BALANCE: Final = re.compile(r"[CD]?\d{6}([A-Z]{3})")
+_LINE: Final = re.compile(
+    r"(\d{6})\s*(\d{4})?\s*(RC|RD|EC|ED|C|D)([A-Z])?\s*(\d[\d.]*(?:,\d*)?)\s*([A-Z][A-Z0-9]{3})?([^\n]*)(.*)",
+    re.DOTALL,
+)
+# After a code of three digits comes the sign before each field: `166?00GUTSCHRIFT?20Thanks?32ADA`.
+_FIELDS: Final = re.compile(r"\d{3}([^\w\s/])(?=\d\d)")
+_SEPA: Final = re.compile(r"(EREF|KREF|MREF|CRED|DEBT|SVWZ|ABWA|ABWE|IBAN|BIC)\+")
+_SLASHED: Final = re.compile(
+    r"/(NAME|REMI|IBAN|EREF|CNTP|ORDP|BENM|TRTP|CSID|MARF|BIC|PREF|RTRN|PURP|ISDT|ULTB|ULTD)/"
+)
+_TEXT: Final = (*range(20, 30), *range(60, 64))
+_ACCOUNT, _NAME = 31, (32, 33)
+
+
+def is_mt940(text: str) -> bool:
+    """Whether a text is an MT940 file."""
+    return _STATEMENT.search(text) is not None
+
+
+def read_mt940(text: str) -> list[Booking]:
+    """The incoming payments. `row` is the line of the file."""
+    text = text.replace("\r\n", "\n").replace("\r", "\n")
+    currency, found = "", []
+    for line, tag, value in _tags(text):
+        if tag.startswith("60") or tag == "34F":
+            match = _BALANCE.match(value) or re.match("()([A-Z]{3})", value)
+            currency = match[match.lastindex or 1] if match else currency
+        elif tag == "61":
+            found.append(_payment(line, value, currency))
+        elif tag == "86" and found and found[-1] is not None and not found[-1].other:
+            _describe(found[-1], value)
+        elif tag.startswith("62") and found:
+            found.append(None)  # what comes now is about the whole statement
+    return [each for each in found if each is not None]
+
+
+def _tags(text: str) -> Iterator[tuple[int, str, str]]:
+    """Each field of the file: the line where it is, its tag and its value."""
+    line, done, marks = 1, 0, list(_TAG.finditer(text))
+    for index, mark in enumerate(marks):
+        line, done = line + text.count("\n", done, mark.start()), mark.start()
+        end = marks[index + 1].start() if index + 1 < len(marks) else len(text)
+        value = text[mark.end() : end]
+        yield line, mark[1], re.split(r"\n-(?:\}|\n|$)", value)[0].strip("\n")
+
+
+def _payment(line: int, value: str, currency: str) -> Booking | None:
+    """The payment in a statement line; None for debits, and for what is expected or reversed."""
+    match = _LINE.match(value)
+    if match is None or match[3] != "C":
+        return None
+    amount = Decimal(match[5].replace(".", "").replace(",", ".").rstrip("."))
+    reference, _, bank_id = (part.strip().replace("NONREF", "") for part in match[7].partition("//"))
+    return Booking(line, amount, currency, _day(match[1], match[2]), reference, bank_id=bank_id)
+
+
+def _day(value_day: str, entry_day: str | None) -> str:
+    """The booking day, whose year is that of the value day or next to it."""
+    try:
+        value = date(2000 + int(value_day[:2]), int(value_day[2:4]), int(value_day[4:]))
+    except ValueError:
+        return ""
+    if not entry_day:
+        return value.isoformat()
+    days = []
+    for year in (value.year - 1, value.year, value.year + 1):
+        try:
+            days.append(date(year, int(entry_day[:2]), int(entry_day[2:])))
+        except ValueError:
+            continue  # there is no such day in this year
+    return min(days, key=lambda day: abs(day - value), default=value).isoformat()
+
+
+def _describe(booking: Booking, value: str) -> None:
+    """Read what the bank says about a payment, in fields or as a text."""
+    joined = value.replace("\n", "")
+    booking.other = joined
+    if match := _FIELDS.match(joined):
+        fields = re.split(rf"{re.escape(match[1])}(\d\d)", joined[match.start(1) :])
+        parts = [(int(code), text) for code, text in zip(fields[1::2], fields[2::2], strict=True)]
+        text = "".join(text for code, text in parts if code in _TEXT)
+        booking.text = _labelled(_SEPA, text).get("SVWZ", text).strip()
+        booking.payer = "".join(text for code, text in parts if code in _NAME).strip()
+        booking.account = "".join(text for code, text in parts if code == _ACCOUNT).strip()
+        return
+    labelled = _labelled(_SLASHED, joined)
+    booking.text = (labelled.get("REMI") or value.replace("\n", " ")).strip()
+    booking.payer, booking.account = labelled.get("NAME", "").strip(), labelled.get("IBAN", "").strip()
+
+
+def _labelled(labels: re.Pattern[str], text: str) -> dict[str, str]:
+    """The parts of a text by the labels before them."""
+    parts = labels.split(text)
+    return dict(zip(parts[1::2], parts[2::2], strict=True))

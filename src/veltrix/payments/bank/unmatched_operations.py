@@ -1,0 +1,280 @@
+"""Operations on payments that wait for the organizer's decision."""
+
+from __future__ import annotations
+
+from typing import Annotated, Final
+
+import msgspec
+from msgspec import Meta
+
+from veltrix.commands.core import Core
+from veltrix.commands.event_cache import CachedEvent
+from veltrix.domain import limits
+from veltrix.domain.commands import RecordPayment
+from veltrix.domain.identifiers import command_id
+from veltrix.domain.outcomes import Outcome
+from veltrix.domain.registration import MoneySource, Registration
+from veltrix.domain.rules.version_6 import MONEY_SOURCES
+from veltrix.events.operations import owned
+from veltrix.payments.bank.booking_payments import SharedTransfers
+from veltrix.payments.bank.match_suggestions import still_suggested
+from veltrix.payments.bank.statement_import import bank_reference, decided, mark
+from veltrix.payments.bank.unmatched_payments import Part, Payer, PaymentQuestions, Question
+from veltrix.payments.operations import bank_day
+from veltrix.ports.access import Scope
+from veltrix.records.store import Record
+from veltrix.schemas.personal_data import decrypt_registrations
+from veltrix.schemas.registration_responses import time_of
+from veltrix.web.operations import ORGANIZER, Operation, Shape
+from veltrix.web.problems import FaultAt, Problem, Sum, invalid_body
+from veltrix.web.requests import Answer, Call, json_answer
+
+_PARTS_MAX: Final = 20
+RegistrationId = Annotated[str, Meta(pattern="^reg_[0-9a-f]{32}$")]
+
+
+class PartBody(msgspec.Struct, forbid_unknown_fields=True):
+    """An amount for one registration."""
+
+    registration: RegistrationId
+    amount_minor: Annotated[int, Meta(ge=1, le=limits.PRICE_MAX_MINOR)]
+
+
+class AnswerBody(msgspec.Struct, forbid_unknown_fields=True):
+    """For whom a payment was. Without `parts`, it is recorded as suggested.
+
+    With `accept_less`, what is then still missing is let off; otherwise people are asked for it by mail.
+    """
+
+    parts: Annotated[list[PartBody], Meta(min_length=1, max_length=_PARTS_MAX)] | None = None
+    accept_less: bool = False
+
+
+class SuggestedPart(msgspec.Struct):
+    """An amount for one registration. `name` is null if the person was erased."""
+
+    registration: str
+    amount_minor: int
+    name: str | None
+    due_minor: int
+
+
+class PaymentQuestion(msgspec.Struct, kw_only=True):
+    """A payment that waits for your decision.
+
+    `reason`: `no_reference`, `several_references`, `recorded_before` (perhaps by hand), `too_much`,
+    `too_little` or `other_currency`. `suggestion` is for whom it probably is, found by `suggested_by`:
+    `reference`, `name` (also of an invoice) or `amount`. `text`, `payer` and `account` are null if somebody
+    was erased.
+    """
+
+    id: str
+    reason: str
+    amount_minor: int
+    currency: str
+    day: str
+    text: str | None
+    payer: str | None
+    account: str | None
+    suggested_by: str
+    suggestion: list[SuggestedPart]
+    created_at: str
+
+
+class PaymentQuestionList(msgspec.Struct):
+    """The payments that wait for your decision, the newest first."""
+
+    items: list[PaymentQuestion]
+
+
+class Settled(msgspec.Struct):
+    """The payment is settled: what was recorded for whom."""
+
+    parts: list[Part]
+
+
+_answer = msgspec.json.Decoder(AnswerBody)
+
+
+class PaymentQuestionOperations:
+    """Handlers of payments in question."""
+
+    def __init__(self, core: Core, questions: PaymentQuestions, transfers: SharedTransfers) -> None:
+        self._core = core
+        self._shared = transfers
+        self._questions = questions
+
+    @Operation(
+        "GET",
+        "/v1/events/{event}/payment-questions",
+        "listPaymentQuestions",
+        "List the payments that wait for your decision",
+        ORGANIZER,
+        "Those of a bank's file that are not clear: without a reference, too much, or a little too little.",
+        scope=Scope.READ,
+        answers={200: Shape(PaymentQuestionList, meaning="The payments in question")},
+        problems=("unknown_event",),
+    )
+    async def open(self, call: Call) -> Answer:
+        """All open questions of an event."""
+        call.query()
+        entry = await owned(self._core, call)
+        found = await self._questions.all(entry.event.organizer, entry.event.id)
+        payers = await self._questions.payers(found)
+        ids = {part.registration for each in found for part in each.value.suggestion}
+        people = [await self._core.ports.queries.registration(each) for each in sorted(ids)]
+        registrations = [each for each in people if each is not None]
+        opened = await decrypt_registrations(self._core.ports.vault, registrations)
+        names = {
+            each.id: None if data.person is None else data.person.name
+            for each, data in zip(registrations, opened, strict=True)
+        }
+        debts = await self._debts(call, registrations)
+        return json_answer(
+            PaymentQuestionList(
+                [_question_out(each, payer, names, debts) for each, payer in zip(found, payers, strict=True)]
+            )
+        )
+
+    @Operation(
+        "POST",
+        "/v1/events/{event}/payment-questions/{payment}/record",
+        "recordQuestionedPayment",
+        "Record a payment in question",
+        ORGANIZER,
+        "As suggested, or for the registrations that you name. The amounts must add up to the payment's.",
+        scope=Scope.WRITE,
+        body=(Shape(AnswerBody, example={}),),
+        body_required=False,
+        answers={200: Shape(Settled, meaning="The payment is recorded")},
+        problems=("unknown_event", "unknown_payment", "upgrade_in_progress"),
+    )
+    async def record(self, call: Call) -> Answer:
+        """Record a payment as the organizer says."""
+        body = await call.json(_answer, self._core.settings.body_max_bytes, empty=b"{}")
+        entry = await owned(self._core, call)
+        await self._core.rules.require(entry.partition, MONEY_SOURCES)
+        question = await self._find(call, entry)
+        if question is None:
+            return json_answer(Settled([]))
+        if not question.value.decided:
+            parts = await self._suggested(call, question.value)
+            if body.parts is not None:
+                parts = [Part(each.registration, each.amount_minor) for each in body.parts]
+            await self._check(entry, question.value, parts)
+            stored = await self._questions.decide(question, parts, accept_less=body.accept_less)
+            if stored is None:  # somebody else answered at the same time
+                raise Problem("unavailable").retry_after(1)
+            question = stored
+        await self._carry_out(call, entry, question)
+        return json_answer(Settled(question.value.decided))
+
+    @Operation(
+        "POST",
+        "/v1/events/{event}/payment-questions/{payment}/dismiss",
+        "dismissQuestionedPayment",
+        "Dismiss a payment in question",
+        ORGANIZER,
+        "It has nothing to do with this event, or was recorded by hand. It is not asked about again.",
+        scope=Scope.WRITE,
+        answers={200: Shape(Settled, meaning="The payment is dismissed")},
+        problems=("unknown_event", "unknown_payment", "upgrade_in_progress"),
+    )
+    async def dismiss(self, call: Call) -> Answer:
+        """Close a question without recording anything."""
+        entry = await owned(self._core, call)
+        await self._core.rules.require(entry.partition, MONEY_SOURCES)
+        question = await self._find(call, entry)
+        if question is not None:
+            await self._carry_out(call, entry, question)
+        return json_answer(Settled([] if question is None else question.value.decided))
+
+    async def _find(self, call: Call, entry: CachedEvent) -> Record[Question] | None:
+        """The open question in the path; None if it was answered before. Raises `Problem` unknown_payment."""
+        organizer, identity = entry.event.organizer, call.params["payment"]
+        found = await self._questions.get(organizer, entry.event.id, identity)
+        if found is None and not await self._questions.is_answered(organizer, identity):
+            raise Problem("unknown_payment")
+        return found
+
+    async def _suggested(self, call: Call, question: Question) -> list[Part]:
+        """For whom the payment still seems to be."""
+        ids = [each.registration for each in question.suggestion]
+        people = [await self._core.ports.queries.registration(each) for each in ids]
+        debts = await self._debts(call, [each for each in people if each is not None])
+        return still_suggested(question.by, question.suggestion, debts)
+
+    async def _debts(self, call: Call, people: list[Registration]) -> dict[str, int]:
+        """What each of them owes."""
+        return {each.id: await self._shared.owes_minor(call.organizer_key, each) for each in people}
+
+    async def _check(self, entry: CachedEvent, question: Question, parts: list[Part]) -> None:
+        """Raise `Problem` if a payment cannot be recorded like this."""
+        if not parts:
+            raise invalid_body(FaultAt("/parts", "missing"))
+        sum_minor = sum(each.amount_minor for each in parts)
+        if sum_minor > question.amount_minor or (
+            sum_minor < question.amount_minor and not question.elsewhere
+        ):
+            raise invalid_body(
+                FaultAt("/parts", "wrong_sum", {"most": Sum(question.amount_minor, question.currency)})
+            )
+        seen: set[str] = set()
+        for index, part in enumerate(parts):
+            found = await self._core.ports.queries.registration(part.registration)
+            if found is None or found.event != entry.event.id or found.id in seen:
+                raise invalid_body(FaultAt(f"/parts/{index}/registration", "no_registration"))
+            seen.add(found.id)
+
+    async def _carry_out(self, call: Call, entry: CachedEvent, question: Record[Question]) -> None:
+        """Record what was decided, and close the question. The next answer continues what was interrupted."""
+        core, event, value = self._core, entry.event, question.value
+        (payer,) = await self._questions.payers([question])
+        for part in value.decided:
+            found = await core.ports.queries.registration(part.registration)
+            assert found is not None, "it was checked, and registrations stay"
+            command = RecordPayment(
+                found.id, found.person, part.amount_minor, bank_reference(question.id.removeprefix("pay_")),
+                MoneySource.TRANSFER, value.accept_less or msgspec.UNSET, question.id,
+                day=await bank_day(core, entry, found, value.day),
+            )  # fmt: skip
+            identity = command_id((event.organizer, "payment answer", event.id, found.id, question.id))
+            if not await self._shared.record(call.organizer_key, found, command, identity):
+                await core.announce(event.organizer, found, command)
+                settled = await decided(core, call, entry, identity, command)
+                if settled.decision.outcome is not Outcome.ACCEPTED:
+                    raise core.refused(call, settled)
+            if payer is not None:
+                await self._shared.learn_account(call.organizer_key, found, payer)
+        for part in value.suggestion:
+            await mark(core, call, entry, part.registration, question.id, answered=True)
+        await self._questions.close(question, core.ports.clock.now_ms())
+
+
+def _question_out(
+    record: Record[Question], payer: Payer | None, names: dict[str, str | None], debts: dict[str, int]
+) -> PaymentQuestion:
+    question = record.value
+    suggestion = still_suggested(question.by, question.suggestion, debts)
+    return PaymentQuestion(
+        id=record.id,
+        reason=question.reason.value,
+        amount_minor=question.amount_minor,
+        currency=question.currency,
+        day=question.day,
+        text=None if payer is None else payer.text,
+        payer=None if payer is None else payer.name,
+        account=None if payer is None else payer.account,
+        suggested_by=question.by if suggestion else "",
+        suggestion=[
+            SuggestedPart(
+                part.registration,
+                part.amount_minor,
+                names[part.registration],
+                debts[part.registration],
+            )
+            for part in suggestion
+            if part.registration in names
+        ],
+        created_at=time_of(record.document.created_ms),
+    )

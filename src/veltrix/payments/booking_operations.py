@@ -1,0 +1,247 @@
+"""Operations on all dates that somebody booked together: read them, pay for them, give them back, and decide
+about their money."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+from msgspec import UNSET, UnsetType
+
+from veltrix.commands.booked_occurrences import (
+    DateTogether,
+    is_shown,
+    keepable_together,
+    owed_together,
+    refund_together,
+)
+from veltrix.commands.core import Core
+from veltrix.domain.event import Text
+from veltrix.domain.money.payers import is_owed_by_organizer
+from veltrix.domain.money.refunds import undecided_minor
+from veltrix.domain.outcomes import Refusal
+from veltrix.domain.registration import RegistrationStatus
+from veltrix.payments.operations import PaymentBody, earlier_day, read_payment
+from veltrix.ports.access import Scope
+from veltrix.registrations.actions import Registrations, Subject
+from veltrix.schemas.payment_methods import TextOut
+from veltrix.series.bookings.booking_actions import AllDates, SharedPayment, is_given_up
+from veltrix.web.authorization import Who
+from veltrix.web.operations import (
+    BY_REF,
+    BY_REF_CHANGING,
+    ORGANIZER,
+    PUBLIC,
+    Operation,
+    Shape,
+)
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Answer, Call, json_answer
+
+
+class DateTogetherOut(msgspec.Struct):
+    """One of these dates. `due_minor` is negative if a refund is owed. `link` is only for whoever has the
+    link of another one."""
+
+    registration: str
+    event: str
+    title: TextOut
+    starts_at: str
+    status: RegistrationStatus
+    total_minor: int
+    due_minor: int
+    called_off: bool
+    over: bool
+    link: str | UnsetType = UNSET
+
+
+class DatesRefundOut(msgspec.Struct):
+    """What is owed back for several dates that were given back. `undecided`: you have not decided about all
+    of it, and can keep `keepable_minor`. `online`: all of it was paid online, and goes back that way."""
+
+    refund_minor: int
+    undecided: bool
+    keepable_minor: int
+    online: bool
+
+
+class DatesReturnBody(msgspec.Struct, forbid_unknown_fields=True):
+    """Give back what is not decided yet. With `keep`, keep it instead, except what was promised."""
+
+    keep: bool = False
+
+
+class DatesTogetherOut(msgspec.Struct):
+    """The dates that somebody booked together, the earliest first, and what they cost. `due_minor` is still
+    to be paid for those that they have. `given_up`: there were several, and all were given back."""
+
+    dates: list[DateTogetherOut]
+    currency: str
+    total_minor: int
+    due_minor: int
+    given_up: bool | UnsetType = UNSET
+    refund: DatesRefundOut | UnsetType = UNSET
+
+
+_return = msgspec.json.Decoder(DatesReturnBody)
+_BODY: Final = Shape(DatesTogetherOut, meaning="The dates")
+
+
+class DateOperations:
+    """Handlers of these operations."""
+
+    def __init__(self, core: Core, registrations: Registrations, all_dates: AllDates) -> None:
+        self._core = core
+        self._registrations = registrations
+        self._all = all_dates
+
+    @Operation(
+        "GET",
+        "/v1/registrations/{ref}/dates",
+        "listDatesTogether",
+        "List the dates that were booked together",
+        PUBLIC,
+        "With a registration for a single date, only this one.",
+        scope=Scope.READ,
+        open_to=Who.CONTACT,
+        problems=BY_REF,
+        answers={200: _BODY},
+    )
+    async def read(self, call: Call) -> Answer:
+        """The dates that belong to a registration."""
+        call.query()
+        return json_answer(await self._shown(call, await self._registrations.subject(call)))
+
+    @Operation(
+        "POST",
+        "/v1/registrations/{ref}/dates/payments",
+        "recordDatesPayment",
+        "Record one payment for all dates that were booked together",
+        ORGANIZER,
+        "Each date gets what it owes, the earliest first, and the one in the path what is left. Of a refund,"
+        " each gives what it owes, and then the last dates what was paid for them.",
+        scope=Scope.WRITE,
+        keyed=True,
+        body=(Shape(PaymentBody, example={"amount_minor": 28000, "reference": "statement 4, line 17"}),),
+        answers={200: Shape(DatesTogetherOut, meaning="The dates after the payment")},
+        problems=(*BY_REF, Refusal.PAYMENT_REFUSED, "organizers_only", "upgrade_in_progress", "overloaded"),
+    )
+    async def pay(self, call: Call) -> Answer:
+        """Record a payment, or a refund."""
+        body = await read_payment(call, self._core.settings.body_max_bytes)
+        subject = await self._registrations.subject(call)
+        await self._check_sees_all(call, subject)
+        day = earlier_day(self._core, subject, body.day) if body.day else ""
+        payment = SharedPayment(
+            "recordPayment", body.amount_minor, body.reference, body.source, body.accept_less, day=day
+        )
+        await self._all.pay(call.organizer_key, subject.registration, payment, self._once(call))
+        return json_answer(await self._shown(call, subject))
+
+    @Operation(
+        "POST",
+        "/v1/registrations/{ref}/dates/cancel",
+        "cancelDatesTogether",
+        "Cancel all dates that were booked together",
+        PUBLIC,
+        "Those that have taken place stay, and others that their event does not let people give back.",
+        scope=Scope.WRITE,
+        open_to=Who.CONTACT,
+        keyed=True,
+        answers={200: Shape(DatesTogetherOut, meaning="The dates after that")},
+        problems=(
+            *BY_REF_CHANGING,
+            Refusal.EVENT_ENDED,
+            Refusal.ORGANIZER_MUST_CHANGE,
+            "upgrade_in_progress",
+            "overloaded",
+        ),
+    )
+    async def cancel(self, call: Call) -> Answer:
+        """Give everything back."""
+        subject = await self._registrations.subject(call)
+        await self._check_sees_all(call, subject)
+        key = None if subject.link is not None else call.organizer_key
+        await self._all.give_back(key, subject.registration, self._once(call))
+        return json_answer(await self._shown(call, subject))
+
+    @Operation(
+        "POST",
+        "/v1/registrations/{ref}/dates/money-returns",
+        "returnDatesMoney",
+        "Decide about the money of all dates that were cancelled together",
+        ORGANIZER,
+        "As `returnMoney` does for one. People get one mail about all.",
+        scope=Scope.WRITE,
+        keyed=True,
+        body=(Shape(DatesReturnBody, example={"keep": True}),),
+        body_required=False,
+        answers={200: Shape(DatesTogetherOut, meaning="The dates after the decision")},
+        problems=(*BY_REF, "organizers_only", "upgrade_in_progress", "overloaded"),
+    )
+    async def decide(self, call: Call) -> Answer:
+        """Keep the money, or let it go back."""
+        body = await call.json(_return, self._core.settings.body_max_bytes, empty=b"{}")
+        subject = await self._registrations.subject(call)
+        await self._check_sees_all(call, subject)
+        await self._all.decide(call.organizer_key, subject.registration, self._once(call), keep=body.keep)
+        return json_answer(await self._shown(call, subject))
+
+    def _once(self, call: Call) -> str:
+        return call.idempotency_key() or self._core.random_bytes.token(16).hex()
+
+    async def _check_sees_all(self, call: Call, subject: Subject) -> None:
+        """Raise `Problem` if a key is only for some of the dates."""
+        if subject.link is None and call.key is not None:
+            dates = await self._all.dates.of(subject.registration)
+            if not all(call.key.sees(each.event.id) for each in dates):
+                raise Problem("forbidden", params={"scope": Scope.WRITE.value})
+
+    async def _shown(self, call: Call, subject: Subject) -> DatesTogetherOut:
+        """The dates that whoever asks may see, as they are now."""
+        signer, queries = self._core.signer, self._core.ports.queries
+        own = await queries.registration(subject.registration.id) or subject.registration
+        found = theirs = await self._all.dates.of(own)
+        if subject.link is None and call.key is not None:
+            found = [each for each in found if call.key.sees(each.event.id)]
+        dates = []
+        for each in found:
+            registration, spec = each.registration, each.event.spec
+            if not is_shown(each) and registration.id != own.id:
+                continue
+            shown = DateTogetherOut(
+                registration.id,
+                registration.event,
+                _text(spec.title),
+                spec.starts_local,
+                registration.status,
+                registration.total_minor(),
+                each.due_minor,
+                each.is_called_off,
+                spec.ends_ms() <= self._core.ports.clock.now_ms(),
+            )
+            if subject.link is not None:
+                shown.link = signer.link(registration.id, registration.holder)
+            dates.append(shown)
+        total_minor = sum(each.registration.total_minor() for each in found if each.stands)
+        currency = own.seats[0].currency
+        made = DatesTogetherOut(dates, currency, total_minor, owed_together(found))
+        if len(found) == len(theirs) > 1:
+            made.given_up = is_given_up(found) or UNSET
+            made.refund = _refund_out(await self._all.dates.given_back_with(own))
+        return made
+
+
+def _refund_out(dates: list[DateTogether]) -> DatesRefundOut | UnsetType:
+    if len(dates) == 1 or not refund_together(dates):
+        return UNSET
+    return DatesRefundOut(
+        refund_together(dates),
+        any(undecided_minor(each.registration) for each in dates),
+        keepable_together(dates),
+        not any(is_owed_by_organizer(each.registration) for each in dates),
+    )
+
+
+def _text(text: Text) -> TextOut:
+    return TextOut(text.default, dict(text.values))

@@ -1,0 +1,96 @@
+"""Lists the payments of an event: GET /v1/events/{event}/payments."""
+
+from __future__ import annotations
+
+import msgspec
+
+from veltrix.commands.core import Core
+from veltrix.domain.money.refunds import undecided_minor
+from veltrix.events.operations import owned
+from veltrix.ports.access import Scope
+from veltrix.ports.people_search import PeopleSearch
+from veltrix.schemas.personal_data import decrypt_registrations
+from veltrix.schemas.registration_responses import time_of
+from veltrix.web.cursors import page_size, read_cursor, write_cursor
+from veltrix.web.operations import CURSOR, LIMIT, ORGANIZER, STRONG, Operation, Shape
+from veltrix.web.requests import Answer, Call, json_answer
+
+
+class PaymentRow(msgspec.Struct):
+    """Money that arrived for a registration or, as a negative amount, was given back.
+
+    `time` is null if it was recorded before that was noted, and `name` if the contact was erased. `due_minor`
+    is what the registration owes now. `undecided`: you have not decided yet what of its money goes back.
+    """
+
+    registration: str
+    name: str | None
+    time: str | None
+    source: str
+    amount_minor: int
+    currency: str
+    reference: str
+    due_minor: int
+    undecided: bool
+
+
+class PaymentPage(msgspec.Struct):
+    """A page of payments, the newest first. `complete` is false while they are still being read."""
+
+    items: list[PaymentRow]
+    next_cursor: str | None
+    total: int
+    complete: bool
+
+
+class PaymentLists:
+    """The handler of this list."""
+
+    def __init__(self, core: Core, people: PeopleSearch) -> None:
+        self._core = core
+        self._people = people
+
+    @Operation(
+        "GET",
+        "/v1/events/{event}/payments",
+        "listPayments",
+        "List payments and refunds",
+        ORGANIZER,
+        "What arrived, and what was given back.",
+        scope=Scope.READ,
+        query=(CURSOR, LIMIT, STRONG),
+        answers={200: Shape(PaymentPage, meaning="A page, the newest first")},
+        problems=("unknown_event", "bad_cursor"),
+    )
+    async def listed(self, call: Call) -> Answer:
+        """A page of an event's payments."""
+        query = call.query("cursor", "limit", "consistency")
+        event = (await owned(self._core, call)).event
+        await self._core.consistent(query)
+        offset, limit = read_cursor(query, "payments", event.id, int) or 0, page_size(query)
+        found = await self._people.money(event.id, offset, limit)
+        queries, ports = self._core.ports.queries, self._core.ports
+        ids = dict.fromkeys(each.registration for each in found.items)
+        there = [each for each in [await queries.registration(key) for key in ids] if each is not None]
+        opened = await decrypt_registrations(ports.vault, there)
+        about = {each.id: (each, data.person) for each, data in zip(there, opened, strict=True)}
+        items = []
+        for each in found.items:
+            registration, person = about[each.registration]
+            paid_minor = 0 if registration.payment is msgspec.UNSET else registration.payment.paid_minor
+            items.append(
+                PaymentRow(
+                    each.registration,
+                    None if person is None else person.name,
+                    time_of(each.at_ms) if each.at_ms else None,
+                    each.source,
+                    each.amount_minor,
+                    registration.seats[0].currency,
+                    each.reference,
+                    registration.total_minor() - paid_minor,
+                    undecided_minor(registration) > 0,
+                )
+            )
+        end = offset + len(found.items)
+        following = write_cursor("payments", event.id, end) if end < found.total else None
+        return json_answer(PaymentPage(items, following, found.total, found.complete))

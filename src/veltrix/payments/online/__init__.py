@@ -1,0 +1,1 @@
+"""Payments and refunds at organizers' payment providers."""

@@ -1,0 +1,253 @@
+"""The books: what an event earned online, and what each payout of the provider consists of.
+
+An event's sums come from our own records, whose fees and disputes are read again every day. Payouts are read
+from the provider, page by page.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Awaitable
+from typing import Annotated, Final, TypeVar
+
+import msgspec
+from msgspec import UNSET, Meta, UnsetType
+
+from veltrix.commands.core import Core
+from veltrix.domain import limits
+from veltrix.events.operations import owned
+from veltrix.payments.online.accounts import StoredAccount
+from veltrix.payments.online.lifecycle import OnlinePayments
+from veltrix.payments.online.records import PaymentRecord, Stage
+from veltrix.ports.access import Scope
+from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
+from veltrix.ports.payment_books import BookedProvider, Movement, MovementKind, Payout, PayoutState
+from veltrix.records.store import Record
+from veltrix.schemas.registration_responses import time_of
+from veltrix.web.operations import CURSOR, ORGANIZER, Operation, Shape
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Answer, Call, json_answer
+
+T = TypeVar("T")
+_NO_EVENT: Final = ""
+_REVERSIBLE: Final = frozenset({MovementKind.REFUND, MovementKind.DISPUTE})
+"""Their money comes back if a refund fails or a dispute is won. That is not one more of them."""
+
+
+class BookSum(msgspec.Struct):
+    """What an event earned online in one currency.
+
+    `refunded_minor` went back or is on its way, and `withdrawn_minor` was taken back by banks after disputes.
+    `left_minor` is what remains after these and the fees. `fees_unknown`: payments whose fee the provider has
+    not told, or only in another currency. `practice`: no money moved.
+    """
+
+    currency: str
+    payments: int = 0
+    paid_minor: int = 0
+    refunded_minor: int = 0
+    withdrawn_minor: int = 0
+    fee_minor: int = 0
+    left_minor: int = 0
+    fees_unknown: int = 0
+    practice: bool | UnsetType = UNSET
+
+
+class EventBooks(msgspec.Struct):
+    """An event's online payments, added up by currency."""
+
+    items: list[BookSum]
+
+
+class PayoutOut(msgspec.Struct):
+    """Money that the provider sends to your bank, and when it arrives there."""
+
+    id: str
+    state: PayoutState
+    amount_minor: int
+    currency: str
+    arrives_at: str
+
+
+class PayoutList(msgspec.Struct):
+    """A page of payouts, the newest first."""
+
+    items: list[PayoutOut]
+    next_cursor: Annotated[str, Meta(max_length=512)] | None
+
+
+class PayoutPart(msgspec.Struct):
+    """A part of a payout: money of one kind for one event. `event` and `title` are null for what is not of an
+    event here."""
+
+    event: str | None
+    title: str | None
+    kind: MovementKind
+    count: int
+    amount_minor: int
+    fee_minor: int
+
+
+class PayoutShown(msgspec.Struct):
+    """A payout and what it consists of. `rest_minor` is what the provider does not explain, or what is not
+    added up because there is too much: the file has it all."""
+
+    payout: PayoutOut
+    parts: list[PayoutPart]
+    rest_minor: int
+
+
+class Books:
+    """Handlers of the books."""
+
+    def __init__(self, core: Core, payments: OnlinePayments) -> None:
+        self._core = core
+        self._payments = payments
+
+    @Operation(
+        "GET",
+        "/v1/events/{event}/payment-books",
+        "getPaymentBooks",
+        "Add up an event's online payments",
+        ORGANIZER,
+        "Payments, fees, refunds and disputes.",
+        scope=Scope.READ,
+        answers={200: Shape(EventBooks, meaning="The sums, by currency")},
+        problems=("unknown_event",),
+    )
+    async def of_event(self, call: Call) -> Answer:
+        """The sums of an event."""
+        call.query()
+        event, sums = (await owned(self._core, call)).event, dict[tuple[bool, str], BookSum]()
+        async for page in self.paid(event.organizer, event.id):
+            for each in page:
+                value = each.value
+                made = BookSum(value.currency, practice=value.practice)
+                add(sums.setdefault((value.practice is True, value.currency), made), value)
+        return json_answer(EventBooks(sorted(sums.values(), key=lambda each: each.practice is True)))
+
+    @Operation(
+        "GET",
+        "/v1/payouts",
+        "listPayouts",
+        "List your provider's payouts",
+        ORGANIZER,
+        scope=Scope.READ,
+        query=(CURSOR,),
+        answers={200: Shape(PayoutList, meaning="A page of payouts")},
+        problems=("no_payment_account", "no_payouts", "payment_provider_unavailable"),
+    )
+    async def payouts(self, call: Call) -> Answer:
+        """A page of payouts, as the provider has it."""
+        after, account = call.query("cursor").get("cursor", ""), await self.account(call)
+        found = await told(self.provider(account).payouts(account.opened, after))
+        return json_answer(PayoutList([_payout_out(each) for each in found.items], found.after or None))
+
+    @Operation(
+        "GET",
+        "/v1/payouts/{payout}",
+        "getPayout",
+        "Read what a payout consists of",
+        ORGANIZER,
+        scope=Scope.READ,
+        answers={200: Shape(PayoutShown, meaning="The payout")},
+        problems=("no_payment_account", "no_payouts", "payment_provider_unavailable"),
+    )
+    async def payout(self, call: Call) -> Answer:
+        """The parts of a payout, by event."""
+        call.query()
+        account, organizer = await self.account(call), call.organizer_key.organizer
+        name = call.params["payout"]
+        payout = await told(self.provider(account).payout(account.opened, name))
+        parts: dict[tuple[str, MovementKind], PayoutPart] = {}
+        pages, rest_minor = 0, payout.amount_minor
+        async for page in self.movements(account, name):
+            events = await self.events_of(organizer, page)
+            for each, event in zip(page, events, strict=True):
+                key = event, each.kind
+                part = parts.get(key)
+                if part is None:
+                    title = await self.title_of(event)
+                    part = parts[key] = PayoutPart(event or None, title, each.kind, 0, 0, 0)
+                part.count += not (each.kind in _REVERSIBLE and each.amount_minor > 0)
+                part.amount_minor += each.amount_minor
+                part.fee_minor += each.fee_minor
+                rest_minor -= each.amount_minor - each.fee_minor
+            pages += 1
+            if pages >= limits.PAYOUT_PAGES_MAX:
+                break
+        order = list(MovementKind)
+        listed = sorted(parts.values(), key=lambda each: (each.title or "\uffff", order.index(each.kind)))
+        return json_answer(PayoutShown(_payout_out(payout), listed, rest_minor))
+
+    async def paid(self, organizer: str, event: str = "") -> AsyncIterator[list[Record[PaymentRecord]]]:
+        """The payments that were made, of an event or all, in pages, the newest first."""
+        before = None
+        while True:
+            page = await self._payments.records.page(
+                organizer, limits.PAGE_MAX_ROWS, event=event, before=before
+            )
+            yield [each for each in page if each.value.stage is Stage.PAID]
+            if len(page) < limits.PAGE_MAX_ROWS:
+                return
+            before = page[-1].document.created_ms, page[-1].id
+
+    async def movements(self, account: StoredAccount, payout: str) -> AsyncIterator[list[Movement]]:
+        """What a payout consists of, in pages. Raises `Problem`."""
+        provider, after = self.provider(account), ""
+        while True:
+            page = await told(provider.movements(account.opened, payout, after))
+            yield page.items
+            if not page.after:
+                return
+            after = page.after
+
+    async def events_of(self, organizer: str, page: list[Movement]) -> list[str]:
+        """The events that money moved for; empty for what is not of an event here."""
+        found = [await self.record(organizer, each.payment) for each in page]
+        return [_NO_EVENT if each is None else each.document.event for each in found]
+
+    async def title_of(self, event: str) -> str | None:
+        """The title of an event."""
+        if event == _NO_EVENT:
+            return None
+        return (await self._core.event_cache.find(event)).event.spec.title.best("")
+
+    async def record(self, organizer: str, payment: str) -> Record[PaymentRecord] | None:
+        """The record of a payment, if it is one of ours."""
+        return await self._payments.records.get(organizer, payment)
+
+    def provider(self, account: StoredAccount) -> BookedProvider:
+        """The provider of an account."""
+        return self._payments.accounts.providers[account.provider]
+
+    async def account(self, call: Call) -> StoredAccount:
+        """The organizer's account. Raises `Problem`."""
+        found = await self._payments.accounts.of(call.organizer_key.organizer)
+        if found is None:
+            raise Problem("no_payment_account")
+        return found
+
+
+async def told(asked: Awaitable[T]) -> T:
+    """What the provider tells. Raises `Problem` if it does not."""
+    try:
+        return await asked
+    except Rejected as error:
+        raise Problem("no_payouts", params={"why": str(error)}) from None
+    except (Unavailable, OutcomeUnknown) as error:
+        raise Problem("payment_provider_unavailable").retry_after(limits.PROVIDER_RETRY_S) from error
+
+
+def add(total: BookSum, value: PaymentRecord) -> None:
+    """Add a payment to the sum of its currency."""
+    total.payments += 1
+    total.paid_minor += value.amount_minor
+    total.refunded_minor += value.refunded_minor
+    total.withdrawn_minor += value.withdrawn_minor
+    total.fee_minor += value.fee_minor or 0
+    total.fees_unknown += value.fee_minor is None
+    total.left_minor = total.paid_minor - total.refunded_minor - total.withdrawn_minor - total.fee_minor
+
+
+def _payout_out(payout: Payout) -> PayoutOut:
+    return PayoutOut(payout.id, payout.state, payout.amount_minor, payout.currency, time_of(payout.at_ms))

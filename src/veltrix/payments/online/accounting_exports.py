@@ -1,0 +1,173 @@
+"""The books as spreadsheets: an event's online payments, and what a payout consists of. Written row by row,
+so that memory use does not depend on their length."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator, AsyncIterator, Iterator
+from typing import Any, Final
+
+from veltrix.commands.core import Core
+from veltrix.events.operations import owned
+from veltrix.formatting.formats import language_of
+from veltrix.payments.online.accounting import Books, told
+from veltrix.payments.online.accounts import StoredAccount
+from veltrix.payments.online.records import PaymentRecord
+from veltrix.ports.access import Scope
+from veltrix.ports.isolation import Isolation
+from veltrix.ports.payment_books import Movement, MovementKind
+from veltrix.records.store import Record
+from veltrix.schemas.registration_responses import time_of
+from veltrix.spreadsheets import xlsx_export
+from veltrix.spreadsheets.csv_writer import csv_line
+from veltrix.spreadsheets.xlsx_writer import Column, Kind, WriteOrder
+from veltrix.texts import texts
+from veltrix.web.disconnects import unless_gone
+from veltrix.web.operations import ORGANIZER, Operation, Param, Shape
+from veltrix.web.problems import invalid_query
+from veltrix.web.requests import Call, StreamedAnswer
+
+_CSV: Final = "text/csv"
+_BYTE_ORDER_MARK: Final = "\ufeff"
+_FORMATS: Final = ("xlsx", "csv", "excel")
+_FORMAT: Final = Param(
+    "format",
+    "`xlsx` is a workbook, `excel` is CSV for spreadsheet programs.",
+    {"type": "string", "enum": [*_FORMATS], "default": "xlsx"},
+)
+_FILE: Final = {200: Shape(None, xlsx_export.XLSX, "The rows; also as `text/csv`", also=(_CSV,))}
+_KINDS: Final = {"time": Kind.TIME, "amount_minor": Kind.PRICE, "fee_minor": Kind.PRICE}
+_OF_EVENT: Final = (
+    *("time", "kind", "amount_minor", "fee_minor", "currency", "state"),
+    *("registration", "payment", "provider_id"),
+)
+_OF_PAYOUT: Final = (
+    *("time", "kind", "amount_minor", "fee_minor", "currency"),
+    *("event_title", "event", "payment", "provider_id"),
+)
+
+Rows = AsyncIterator[list[list[Any]]]
+
+
+class BookFiles:
+    """Handlers of these spreadsheets."""
+
+    def __init__(self, core: Core, isolation: Isolation, books: Books) -> None:
+        self._core = core
+        self._isolation = isolation
+        self._books = books
+
+    @Operation(
+        "GET",
+        "/v1/events/{event}/payment-books/file",
+        "downloadPaymentBooks",
+        "Download an event's online payments",
+        ORGANIZER,
+        "A row for each payment, refund and dispute. Amounts that left are negative.",
+        scope=Scope.READ,
+        query=(_FORMAT,),
+        answers=_FILE,
+        problems=("unknown_event",),
+    )
+    async def of_event(self, call: Call) -> StreamedAnswer:
+        """The payments of an event."""
+        form, event = _format_of(call), (await owned(self._core, call)).event
+
+        async def rows() -> Rows:
+            async for page in self._books.paid(event.organizer, event.id):
+                yield [row for each in page for row in _rows_of(each)]
+
+        name = f"{event.spec.slug}-online-payments"
+        return await self._answer(call, name, _OF_EVENT, rows(), form, event.spec.time_zone)
+
+    @Operation(
+        "GET",
+        "/v1/payouts/{payout}/file",
+        "downloadPayout",
+        "Download what a payout consists of",
+        ORGANIZER,
+        scope=Scope.READ,
+        query=(_FORMAT,),
+        answers=_FILE,
+        problems=("no_payment_account", "no_payouts", "payment_provider_unavailable"),
+    )
+    async def of_payout(self, call: Call) -> StreamedAnswer:
+        """What moved for a payout."""
+        form, account, payout = _format_of(call), await self._books.account(call), call.params["payout"]
+        await told(self._books.provider(account).payout(account.opened, payout))
+        rows = self._moved(call.organizer_key.organizer, account, payout)
+        return await self._answer(call, f"payout-{payout}", _OF_PAYOUT, rows, form, "UTC")
+
+    async def _moved(self, organizer: str, account: StoredAccount, payout: str) -> Rows:
+        async for page in self._books.movements(account, payout):
+            events = await self._books.events_of(organizer, page)
+            titles = {each: await self._books.title_of(each) for each in set(events)}
+            yield [
+                _row_of(each, event, titles[event] or "") for each, event in zip(page, events, strict=True)
+            ]
+
+    async def _answer(
+        self, call: Call, name: str, columns: tuple[str, ...], rows: Rows, form: str, time_zone: str
+    ) -> StreamedAnswer:
+        """The file in the format that was asked for."""
+        suffix = "xlsx" if form == "xlsx" else "csv"
+        headers = [(b"content-disposition", f'attachment; filename="{name}.{suffix}"'.encode())]
+        if form != "xlsx":
+            return StreamedAnswer(
+                lambda: _lines(columns, rows, form == "excel"), f"{_CSV}; charset=utf-8".encode(), headers
+            )
+        words = texts(language_of(call.language), "console")["book_columns"]
+        order = WriteOrder(
+            [Column(_column(each), _KINDS.get(each, Kind.TEXT), words[each]) for each in columns], time_zone
+        )
+        written = await unless_gone(
+            call, xlsx_export.write_workbook(self._isolation, xlsx_export.Sheet(order, rows))
+        )
+        return StreamedAnswer(
+            lambda: xlsx_export.chunks(written), xlsx_export.XLSX.encode(), headers, closed=written.close
+        )
+
+
+async def _lines(columns: tuple[str, ...], rows: Rows, for_spreadsheets: bool) -> AsyncGenerator[bytes, None]:
+    yield ((_BYTE_ORDER_MARK if for_spreadsheets else "") + csv_line(columns)).encode()
+    async for page in rows:
+        yield "".join([csv_line(row, keep_digits=for_spreadsheets) for row in page]).encode()
+
+
+def _format_of(call: Call) -> str:
+    form = call.query("format").get("format", "xlsx")
+    if form not in _FORMATS:
+        raise invalid_query("format", "wrong_value", expected=", ".join(_FORMATS))
+    return form
+
+
+def _column(name: str) -> str:
+    """The name by which the writer knows a column: amounts are no longer in minor units."""
+    return name.removesuffix("_minor")
+
+
+def _rows_of(record: Record[PaymentRecord]) -> Iterator[list[Any]]:
+    """A payment, its refunds, and what a bank took back."""
+    value = record.value
+    about, end = [value.currency], [record.id, value.reference or value.provider_id]
+    yield [
+        time_of(value.paid_ms), MovementKind.PAYMENT.value, value.amount_minor, value.fee_minor, *about,
+        value.stage.value, value.registration, *end,
+    ]  # fmt: skip
+    for each in value.refunds:
+        amount_minor = 0 if each.state == "failed" else -each.amount_minor
+        yield [
+            time_of(each.at_ms), MovementKind.REFUND.value, amount_minor, 0, *about,
+            each.state.value, each.registration, record.id, each.provider_id,
+        ]  # fmt: skip
+    if value.withdrawn_minor:
+        yield [
+            time_of(value.looked_ms or value.paid_ms), MovementKind.DISPUTE.value, -value.withdrawn_minor, 0,
+            *about, "", value.registration, *end,
+        ]  # fmt: skip
+
+
+def _row_of(moved: Movement, event: str, title: str) -> list[Any]:
+    return [
+        time_of(moved.at_ms), moved.kind.value, moved.amount_minor, moved.fee_minor, moved.currency,
+        title, event, moved.payment, moved.id,
+    ]  # fmt: skip

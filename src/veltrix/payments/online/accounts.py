@@ -1,0 +1,241 @@
+"""Organizers' accounts at payment providers."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Annotated, Final
+
+import msgspec
+from msgspec import UNSET, Meta, UnsetType
+
+from veltrix.commands.core import Core
+from veltrix.domain import limits
+from veltrix.domain.outcomes import Refusal
+from veltrix.payments.online.practice_provider import PRACTICE
+from veltrix.payments.online.practice_tickets import PracticeTickets
+from veltrix.ports.access import Scope
+from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
+from veltrix.ports.payment_books import BookedProvider
+from veltrix.ports.payment_provider import ProviderAccount
+from veltrix.records.cache import RecentRecords
+from veltrix.records.store import Records
+from veltrix.web.operations import ORGANIZER, Operation, Shape
+from veltrix.web.problems import FaultAt, Problem, invalid_body
+from veltrix.web.requests import Answer, Call, json_answer
+
+KIND: Final = "payment_account"
+"""Of its records, which are always due: so `veltrix doctor` finds those of all organizers."""
+_ID: Final = "account"
+_FORGOTTEN: Final = "forgotten"
+_UNREAD: Final = "unread"
+"""Stands for an account that cannot be read now. The sale goes on."""
+NOT_SET_UP: Final = "not_set_up"
+"""The name of the text that says that nobody can pay online."""
+_METHOD: Final = r"^[a-z][a-z0-9_]{1,30}$"
+
+
+class StoredAccount(msgspec.Struct):
+    """An account as it is stored, encrypted. `test`: nobody pays real money. `former` are the last accounts
+    at other providers, for what was paid there."""
+
+    provider: str
+    secret: str
+    notice_secret: str = ""
+    methods: list[str] = []
+    name: str = ""
+    test: bool = False
+    checked_ms: int = 0
+    books_secret: str = ""
+    former: dict[str, StoredAccount] = {}
+
+    def at(self, provider: str) -> StoredAccount:
+        """The account at this provider. If it is forgotten, that gets a key which it refuses, and not the one
+        of another provider."""
+        if provider == self.provider:
+            return self
+        return self.former.get(provider) or StoredAccount(provider, _FORGOTTEN)
+
+    @property
+    def opened(self) -> ProviderAccount:
+        """The account as providers want it."""
+        return ProviderAccount(self.secret, self.notice_secret, tuple(self.methods), self.books_secret)
+
+
+class AccountIn(msgspec.Struct, forbid_unknown_fields=True):
+    """Your account at a payment provider. `secret` is an API key that may open payments and refund them, and
+    `notice_secret` the signing secret of the provider's webhook. `books_secret` reads payouts at Mollie:
+    an access token of the organization. Left out, they stay. `methods` are the ways to pay, by the
+    provider's names; without them, cards."""
+
+    provider: Annotated[str, Meta(max_length=20, examples=["stripe"])]
+    secret: Annotated[str, Meta(max_length=limits.PROVIDER_SECRET_MAX_CHARS)] = ""
+    notice_secret: Annotated[str, Meta(max_length=limits.PROVIDER_SECRET_MAX_CHARS)] = ""
+    books_secret: Annotated[str, Meta(max_length=limits.PROVIDER_SECRET_MAX_CHARS)] = ""
+    methods: Annotated[
+        list[Annotated[str, Meta(pattern=_METHOD)]], Meta(max_length=limits.PROVIDER_METHODS_MAX)
+    ] = []
+
+
+class AccountOut(msgspec.Struct):
+    """Your account at a payment provider, without its secrets. `notice_url` is where its webhook belongs.
+    `practised` is how many registrations were paid in practice: they are deleted with another account."""
+
+    provider: str
+    name: str
+    test: bool
+    methods: list[str]
+    notice_url: str
+    notice_secret_set: bool
+    practised: int | UnsetType = UNSET
+
+
+_decoder = msgspec.json.Decoder(AccountIn)
+_SHOWN: Final = {200: Shape(AccountOut, meaning="The account")}
+
+
+def _former(known: StoredAccount, provider: str) -> dict[str, StoredAccount]:
+    """The accounts to keep beside a new one at this provider."""
+    found = known.former | {known.provider: msgspec.structs.replace(known, former={})}
+    return {name: each for name, each in found.items() if name not in (provider, PRACTICE)}
+
+
+class Accounts:
+    """Handlers of accounts, and the accounts for those who pay."""
+
+    def __init__(
+        self,
+        core: Core,
+        providers: Mapping[str, BookedProvider],
+        practice_tickets: PracticeTickets,
+    ) -> None:
+        self._core = core
+        self._practice_tickets = practice_tickets
+        self.providers = providers
+        ports = core.ports
+        self._records = Records(ports.documents, core.signer, ports.entropy, KIND, StoredAccount)
+        self._recent = RecentRecords(
+            self._records, ports.clock, StoredAccount("", ""), unread=StoredAccount(_UNREAD, "")
+        )
+        core.sells_online = self.sells_online
+
+    async def of(self, organizer: str) -> StoredAccount | None:
+        """The organizer's account, if they have one at a provider that this version knows."""
+        found = await self._records.get(organizer, _ID)
+        return None if found is None or found.value.provider not in self.providers else found.value
+
+    async def caution(self, organizer: str) -> str:
+        """Why nobody paid the organizer real money a few seconds ago, by the name of its text on an event's
+        page. Empty if people did."""
+        account = await self._recent.get(organizer, _ID)
+        if not account.provider:
+            return NOT_SET_UP
+        return "practice_event" if account.provider == PRACTICE else "test_event" if account.test else ""
+
+    async def sells_online(self, organizer: str) -> bool:
+        """Whether people could pay the organizer online a few seconds ago, also in practice."""
+        return bool((await self._recent.get(organizer, _ID)).provider)
+
+    @Operation(
+        "GET",
+        "/v1/payment-account",
+        "getPaymentAccount",
+        "Read your account at a payment provider",
+        ORGANIZER,
+        scope=Scope.READ,
+        answers=_SHOWN,
+        problems=("no_payment_account",),
+    )
+    async def read(self, call: Call) -> Answer:
+        """The account without its secrets."""
+        call.query()
+        return await self._shown(call, await self._known(call.organizer_key.organizer))
+
+    @Operation(
+        "PUT",
+        "/v1/payment-account",
+        "savePaymentAccount",
+        "Save your account at a payment provider",
+        ORGANIZER,
+        "The key is checked at the provider, and stored encrypted. If you practised until now, tickets that"
+        " were bought in practice are deleted.",
+        scope=Scope.ADMIN,
+        body=(Shape(AccountIn, example={"provider": "stripe", "secret": "rk_live_…"}),),
+        answers=_SHOWN,
+        problems=("payment_provider_unavailable",),
+    )
+    async def save(self, call: Call) -> Answer:
+        """Check the key, and store the account."""
+        body = await call.json(_decoder, self._core.settings.body_max_bytes)
+        organizer, now_ms = call.organizer_key.organizer, self._core.ports.clock.now_ms()
+        provider = self.providers.get(body.provider)
+        if provider is None:
+            expected = ", ".join(self.providers)
+            raise invalid_body(FaultAt("/provider", "wrong_value", {"expected": expected}))
+        known = await self._records.get(organizer, _ID)
+        before = None if known is None or known.value.provider != body.provider else known.value
+        value = StoredAccount(
+            body.provider,
+            body.secret.strip() or (before.secret if before else ""),
+            body.notice_secret.strip() or (before.notice_secret if before else ""),
+            body.methods,
+            checked_ms=now_ms,
+            books_secret=body.books_secret.strip() or (before.books_secret if before else ""),
+        )
+        if known is not None:
+            value.former = _former(known.value, body.provider)
+        if body.provider == PRACTICE:
+            value.secret = organizer  # its payments are found by it
+        elif not (value.secret and value.secret.isascii()):
+            raise invalid_body(FaultAt("/secret", "provider_key"))
+        try:
+            found = await provider.check(value.opened)
+        except Rejected as error:
+            raise invalid_body(FaultAt("/secret", "provider_key_refused", {"why": str(error)})) from None
+        except (Unavailable, OutcomeUnknown) as error:
+            raise Problem("payment_provider_unavailable").retry_after(limits.PROVIDER_RETRY_S) from error
+        value.name, value.test = found.name, found.test
+        if not await self._records.put(organizer, _ID, known, value, now_ms, due_ms=1):
+            raise Problem(Refusal.VERSION_CONFLICT.value, status=409)
+        self._recent.forget(organizer, _ID)
+        if known is not None and known.value.provider == PRACTICE != value.provider:
+            await self._practice_tickets.end(organizer)
+        return await self._shown(call, value)
+
+    @Operation(
+        "DELETE",
+        "/v1/payment-account",
+        "removePaymentAccount",
+        "Remove your account at a payment provider",
+        ORGANIZER,
+        "Payments that are open, and refunds that are on their way, are not followed any more. Tickets that"
+        " were bought in practice are deleted.",
+        scope=Scope.ADMIN,
+        answers={204: None},
+        problems=("no_payment_account",),
+    )
+    async def remove(self, call: Call) -> Answer:
+        """Forget the account."""
+        organizer = call.organizer_key.organizer
+        known = await self._records.get(organizer, _ID)
+        if not await self._records.remove(organizer, _ID):
+            raise Problem("no_payment_account")
+        self._recent.forget(organizer, _ID)
+        if known is not None and known.value.provider == PRACTICE:
+            await self._practice_tickets.end(organizer)
+        return Answer(204)
+
+    async def _known(self, organizer: str) -> StoredAccount:
+        found = await self.of(organizer)
+        if found is None:
+            raise Problem("no_payment_account")
+        return found
+
+    async def _shown(self, call: Call, value: StoredAccount) -> Answer:
+        organizer = call.organizer_key.organizer
+        url = f"{self._core.settings.base_url}/payment-notices/{value.provider}/{organizer}"
+        shown = AccountOut(
+            value.provider, value.name, value.test, value.methods, url, bool(value.notice_secret)
+        )
+        if value.provider == PRACTICE:
+            shown.practised = await self._practice_tickets.count(organizer)
+        return json_answer(shown)

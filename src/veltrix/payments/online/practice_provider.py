@@ -1,0 +1,204 @@
+"""A provider for practice: its payment page is ours, and no money moves.
+
+Organizers buy, decline and refund with it before they have an account anywhere.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Mapping
+from copy import deepcopy
+from typing import Final
+
+import msgspec
+
+from veltrix.commands.core import Core
+from veltrix.domain import limits
+from veltrix.ports.errors import Rejected
+from veltrix.ports.payment_books import KnownPayment, Movement, MovementKind, Page, Payout, PayoutState
+from veltrix.ports.payment_provider import (
+    AccountFound,
+    NoticeEndpoint,
+    Opening,
+    ProviderAccount,
+    ProviderPayment,
+    ProviderPaymentState,
+    ProviderRefund,
+    RefundOrder,
+    RefundState,
+)
+from veltrix.records.store import Record, Records
+
+PRACTICE: Final = "practice"
+_EVERYBODY: Final = ""
+"""Practice payments belong to no organizer: the id in their URL is the secret."""
+
+
+class PracticePayment(msgspec.Struct):
+    """A payment with its refunds, by their ids."""
+
+    amount_minor: int
+    currency: str
+    title: str
+    back_url: str
+    state: ProviderPaymentState = ProviderPaymentState.OPEN
+    refunds: dict[str, int] = {}
+
+
+class Practice:
+    """The provider."""
+
+    def __init__(self, core: Core) -> None:
+        self._core = core
+        ports = core.ports
+        self._records = Records(
+            ports.documents, core.signer, ports.entropy, "practice_payment", PracticePayment
+        )
+
+    async def open(self, account: ProviderAccount, opening: Opening) -> ProviderPayment:
+        """Open a payment with our id."""
+        now_ms = self._core.ports.clock.now_ms()
+        value = PracticePayment(opening.amount_minor, opening.currency, opening.title, opening.success_url)
+        expires_ms = now_ms + limits.PAYMENT_CLOSED_KEPT_DAYS * limits.DAY_MS
+        await self._records.add(
+            self._records.new(
+                _EVERYBODY, opening.id, value, now_ms, about=account.secret, expires_ms=expires_ms
+            )
+        )
+        return self._shown(await self.found(opening.id))
+
+    async def look(self, account: ProviderAccount, payment: str) -> ProviderPayment:
+        """The payment."""
+        return self._shown(await self.found(payment))
+
+    async def close(self, account: ProviderAccount, payment: str) -> ProviderPayment:
+        """Close it, unless it was paid."""
+        return self._shown(await self.end(payment, ProviderPaymentState.CLOSED))
+
+    async def refund(self, account: ProviderAccount, order: RefundOrder) -> ProviderRefund:
+        """Note that the money went back."""
+        while True:
+            record = await self.found(order.reference)
+            value = deepcopy(record.value)
+            value.refunds[order.id] = order.amount_minor
+            if sum(value.refunds.values()) > value.amount_minor:
+                raise Rejected("more would go back than was paid")
+            if await self._records.change(record, value) is not None:
+                return ProviderRefund(order.id, RefundState.DONE)
+
+    async def look_at_refund(self, account: ProviderAccount, refund: str, reference: str) -> ProviderRefund:
+        """Refunds are done at once."""
+        return ProviderRefund(refund, RefundState.DONE)
+
+    async def check(self, account: ProviderAccount) -> AccountFound:
+        """Every key is right."""
+        return AccountFound("", test=True)
+
+    async def noticed(
+        self, account: ProviderAccount, headers: Mapping[bytes, bytes], body: bytes, now_ms: int
+    ) -> str | None:
+        """It sends no notices."""
+        raise Rejected("practice payments have no notices")
+
+    async def payouts(self, account: ProviderAccount, after: str = "") -> Page[Payout]:
+        """One in each currency, with everything."""
+        sums: dict[str, int] = {}
+        async for each in self._all(account):
+            sums[each.currency] = sums.get(each.currency, 0) + each.amount_minor
+        now_ms = self._core.ports.clock.now_ms()
+        return Page(
+            [
+                Payout(f"{PRACTICE}_{currency}", PayoutState.ON_ITS_WAY, amount_minor, currency, now_ms)
+                for currency, amount_minor in sums.items()
+            ]
+        )
+
+    async def payout(self, account: ProviderAccount, payout: str) -> Payout:
+        """The payout."""
+        for each in (await self.payouts(account)).items:
+            if each.id == payout:
+                return each
+        raise Rejected(f"there is no payout {payout}")
+
+    async def movements(self, account: ProviderAccount, payout: str, after: str = "") -> Page[Movement]:
+        """All payments and refunds in a currency. There are few."""
+        return Page([each async for each in self._all(account) if payout.endswith(each.currency)])
+
+    async def payments(
+        self, account: ProviderAccount, since_ms: int, until_ms: int, after: str = ""
+    ) -> Page[KnownPayment]:
+        """All payments."""
+        return Page(
+            [
+                KnownPayment(
+                    each.id,
+                    each.id,
+                    each.value.amount_minor,
+                    sum(each.value.refunds.values()),
+                    each.value.currency,
+                    each.document.created_ms,
+                )
+                async for each in self._paid(account)
+                if since_ms <= each.document.created_ms <= until_ms
+            ]
+        )
+
+    async def _all(self, account: ProviderAccount) -> AsyncIterator[Movement]:
+        """What would have moved."""
+        async for each in self._paid(account):
+            value, about = each.value, (each.value.currency, each.document.created_ms, each.id)
+            yield Movement(each.id, MovementKind.PAYMENT, value.amount_minor, 0, *about)
+            for name, amount_minor in value.refunds.items():
+                yield Movement(name, MovementKind.REFUND, -amount_minor, 0, *about)
+
+    async def _paid(self, account: ProviderAccount) -> AsyncIterator[Record[PracticePayment]]:
+        """The payments of an account that were made, the newest first."""
+        before = None
+        while account.secret:
+            page = await self._records.page(
+                _EVERYBODY, limits.PAGE_MAX_ROWS, about=account.secret, before=before
+            )
+            for each in page:
+                if each.value.state is ProviderPaymentState.PAID:
+                    yield each
+            if len(page) < limits.PAGE_MAX_ROWS:
+                return
+            before = page[-1].document.created_ms, page[-1].id
+
+    async def endpoint(self, account: ProviderAccount, url: str) -> NoticeEndpoint | None:
+        """Nothing has to be set up."""
+        return NoticeEndpoint(enabled=True)
+
+    async def close_connections(self) -> None:
+        """Nothing is open."""
+
+    async def found(self, payment: str) -> Record[PracticePayment]:
+        """The payment with this id. Raises `Rejected`."""
+        record = await self._records.get(_EVERYBODY, payment)
+        if record is None:
+            raise Rejected(f"there is no practice payment {payment}")
+        return record
+
+    async def end(self, payment: str, state: ProviderPaymentState) -> Record[PracticePayment]:
+        """Let an open payment end like this; returns it as it ended."""
+        while True:
+            record = await self.found(payment)
+            if record.value.state is not ProviderPaymentState.OPEN:
+                return record
+            value = deepcopy(record.value)
+            value.state = state
+            changed = await self._records.change(record, value)
+            if changed is not None:
+                return changed
+
+    def _shown(self, record: Record[PracticePayment]) -> ProviderPayment:
+        value = record.value
+        paid = value.state is ProviderPaymentState.PAID
+        url = f"{self._core.settings.base_url}/practice-payments/{record.id}"
+        return ProviderPayment(
+            record.id,
+            value.state,
+            url if value.state is ProviderPaymentState.OPEN else "",
+            record.id,
+            value.amount_minor if paid else 0,
+            0 if paid else None,
+        )

@@ -1,0 +1,62 @@
+"""Which prices the payment providers refuse, by their documentation: organizers learn that before the first
+person wants to pay."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final, NamedTuple
+
+from veltrix.domain.money.refunds import coin_minor
+
+_STRIPE: Final = "stripe"
+_NOT_AT_STRIPE: Final = (
+    "BOV BTN CHE CHW CLF COU CUP ERN GHS IQD IRR KPW LYD MRU MXV SDG SSP STN SVC SYP TMT USN UYI UYW VED VES "
+    "ZWG"
+)
+_AT_MOLLIE: Final = (
+    "AED AUD BRL CAD CHF CZK DKK EUR GBP HKD HUF ILS ISK JPY MXN MYR NOK NZD PHP PLN RON RUB SEK SGD THB TWD "
+    "USD ZAR"
+)
+_REFUSED: Final = {_STRIPE: frozenset(_NOT_AT_STRIPE.split())}
+"""Currencies that a provider does not take."""
+_TAKEN: Final = {"mollie": frozenset(_AT_MOLLIE.split())}
+"""The only currencies that it takes."""
+_LEAST_MINOR: Final = {
+    _STRIPE: {
+        **dict.fromkeys(("AUD", "BRL", "CAD", "CHF", "EUR", "INR", "JPY", "NZD", "SGD", "USD"), 50),
+        **dict.fromkeys(("AED", "MYR", "PLN", "RON"), 200),
+        **dict.fromkeys(("NOK", "SEK"), 300),
+        **dict.fromkeys(("MXN", "THB"), 1_000),
+        "CZK": 1_500,
+        "DKK": 250,
+        "GBP": 30,
+        "HKD": 400,
+        "HUF": 17_500,
+    },
+}
+"""The smallest payments, in minor units. There are others in the currency of the organizer's bank account."""
+
+
+class Refused(NamedTuple):
+    """A price that nobody can pay. `why`: its `currency` is not taken, it is below the `least` amount, or it
+    is no multiple of a `coin`; `limit_minor` is that amount."""
+
+    why: str
+    price_minor: int
+    currency: str
+    limit_minor: int = 0
+
+
+def refused_price(provider: str, prices: Iterable[tuple[int, str]]) -> Refused | None:
+    """The first of these prices that the provider does not take: minor units and currencies."""
+    taken, refused = _TAKEN.get(provider), _REFUSED.get(provider, frozenset())
+    for price_minor, currency in prices:
+        if currency in refused or (taken is not None and currency not in taken):
+            return Refused("currency", price_minor, currency)
+        least_minor = _LEAST_MINOR.get(provider, {}).get(currency, 1)
+        if price_minor < least_minor:
+            return Refused("least", price_minor, currency, least_minor)
+        coin = coin_minor(currency)
+        if price_minor % coin:
+            return Refused("coin", price_minor, currency, coin)
+    return None

@@ -1,0 +1,233 @@
+"""What a payment pays for, and the commands that follow from it.
+
+Mostly that is one registration. Dates that were booked together share a payment: each of them is told the
+same, and whoever repeats that after a crash changes nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import replace
+from typing import Final, NamedTuple
+
+from msgspec import UNSET
+
+from veltrix.commands.booked_occurrences import (
+    DatesTogether,
+    DateTogether,
+    not_called_off,
+    owed_together,
+)
+from veltrix.commands.core import Core
+from veltrix.commands.gateway import Settled
+from veltrix.domain import limits
+from veltrix.domain.commands import ClosePayment, Command, OpenPayment, RecordPayment
+from veltrix.domain.outcomes import Outcome
+from veltrix.domain.registration import MoneySource, OpenedPayment, Registration, RegistrationStatus
+from veltrix.domain.rules.bookings import awaits_payment, is_incomplete
+from veltrix.domain.rules.version_8 import VERSION_8
+from veltrix.jobs.system_commands import SystemCommands
+from veltrix.payments.online.records import PaymentRecord
+from veltrix.records.bookings import booking_records
+from veltrix.records.store import Record
+
+_LONGER: Final = "opened"
+_EXTENDED_MS: Final = 60_000
+"""How often a hold is made longer while the provider does not take its payment."""
+_WAITED_MS: Final = 10_000
+"""Whoever waited longer for the provider's page has some time there, also if their hold ends."""
+
+
+class Recorded(NamedTuple):
+    """Money that was recorded, and what became of that."""
+
+    registration: Registration
+    amount_minor: int
+    settled: Settled
+
+
+class Purchases:
+    """Finds the registrations of payments, and sends their commands."""
+
+    def __init__(self, core: Core) -> None:
+        self._core = core
+        self._commands = SystemCommands(core)
+        self._bookings = booking_records(core.ports.documents, core.signer, core.ports.entropy)
+        self.dates = DatesTogether(core)
+        self.tell: Callable[[str, str, Sequence[DateTogether], int, int], Awaitable[None]] | None = None
+        """Mails somebody that dates are paid: the organizer, the payment, the dates, the amount, and what
+        is left to pay for all that they have. It may be called twice for the same."""
+
+    async def owed_with(
+        self, organizer: str, registration: Registration, *, all_dates: bool
+    ) -> list[Registration]:
+        """What is paid together: this registration, or all dates of its booking that wait for their payment.
+        `all_dates`: also those that are confirmed already, because they were to be paid at the door."""
+        if not is_incomplete(registration):
+            unpaid = await self.unpaid(registration, await self.dates.of(registration)) if all_dates else []
+            return unpaid or [registration]
+        assert registration.booking is not UNSET, "it was booked with others"
+        booking = await self._bookings.get(organizer, registration.booking)
+        dates = [] if booking is None else [each.registration for each in booking.value.registrations()]
+        unpaid = [each for each in await self._found(dates) if awaits_payment(each)]
+        return await not_called_off(self._core, unpaid) or [registration]
+
+    async def unpaid(self, own: Registration, dates: Sequence[DateTogether]) -> list[Registration]:
+        """The confirmed ones among the dates of `own` that one payment pays: all that are owed, unless a
+        payment is open for only some of them."""
+        owed = [
+            each.registration
+            for each in dates
+            if each.stands
+            and each.due_minor > 0
+            and each.registration.status is RegistrationStatus.CONFIRMED
+            and each.registration.seats[0].currency == own.seats[0].currency
+            and await self._core.takes_money(each.event)
+        ]
+        first = next((each for each in owed if each.id == own.id), owed[0] if owed else own)
+        return [each for each in owed if _opened_id(each) == _opened_id(first)]
+
+    async def of(self, value: PaymentRecord) -> list[Registration]:
+        """What a payment pays for; the registration of its record comes first."""
+        return await self._found([*value.dates] or [value.registration])
+
+    async def begun(
+        self, record: Record[PaymentRecord], bought: Sequence[Registration]
+    ) -> list[Registration] | None:
+        """What a payment pays for, once all of it is held for that. Empty if something is not, and None if
+        that is not decided yet."""
+        found: list[Registration] = []
+        for each in bought:
+            opened = opened_of(each)
+            after: Registration | None = each
+            if opened is None and record.value.dates:
+                after = await self._open(record, each, "open")
+            elif opened is not None and opened.id == record.id and self._needs_time(record, each):
+                minute = self._core.ports.clock.now_ms() // _EXTENDED_MS  # the provider may fail for long
+                after = await self._open(record, each, f"{_LONGER}/{minute}")
+            if after is None:
+                return None
+            opened = opened_of(after)
+            if opened is None or opened.id != record.id:
+                return []
+            found.append(after)
+        return found
+
+    async def paid(
+        self, record: Record[PaymentRecord], bought: Sequence[Registration], paid_minor: int
+    ) -> list[Recorded] | None:
+        """Record the money with everything that it pays for. None if that is not decided yet."""
+        recorded, dates = [], record.value.dates
+        for each in bought:
+            amount_minor = dates.get(each.id, 0)
+            if each.id == record.value.registration:
+                amount_minor = paid_minor - sum(dates.values()) + amount_minor
+            body = RecordPayment(
+                each.id,
+                each.person,
+                amount_minor,
+                record.id,
+                MoneySource.PROVIDER,
+                question=record.id,
+                practice=record.value.practice,
+                moved=record.value.one_mail or UNSET,
+            )
+            settled = await self.submit(record, body, _named("paid", record, each.id))
+            if settled is None:
+                return None
+            recorded.append(Recorded(each, amount_minor, settled))
+        if dates:
+            await self._tell_booking(record.document.organizer, recorded[0].registration)
+        if record.value.one_mail:
+            await self._tell_paid(record, recorded)
+        return recorded
+
+    async def closed(self, record: Record[PaymentRecord]) -> bool:
+        """Tell everything that it would have paid for that nobody can make this payment any more. False if
+        that is not decided yet."""
+        for each in [*record.value.dates] or [record.value.registration]:
+            body = ClosePayment(each, record.id)
+            if await self.submit(record, body, _named("closed", record, each)) is None:
+                return False
+        return True
+
+    async def submit(self, record: Record[PaymentRecord], body: Command, name: str) -> Settled | None:
+        """Send a command that follows from a payment; `name` is its part of the id. None if it is not decided
+        yet: then send it again later."""
+        event, about = record.document.event, getattr(body, "registration")  # noqa: B009 - all of them have it
+        if about != record.value.registration:  # perhaps of another event: a date that was booked with it
+            (found,) = await self._found([about])
+            event = found.event
+        entry = await self._core.event_cache.latest(event)
+        if (
+            isinstance(body, RecordPayment)
+            and body.told
+            and not await self._core.rules.adopted(entry.partition, VERSION_8)
+        ):
+            body = replace(body, told=UNSET)  # then each refund has a mail of its own
+        return await self._commands.settled(entry, body, "online payment", f"{record.id}/{name}")
+
+    async def _open(
+        self, record: Record[PaymentRecord], registration: Registration, name: str
+    ) -> Registration | None:
+        """Hold a registration for the payment; returns it as it is then, or None if that is not decided."""
+        booking = registration.booking if is_incomplete(registration) else UNSET
+        longer = True if name.startswith(_LONGER) else UNSET
+        body = OpenPayment(registration.id, record.id, record.value.practice, booking, longer)
+        settled = await self.submit(record, body, _named(name, record, registration.id))
+        if settled is None:
+            return None
+        if settled.decision.outcome is not Outcome.ACCEPTED:
+            return (
+                None if longer else registration
+            )  # somebody else has closed it, and the record says so soon
+        return record.value.decided(settled) or registration
+
+    def _needs_time(self, record: Record[PaymentRecord], registration: Registration) -> bool:
+        """Whether somebody waited for the provider, and would have too little time to pay now."""
+        now_ms, ends_ms = self._core.ports.clock.now_ms(), registration.hold_deadline_ms
+        waited_ms = now_ms - record.document.created_ms
+        soon_ms = now_ms + limits.PAYMENT_LEAST_S * 1000
+        return waited_ms >= _WAITED_MS and ends_ms is not None and ends_ms <= soon_ms
+
+    async def _tell_booking(self, organizer: str, paid: Registration) -> None:
+        """Have the dates that cost nothing confirmed soon."""
+        assert paid.booking is not UNSET, "it was booked with others"
+        while (booking := await self._bookings.get(organizer, paid.booking)) is not None:
+            if await self._bookings.change(booking, booking.value, due_ms=self._core.ports.clock.now_ms()):
+                return
+
+    async def _tell_paid(self, record: Record[PaymentRecord], recorded: Sequence[Recorded]) -> None:
+        """Have one mail sent about all dates that got money of a payment. Money for a date that somebody does
+        not have any more goes back, with a mail of its own."""
+        accepted = [each for each in recorded if each.settled.decision.outcome is Outcome.ACCEPTED]
+        if self.tell is None or not accepted:
+            return
+        await self._core.ports.queries.barrier()  # the mail says what is left to pay
+        paid = {each.registration.id: each.amount_minor for each in accepted}
+        (first,) = await self._found([accepted[0].registration.id])
+        dates = await self.dates.of(first)
+        told = [each for each in dates if each.stands and each.registration.id in paid]
+        if paid_minor := sum(paid[each.registration.id] for each in told):
+            await self.tell(record.document.organizer, record.id, told, paid_minor, owed_together(dates))
+
+    async def _found(self, registrations: list[str]) -> list[Registration]:
+        queries = self._core.ports.queries
+        found = [await queries.registration(each) for each in registrations]
+        return [each for each in found if each is not None]
+
+
+def opened_of(registration: Registration) -> OpenedPayment | None:
+    """The payment that can still be made for a registration."""
+    payment = registration.payment
+    return None if payment is UNSET or payment.opened is UNSET else payment.opened
+
+
+def _opened_id(registration: Registration) -> str:
+    opened = opened_of(registration)
+    return "" if opened is None else opened.id
+
+
+def _named(name: str, record: Record[PaymentRecord], registration: str) -> str:
+    """The name of a command, with the registration where there are several."""
+    return name if registration == record.value.registration else f"{name}/{registration}"

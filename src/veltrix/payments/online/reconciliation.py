@@ -1,0 +1,209 @@
+"""Compares the provider's list of payments with ours, and names every difference."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator, AsyncIterator
+from datetime import datetime
+from enum import StrEnum
+from typing import Final
+
+import msgspec
+
+from veltrix.commands.core import Core
+from veltrix.domain import limits
+from veltrix.formatting.formats import language_of
+from veltrix.payments.online.accounting import Books, told
+from veltrix.payments.online.accounts import StoredAccount
+from veltrix.payments.online.records import PAYMENT, PaymentRecord, Stage
+from veltrix.ports.access import Scope
+from veltrix.ports.payment_books import KnownPayment
+from veltrix.ports.payment_provider import RefundState
+from veltrix.records.store import Record
+from veltrix.texts import texts
+from veltrix.web.operations import ORGANIZER, Operation, Param, Shape
+from veltrix.web.problems import Problem, invalid_query
+from veltrix.web.requests import Call, StreamedAnswer
+
+_LINES: Final = "application/x-ndjson"
+_THERE: Final = frozenset({RefundState.ON_ITS_WAY, RefundState.DONE})
+"""Refunds that the provider knows."""
+_TIME: Final = {"type": "string", "format": "date-time"}
+
+
+class Difference(StrEnum):
+    """How a payment differs."""
+
+    UNKNOWN_HERE = "unknown_here"
+    NOT_PAID_HERE = "not_paid_here"
+    UNKNOWN_THERE = "unknown_there"
+    OTHER_AMOUNT = "other_amount"
+    REFUND_MISSING_HERE = "refund_missing_here"
+    REFUND_MISSING_THERE = "refund_missing_there"
+
+
+class DifferenceOut(msgspec.Struct):
+    """A difference. `ours_minor` and `theirs_minor` are the amounts that differ, `said` is what is wrong, and
+    `remedy` what to do."""
+
+    difference: Difference
+    payment: str
+    provider_id: str
+    event: str | None
+    registration: str | None
+    ours_minor: int
+    theirs_minor: int
+    currency: str
+    said: str
+    remedy: str
+
+
+class Compared(msgspec.Struct):
+    """How many payments were compared so far, and the differences that were found since the line before. With
+    `complete`, it is the last line."""
+
+    compared: int
+    complete: bool
+    differences: list[DifferenceOut] = []
+
+
+class Comparison:
+    """The handler."""
+
+    def __init__(self, core: Core, books: Books) -> None:
+        self._core = core
+        self._books = books
+
+    @Operation(
+        "GET",
+        "/v1/payment-comparison",
+        "comparePayments",
+        "Compare your provider's payments with those here",
+        ORGANIZER,
+        "Answered line by line. The last one has `complete`; without it something went wrong: ask again.",
+        scope=Scope.READ,
+        query=(
+            Param("event", "Only payments of this event.", {"type": "string"}),
+            Param("since", "Only payments begun from this time on. Default: 30 days ago.", _TIME),
+            Param("until", "Only payments begun until then.", _TIME),
+        ),
+        answers={200: Shape(Compared, _LINES, "Differences")},
+        problems=("unknown_event", "no_payment_account", "no_payouts", "payment_provider_unavailable"),
+    )
+    async def compare(self, call: Call) -> StreamedAnswer:
+        """The differences, as they are found."""
+        query, account = call.query("event", "since", "until"), await self._books.account(call)
+        organizer, event, now_ms = call.organizer_key.organizer, "", self._core.ports.clock.now_ms()
+        if "event" in query:
+            found = (await self._core.event_cache.latest(query["event"])).event
+            if found.organizer != organizer:
+                raise Problem("unknown_event")
+            event = found.id
+        since_ms = _time(query, "since", 0 if event else now_ms - limits.COMPARED_DAYS * limits.DAY_MS)
+        until_ms = _time(query, "until", now_ms)
+        if event:
+            since_ms = max(since_ms, await self._begun_ms(organizer, event, until_ms))
+        provider = self._books.provider(account)
+        await told(provider.payments(account.opened, until_ms, until_ms))  # a refusal is no stream
+        language = language_of(call.language)
+
+        async def lines() -> AsyncGenerator[bytes, None]:
+            compared, words = 0, texts(language, "console")["payment_differences"]
+            async for found, count in self._found(organizer, account, event, since_ms, until_ms):
+                for each in found:
+                    each.said, each.remedy = words[each.difference], words[f"{each.difference}_remedy"]
+                compared += count
+                yield msgspec.json.encode(Compared(compared, complete=False, differences=found)) + b"\n"
+            yield msgspec.json.encode(Compared(compared, complete=True)) + b"\n"
+
+        return StreamedAnswer(lines, _LINES.encode())
+
+    async def _begun_ms(self, organizer: str, event: str, until_ms: int) -> int:
+        """When the first payment of an event was begun, so that no earlier ones are read."""
+        first_ms = until_ms
+        async for page in self._books.paid(organizer, event):
+            first_ms = min([first_ms, *(each.document.created_ms for each in page)])
+        return first_ms
+
+    async def _found(
+        self, organizer: str, account: StoredAccount, event: str, since_ms: int, until_ms: int
+    ) -> AsyncIterator[tuple[list[DifferenceOut], int]]:
+        """Differences, and how many payments were compared: first all that the provider knows, then those
+        that only we know. Only the ids of payments are kept meanwhile."""
+        provider, seen, after = self._books.provider(account), set[str](), ""
+        while True:
+            page = await told(provider.payments(account.opened, since_ms, until_ms, after))
+            differences, count = list[DifferenceOut](), 0
+            for each in page.items:
+                if not each.payment.startswith(PAYMENT):
+                    continue  # of the organizer's other shops
+                record = await self._books.record(organizer, each.payment)
+                if record is None or not event or record.document.event == event:
+                    differences += _differences(record, each)
+                    count += 1
+                seen.add(each.payment)
+            yield differences, count
+            if not page.after:
+                break
+            after = page.after
+        async for ours in self._books.paid(organizer, event):
+            lost = [
+                _difference(Difference.UNKNOWN_THERE, each, None, each.value.amount_minor, 0)
+                for each in ours
+                if since_ms <= each.document.created_ms < until_ms - limits.COMPARED_LATER_MS
+                and each.id not in seen
+                and each.value.provider == account.provider
+            ]
+            yield lost, len(lost)
+            if ours and ours[-1].document.created_ms < since_ms:
+                return
+
+
+def _differences(record: Record[PaymentRecord] | None, theirs: KnownPayment) -> list[DifferenceOut]:
+    """How a payment that the provider knows differs from ours."""
+    if record is None:
+        return [_difference(Difference.UNKNOWN_HERE, None, theirs, 0, theirs.paid_minor)]
+    value = record.value
+    if value.stage is not Stage.PAID:
+        return [_difference(Difference.NOT_PAID_HERE, record, theirs, 0, theirs.paid_minor)]
+    if (value.amount_minor, value.currency) != (theirs.paid_minor, theirs.currency):
+        amounts = value.amount_minor, theirs.paid_minor
+        return [_difference(Difference.OTHER_AMOUNT, record, theirs, *amounts)]
+    ours_minor = sum(each.amount_minor for each in value.refunds if each.state in _THERE)
+    asked_minor = sum(each.amount_minor for each in value.refunds if each.state is RefundState.REQUESTED)
+    if theirs.refunded_minor is None or ours_minor <= theirs.refunded_minor <= ours_minor + asked_minor:
+        return []
+    missing_here = theirs.refunded_minor > ours_minor
+    kind = Difference.REFUND_MISSING_HERE if missing_here else Difference.REFUND_MISSING_THERE
+    return [_difference(kind, record, theirs, ours_minor, theirs.refunded_minor)]
+
+
+def _difference(
+    kind: Difference,
+    record: Record[PaymentRecord] | None,
+    theirs: KnownPayment | None,
+    ours_minor: int,
+    theirs_minor: int,
+) -> DifferenceOut:
+    """A difference, still without words."""
+    value = None if record is None else record.value
+    payment = record.id if record is not None else theirs.payment if theirs is not None else ""
+    provider_id = theirs.id if theirs is not None else value.provider_id if value is not None else ""
+    currency = theirs.currency if theirs is not None else value.currency if value is not None else ""
+    event = None if record is None else record.document.event
+    registration = None if value is None else value.registration
+    return DifferenceOut(
+        kind, payment, provider_id, event, registration, ours_minor, theirs_minor, currency, "", ""
+    )
+
+
+def _time(query: dict[str, str], name: str, default_ms: int) -> int:
+    """A time in the query, ms since the epoch. Raises `Problem`."""
+    if name not in query:
+        return default_ms
+    try:
+        at = datetime.fromisoformat(query[name])
+    except ValueError:
+        at = None
+    if at is None or at.tzinfo is None:
+        raise invalid_query(name, "wrong_value", expected="2031-01-31T00:00:00Z")
+    return round(at.timestamp() * 1000)

@@ -1,0 +1,1 @@
+"""Ports of notification: notices, their transports, their settings and admin actions."""

@@ -1,0 +1,169 @@
+"""Admin actions: what operators ask notification to do (replay, release, ping …), and how it is done."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Final, Protocol
+
+from veltrix.domain.circuit_breakers import Target
+from veltrix.domain.identifiers import notice_id
+from veltrix.ports.notification.notice_partitions import ACTION_PARTITION
+from veltrix.ports.notification.notices import WEBHOOK, Notice, NoticeStatus, Wanted
+
+REPLAYED: Final = frozenset(
+    {NoticeStatus.ACCEPTED, NoticeStatus.REFUSED, NoticeStatus.DEAD, NoticeStatus.UNKNOWN}
+)
+"""What a replay opens again if its action names no statuses."""
+TEST_MAIL: Final = "test"
+"""The kind of notice of a test mail. No fact leads to it."""
+
+
+def ping_id(seq: int, endpoint: str) -> str:
+    """The id of the notice that the ping action `seq` sends to an endpoint."""
+    return notice_id(ACTION_PARTITION, seq, endpoint, WEBHOOK)
+
+
+def one_off_mail_id(seq: int, channel: str) -> str:
+    """The id of the notice that sends the mail of the `test_mail` action `seq`."""
+    return notice_id(ACTION_PARTITION, seq, TEST_MAIL, channel)
+
+
+class AdminActionKind(StrEnum):
+    """What an operator asks notification to do.
+
+    `replay` opens finished notices again (each keeps its id). `release` sends what is held, `drop` suppresses
+    it. `ping` posts a test to an endpoint. `enable` resets a target that is disabled or whose breaker is
+    open. `unbounce` forgets that addresses bounced. `test_mail` sends the mail in `payload`; `addresses` has
+    the hash of its recipient, if it is of a later release than 0.1. `tickets` sends the people in `addresses`
+    all their tickets of the event in `wanted`.
+
+    `message` without a `target` begins a message to people of an event; `payload` is its sealed
+    `MessageContent`. With the number of that action as `target`, it sends the message to the people in
+    `addresses`, each by the registration at the same place in `wanted.ids`.
+    """
+
+    REPLAY = "replay"
+    RELEASE = "release"
+    DROP = "drop"
+    PING = "ping"
+    ENABLE = "enable"
+    UNBOUNCE = "unbounce"
+    TEST_MAIL = "test_mail"
+    TICKETS = "tickets"
+    MESSAGE = "message"
+
+
+@dataclass(frozen=True, slots=True)
+class MessageText:
+    """What a message says in one language (BCP 47), with the variables of mail templates."""
+
+    locale: str
+    subject: str
+    text: str
+
+
+@dataclass(frozen=True, slots=True)
+class MessageContent:
+    """A message. It is not sent after `expires_ms`; 0 is never."""
+
+    texts: tuple[MessageText, ...]
+    expires_ms: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class AdminAction:
+    """A request of an operator to notification. `add_action` sets `seq`, gapless from 1.
+
+    `wanted` selects the notices. A replay without ids and statuses takes those that are accepted, refused,
+    dead or unknown. `target`: an endpoint's id or a channel's name; `addresses`: hashes; `by`: the API key's
+    id. `request`: the id of the HTTP request, so that repeating it does not repeat the action.
+    """
+
+    kind: AdminActionKind
+    organizer: str
+    created_ms: int
+    wanted: Wanted | None = None
+    target: str = ""
+    addresses: tuple[str, ...] = ()
+    payload: bytes = b""
+    by: str = ""
+    seq: int = 0
+    request: str = ""
+
+
+class AdminActions(Protocol):
+    """Admin actions; append-only, except that payloads are emptied."""
+
+    async def add_action(self, action: AdminAction) -> int:
+        """Append an action; returns its sequence number when it is durable.
+
+        If there is an action with the same `request` (not ""), nothing is appended and its number is
+        returned.
+        """
+        ...
+
+    async def add_actions(self, actions: Sequence[AdminAction]) -> list[int]:
+        """Append several actions in one transaction, each as `add_action` does."""
+        ...
+
+    async def actions(self, after_seq: int, limit: int) -> list[AdminAction]:
+        """Actions with a greater number, in order. An action never appears before those with lower
+        numbers."""
+        ...
+
+    async def forget_mails(self, organizer: str, addresses: Sequence[str]) -> None:
+        """Empty `payload` in an organizer's test mails to these addresses; the actions stay.
+
+        The address "" stands for test mails without `addresses`, but not for those with a `target`, which are
+        mails to members.
+        """
+        ...
+
+    async def forget_payload(self, seq: int) -> None:
+        """Empty `payload` in one action, so that a message is sent to nobody any more."""
+        ...
+
+
+@dataclass(frozen=True, slots=True)
+class Progress:
+    """How far actions are carried out: all up to `seq`, and of the next one the notices up to `place`."""
+
+    seq: int = 0
+    place: int = 0
+
+
+class ActionProgress(Protocol):
+    """What others may read of how actions are carried out."""
+
+    async def progress(self) -> Progress:
+        """How far actions are carried out."""
+        ...
+
+
+class ActionExecutor(ActionProgress, Protocol):
+    """Written only by notification, in the store that also has the notices."""
+
+    async def carry_out(
+        self, action: AdminAction, at: Progress, now_ms: int, notices: Sequence[Notice] = ()
+    ) -> Progress:
+        """Carry out the action after `at.seq`, record `notices` with it and move the progress, in one
+        transaction.
+
+        An action for many notices takes the next `limits.ACTION_PAGE` of them. Returns the new progress. Only
+        notices of facts up to the action's time change, and suppressed ones never. A notice that is opened
+        again gets all attempts of its schedule. Raises `Fenced` if the progress is not `at`, because another
+        process carries it out.
+        """
+        ...
+
+    async def rewind(self, at: Progress, seq: int) -> bool:
+        """Continue after the action `seq`, if the progress is `at`; else return False. For actions that were
+        restored from an older state: all that exist were carried out, the next ones were not."""
+        ...
+
+    async def change_target(self, target: Target) -> bool:
+        """Record a target and increase its version, if the stored version is `target.version` (0: not
+        stored); else return False."""
+        ...

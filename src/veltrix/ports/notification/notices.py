@@ -1,0 +1,408 @@
+"""The store of notices: the position in the facts, the notices, their attempts, and the state of targets.
+
+`Notices` is how notification writes it, `Deliveries` what the API and metrics read. `admin_actions.py` has a
+third port of the same store.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from enum import StrEnum
+from typing import Final, Protocol
+
+from veltrix.domain.circuit_breakers import Target
+from veltrix.ports.notification.channel import Sent
+from veltrix.ports.notification.notice_partitions import fact_partition_of
+
+HELD = "held: it may have been sent before the restore"
+"""Detail of a notice that is UNKNOWN without a next attempt: an operator decides whether it is sent."""
+LEASE_LOST: Final = "no result came within the lease"
+"""Detail of an attempt whose process did not record a result."""
+HELD_UNKNOWN: Final = "held: it may have arrived"
+"""The same after an attempt with unknown outcome, if `on_unknown` is `hold`."""
+BOOKED_TOGETHER: Final = "another mail lists all dates that were booked together"
+"""Detail of a notice about a single one of these dates, which is not sent."""
+WEBHOOK: Final = "webhook"
+"""The channel to organizers' endpoints. Ask `Notice.to_endpoint` instead of comparing with it."""
+EMAIL: Final = "email"
+"""The channel of mail."""
+
+
+SIGN_IN: Final = "sign_in"
+INVITATION: Final = "invitation"
+"""Kinds of mails that sign members in to the console."""
+LETTER: Final = "letter"
+"""The kind of mails that people ask for on a page, or that tell them of a new address."""
+URGENT: Final = frozenset({SIGN_IN, INVITATION, LETTER})
+"""Notices of these kinds are due `HEAD_START_MS` before they were made, so that they overtake bulk mail."""
+HEAD_START_MS: Final = 24 * 3600 * 1000
+
+
+class NoticeStatus(StrEnum):
+    """pending → attempting → accepted, refused, expired, suppressed or dead. An unknown one waits for its
+    next attempt, or without one for an operator."""
+
+    PENDING = "pending"
+    ATTEMPTING = "attempting"
+    ACCEPTED = "accepted"
+    REFUSED = "refused"
+    UNKNOWN = "unknown"
+    SUPPRESSED = "suppressed"
+    DEAD = "dead"
+    EXPIRED = "expired"
+
+
+OPEN: Final = frozenset({NoticeStatus.PENDING, NoticeStatus.ATTEMPTING, NoticeStatus.UNKNOWN})
+"""These may still be attempted; every other status is final."""
+FAILED: Final = frozenset(
+    {NoticeStatus.REFUSED, NoticeStatus.DEAD, NoticeStatus.EXPIRED, NoticeStatus.SUPPRESSED}
+)
+"""Nobody got these. Stores find them quickly."""
+
+
+@dataclass(slots=True)
+class Notice:
+    """One fact to be told to one recipient over one channel.
+
+    It has ids and a key id, never an address or a text. `recipient` is the keyed hash of an e-mail address,
+    or an endpoint's id. Unique on (organizer, partition, seq, recipient, channel), so that nobody gets two.
+    `notice_partitions.py` explains `partition`. After `expires_ms` it is not sent any more. `ordered`: it
+    waits until earlier notices of its event to the same endpoint are over.
+    """
+
+    id: str
+    organizer: str
+    event: str
+    partition: int
+    seq: int
+    kind: str
+    registration: str
+    recipient: str
+    channel: str
+    key_id: str
+    created_ms: int
+    trace: str = ""
+    expires_ms: int | None = None
+    ordered: bool = False
+
+    @property
+    def fact_partition(self) -> int | None:
+        """The partition of its fact; None if an admin action created it."""
+        return fact_partition_of(self.partition)
+
+    @property
+    def first_due_ms(self) -> int:
+        """When it is due for its first attempt."""
+        return self.created_ms - HEAD_START_MS if self.kind in URGENT else self.created_ms
+
+    @property
+    def to_endpoint(self) -> bool:
+        """Whether it goes to an organizer's endpoint. All other notices go to people."""
+        return self.channel == WEBHOOK
+
+    @property
+    def target(self) -> str:
+        """What circuit breakers and rates apply to: the endpoint's id, or the channel's name for people."""
+        return self.recipient if self.channel == WEBHOOK else self.channel
+
+
+@dataclass(frozen=True, slots=True)
+class ConcurrencyLimit:
+    """What a claim may take for one target. `rate_per_s` 0: no limit; `burst` notices may go at once. `hold`:
+    a notice whose lease ran out waits for an operator instead of its next attempt."""
+
+    most: int
+    rate_per_s: float = 0.0
+    burst: int = 1
+    hold: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class ConcurrencyLimits:
+    """The limits of targets by name, and the limit of all others."""
+
+    others: ConcurrencyLimit
+    named: Mapping[str, ConcurrencyLimit] = field(default_factory=dict)
+
+    def of(self, target: str) -> ConcurrencyLimit:
+        """The limit of a target."""
+        return self.named.get(target, self.others)
+
+
+@dataclass(slots=True)
+class Claimed:
+    """A notice that this process may send now. `attempt` counts from 1 since the notice was last opened;
+    `fence` rises with each claim and each result."""
+
+    notice: Notice
+    attempt: int
+    fence: int
+
+
+@dataclass(slots=True)
+class Result:
+    """How a claim ended. `next_ms` says when to try again; without it the notice is over, or held if unknown.
+
+    `outcome` is a `channel.Sent`. It is recorded as an attempt with `started_ms` (None: `at_ms`), `code` and
+    `excerpt`. An empty `outcome` means that nothing was tried and no attempt is spent. `bounced` is the hash
+    of an address that does not exist.
+    """
+
+    notice: str
+    fence: int
+    status: NoticeStatus
+    detail: str
+    at_ms: int
+    next_ms: int | None = None
+    outcome: str = ""
+    started_ms: int | None = None
+    code: int | None = None
+    excerpt: str = ""
+    bounced: str = ""
+
+
+@dataclass(slots=True)
+class FanOut:
+    """A job: a notice of the fact `seq` for every active registration of an event."""
+
+    partition: int
+    seq: int
+    organizer: str
+    event: str
+    kind: str
+    after_arrival: int = -1
+    trace: str = ""
+    expires_ms: int | None = None
+
+
+@dataclass(slots=True)
+class Planned:
+    """The notices and jobs of a run of facts, recorded together with the new position."""
+
+    notices: list[Notice] = field(default_factory=list)
+    jobs: list[FanOut] = field(default_factory=list)
+    erased: list[tuple[str, str]] = field(default_factory=list)
+
+
+class Notices(Protocol):
+    """The inbox and the notices. Times are ms since the epoch."""
+
+    async def now_ms(self) -> int:
+        """The time by the store's clock, which all processes share."""
+        ...
+
+    async def position(self, partition: int) -> int:
+        """The sequence number of the last fact that was planned; 0 at the start."""
+        ...
+
+    async def record(self, partition: int, after_seq: int, upto_seq: int, planned: Planned) -> list[str]:
+        """Move the position from `after_seq` to `upto_seq` and record what is planned, in one transaction.
+
+        Existing notices stay as they are. Open notices of `erased` (event, person) become suppressed; returns
+        the ids of all notices of these people, so that spools can delete their mails. `upto_seq` may equal
+        `after_seq`: an erasure is carried out before the position passes it. Raises `Fenced` if the position
+        is not `after_seq`.
+        """
+        ...
+
+    async def claim(
+        self, now_ms: int, limit: int, lease_ms: int, allowed: ConcurrencyLimits | None = None
+    ) -> list[Claimed]:
+        """Take due notices, oldest first, and write ATTEMPTING with a new fence before returning.
+
+        `now_ms` is the store's time; leases are judged by it. Each target gets at most its limit in `allowed`
+        (None: no limits), nothing while it is disabled or blocked, and a single probe once its breaker was
+        open long enough. A notice that is not taken spends no attempt. One whose lease ran out is recorded as
+        unknown and claimed again, or held; one that waits past its `expires_ms` becomes expired.
+        `notification/retry.py` has the rules for all other outcomes.
+        """
+        ...
+
+    async def correct_times(self, now_ms: int) -> int:
+        """Correct what is due too late because the clock was ahead when it was written, and return how many
+        notices that were.
+
+        What was not tried yet is due now, except for follow-ups, which are to be sent later. After an
+        attempt in what is the future again, the wait or the lease is as long as it was to be, from now on.
+        Nor does a destination rest for longer.
+        """
+        ...
+
+    async def finish(self, results: Sequence[Result]) -> int:
+        """Record results whose fence is still current, with their attempts; returns how many were."""
+        ...
+
+    async def jobs(self, limit: int) -> list[FanOut]:
+        """Open fan-out jobs."""
+        ...
+
+    async def advance(self, job: FanOut, upto_arrival: int | None, notices: Sequence[Notice]) -> None:
+        """Record a page of a job's notices and its new position; None ends the job. Raises `Fenced` if
+        another process did so."""
+        ...
+
+    async def of_registration(self, registration: str) -> list[tuple[Notice, NoticeStatus, int, str]]:
+        """(notice, status, attempts, last detail) of a registration, oldest first."""
+        ...
+
+    async def hold(self, partition: int, upto_seq: int) -> int:
+        """Hold every open notice of facts up to `upto_seq`, also those that are recorded later: they become
+        unknown with the detail `HELD` and are not claimed. Returns how many are held now.
+
+        For facts that were published before a restore, because their notices may have been sent.
+        """
+        ...
+
+    async def release(self, *, send: bool) -> int:
+        """Make what is held due at once (`send`), or suppress it. Returns how many there were.
+
+        Ordered notices are pending again, so each waits for the one before it.
+        """
+        ...
+
+    async def held(self) -> int:
+        """How many are held."""
+        ...
+
+    async def counts(self) -> dict[NoticeStatus, int]:
+        """How many notices have each status."""
+        ...
+
+    async def close(self) -> None:
+        """Close; safe to call twice."""
+        ...
+
+
+@dataclass(frozen=True, slots=True)
+class Wanted:
+    """A filter of notices: all given conditions must hold. Times are those of the notice's fact, in ms.
+
+    `target`: an endpoint's id, or the name of a channel to people. `held`: only those that wait for an
+    operator. `outcome`: those with an attempt that ended like this, whatever their status; admin actions do
+    not support it.
+    """
+
+    organizer: str | None = None
+    ids: tuple[str, ...] = ()
+    event: str | None = None
+    registration: str | None = None
+    statuses: frozenset[NoticeStatus] = frozenset()
+    channel: str | None = None
+    target: str | None = None
+    kind: str | None = None
+    since_ms: int | None = None
+    until_ms: int | None = None
+    held: bool = False
+    outcome: Sent | None = None
+
+
+@dataclass(slots=True)
+class Delivery:
+    """A notice and its state. `place` is its position in the store; `due_ms` None: over, held, or behind
+    another.
+
+    `attempts` counts all that were ever made. `planned_ms`: when it was recorded, by the store's clock; None
+    if an older version recorded it.
+    """
+
+    place: int
+    notice: Notice
+    status: NoticeStatus
+    attempts: int
+    detail: str
+    due_ms: int | None
+    tried_ms: int | None
+    planned_ms: int | None = None
+
+    @property
+    def held(self) -> bool:
+        """Whether it waits for an operator."""
+        return self.status is NoticeStatus.UNKNOWN and self.due_ms is None
+
+    @property
+    def told(self) -> str:
+        """Its status, or `together` if its reader got one mail about all dates that they booked."""
+        suppressed = self.status is NoticeStatus.SUPPRESSED
+        return "together" if suppressed and self.detail == BOOKED_TOGETHER else self.status.value
+
+
+@dataclass(slots=True)
+class AttemptRow:
+    """One attempt. `outcome` is a `channel.Sent`; `code` the status of the answer, if there was one.
+
+    `excerpt` is the first KiB of the answer as text. It is empty for mail, where answers may contain personal
+    data.
+    """
+
+    number: int
+    started_ms: int
+    ended_ms: int
+    outcome: str
+    code: int | None
+    detail: str
+    excerpt: str = ""
+
+    @property
+    def latency_ms(self) -> int:
+        """How long it took; 0 if the clock was set back meanwhile."""
+        return max(0, self.ended_ms - self.started_ms)
+
+
+@dataclass(frozen=True, slots=True)
+class Bounce:
+    """The hash of an address that does not exist, as its mail server said."""
+
+    organizer: str
+    address: str
+    created_ms: int
+    detail: str
+
+
+@dataclass(frozen=True, slots=True)
+class Backlog:
+    """The waiting notices of a target. Times are None if there are none; held notices are not due."""
+
+    target: str
+    channel: str
+    waiting: int
+    oldest_created_ms: int | None
+    oldest_due_ms: int | None
+
+
+class Deliveries(Protocol):
+    """Reads. Pages are ordered and bounded by `limit`."""
+
+    async def search(self, wanted: Wanted, before: int | None, limit: int) -> list[Delivery]:
+        """Matching notices, newest first, with a `place` less than `before` (None: from the newest)."""
+        ...
+
+    async def attempts(self, notice: str) -> list[AttemptRow]:
+        """The attempts at a notice, oldest first: the last `limits.ATTEMPTS_KEPT_MAX`."""
+        ...
+
+    async def targets(self, names: Sequence[str] | None = None) -> list[Target]:
+        """The state of these targets, or of all that ever failed, by name. A missing one is closed and never
+        failed."""
+        ...
+
+    async def bounced(self, asked: Sequence[tuple[str, str]]) -> set[tuple[str, str]]:
+        """Which of these (organizer, address) bounced."""
+        ...
+
+    async def bounces(self, organizer: str, after: str, limit: int) -> list[Bounce]:
+        """An organizer's bounced addresses greater than `after` ("" from the start), by address."""
+        ...
+
+    async def backlog(self) -> list[Backlog]:
+        """The backlog by target. Targets without waiting notices may be missing."""
+        ...
+
+    async def statuses(self, partition: int, seq: int) -> dict[NoticeStatus, int]:
+        """How many notices of a fact or a message have each status; those without any are missing."""
+        ...
+
+    async def unknown_attempts(self) -> int:
+        """How many recorded attempts ended unknown, including those of processes that died. There are at most
+        as many duplicates."""
+        ...

@@ -1,0 +1,219 @@
+"""The store of notification settings: endpoints, suppressions, custom texts and admin actions.
+
+Registration writes it through its API, notification reads it. It has no e-mail addresses, only their hashes
+under a key of the deployment (`sealing.AddressHashes`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Final, Protocol
+
+from veltrix.domain.identifiers import NOTICE, is_id
+from veltrix.ports.notification.admin_actions import AdminActions
+
+EVERY_CATEGORY: Final = "*"
+"""Stands for all categories."""
+
+
+class OnUnknown(StrEnum):
+    """What follows an attempt with unknown outcome: another attempt (a possible duplicate), or an operator
+    decides."""
+
+    RETRY = "retry"
+    HOLD = "hold"
+
+
+class Scheme(StrEnum):
+    """How a webhook is signed, as Standard Webhooks names it.
+
+    `v1` is HMAC-SHA256 with a shared secret. The others are ed25519: `v1a` signs the same text as `v1`, as in
+    the specification; `v2a` signs a hash that includes the endpoint, as the official libraries verify it.
+    """
+
+    V1 = "v1"
+    V1A = "v1a"
+    V2A = "v2a"
+
+
+class Reason(StrEnum):
+    """Why an address is suppressed."""
+
+    MANUAL = "manual"
+    BOUNCE = "bounce"
+    COMPLAINT = "complaint"
+    UNSUBSCRIBE = "unsubscribe"
+
+
+OF_PEOPLE: Final = frozenset({Reason.MANUAL, Reason.UNSUBSCRIBE})
+"""Reasons that people gave. They count for every spelling of an address (`addresses.spellings`). Bounces and
+complaints do not: mail to another spelling went to another mailbox."""
+
+
+@dataclass(frozen=True, slots=True)
+class Endpoint:
+    """A webhook endpoint of an organizer. `kinds` are the kinds of facts it gets; empty for all.
+
+    `ordered`: a fact is posted only when the previous one of the same event is over. `rate_per_s` 0: the
+    deployment's default. `enabled` is the organizer's choice; whether notification disabled the endpoint
+    (410) is in `deliveries.Target`.
+    """
+
+    id: str
+    organizer: str
+    url: str
+    kinds: frozenset[str] = frozenset()
+    ordered: bool = False
+    on_unknown: OnUnknown = OnUnknown.RETRY
+    description: str = ""
+    enabled: bool = True
+    created_ms: int = 0
+    changed_ms: int = 0
+    rate_per_s: float = 0.0
+
+
+@dataclass(frozen=True, slots=True)
+class SigningSecret:
+    """A key that signs the posts to an endpoint until `ends_ms` (None: without end).
+
+    `sealed` is the secret's text (`whsec_…`, `whsk_…`), encrypted by `sealing.seal_secret` with the
+    endpoint's and this id. `scheme` is `v1a` for `v2a` too, and the text shows the difference: during an
+    upgrade processes of the last release read this, and know only two schemes.
+    """
+
+    id: str
+    endpoint: str
+    scheme: Scheme
+    sealed: bytes
+    created_ms: int
+    ends_ms: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Suppression:
+    """An address that gets no mail from an organizer, in one category or in all (`*`)."""
+
+    organizer: str
+    address: str
+    category: str
+    reason: Reason
+    created_ms: int
+    detail: str = ""
+
+    @property
+    def reported(self) -> tuple[str, str]:
+        """What is known of the address, and the notice whose mail came back, if a mail server reported it."""
+        known, _, notice = self.detail.rpartition(" ")
+        return (known, notice) if is_id(NOTICE, notice) else (self.detail, "")
+
+
+@dataclass(frozen=True, slots=True)
+class NoticeTemplate:
+    """An organizer's text for a kind of notice in a locale. Versions count from 1; the latest is used."""
+
+    organizer: str
+    kind: str
+    locale: str
+    version: int
+    subject: str
+    text: str
+    html: str
+    created_ms: int
+
+
+class Endpoints(Protocol):
+    """Endpoints and their secrets. Writes are durable when they return, or raise `Unavailable`."""
+
+    async def put_endpoint(self, endpoint: Endpoint) -> None:
+        """Add an endpoint, or replace the one with that id. Raises `Rejected` if that belongs to another
+        organizer, or if the organizer would have more than `limits.ENDPOINTS_PER_ORGANIZER_MAX`."""
+        ...
+
+    async def endpoint(self, endpoint: str) -> Endpoint | None:
+        """The endpoint with that id."""
+        ...
+
+    async def endpoints(self, organizer: str | None = None) -> list[Endpoint]:
+        """An organizer's endpoints, or all, by id."""
+        ...
+
+    async def remove_endpoint(self, endpoint: str) -> bool:
+        """Remove an endpoint with its secrets; False if it does not exist."""
+        ...
+
+    async def add_secret(self, secret: SigningSecret, *, others_end_ms: int | None = None) -> None:
+        """Add a secret, and remove those that have ended. With `others_end_ms` the endpoint's other secrets
+        of that scheme end then, or earlier. Raises `Rejected` for an unknown endpoint, an existing id, or
+        more than `limits.WEBHOOK_SECRETS_MAX`."""
+        ...
+
+    async def secrets(self, endpoints: Sequence[str]) -> list[SigningSecret]:
+        """The secrets of these endpoints, newest first; those that have ended may be missing."""
+        ...
+
+    async def end_secret(self, secret: str, ends_ms: int) -> bool:
+        """Set the end of a secret; False if it does not exist."""
+        ...
+
+
+class Suppressions(Protocol):
+    """Addresses that get no mail, by category. Preferences of people are suppressions too."""
+
+    async def suppress(self, suppressions: Sequence[Suppression]) -> int:
+        """Add them; existing ones stay as they are. Returns how many are new."""
+        ...
+
+    async def unsuppress(self, organizer: str, address: str, category: str) -> bool:
+        """Remove one; False if it does not exist."""
+        ...
+
+    async def suppressed(self, asked: Sequence[tuple[str, str]]) -> dict[tuple[str, str], frozenset[str]]:
+        """The suppressed categories of each (organizer, address); those without any are missing."""
+        ...
+
+    async def suppressions(
+        self, organizer: str, after: tuple[str, str] | None, limit: int
+    ) -> list[Suppression]:
+        """An organizer's, by (address, category), greater than `after`."""
+        ...
+
+
+class Templates(Protocol):
+    """Organizers' custom texts."""
+
+    async def save_template(self, template: NoticeTemplate) -> None:
+        """Add the next version. Raises `Rejected` if `template.version` is not the latest plus 1."""
+        ...
+
+    async def template(
+        self, organizer: str, kind: str, locale: str, version: int | None = None
+    ) -> NoticeTemplate | None:
+        """That version, or the latest."""
+        ...
+
+    async def templates(self, organizer: str | None = None) -> list[NoticeTemplate]:
+        """The latest versions of an organizer's texts, or of all, by (organizer, kind, locale)."""
+        ...
+
+    async def drop_template(self, organizer: str, kind: str, locale: str) -> bool:
+        """Remove all versions; False if there are none."""
+        ...
+
+
+class NotificationSettingsStore(Endpoints, Suppressions, Templates, AdminActions, Protocol):
+    """The whole store."""
+
+    async def revision(self) -> int:
+        """A number that rises with every change of endpoints, secrets and templates. While it stays the same,
+        nothing needs to be read again. It includes every acknowledged change."""
+        ...
+
+    async def counts(self) -> Mapping[str, int]:
+        """How many there are of each: `endpoints`, `secrets`, `suppressions`, `templates`, `orders`."""
+        ...
+
+    async def close(self) -> None:
+        """Close; safe to call twice."""
+        ...

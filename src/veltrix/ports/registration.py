@@ -1,0 +1,47 @@
+"""What the registration service needs from outside."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from veltrix.ports.access import Access
+from veltrix.ports.documents import Documents
+from veltrix.ports.feed import Feed, Replies
+from veltrix.ports.log import Log
+from veltrix.ports.notification.admin_actions import ActionProgress
+from veltrix.ports.notification.channel import Destinations
+from veltrix.ports.notification.notices import Deliveries
+from veltrix.ports.notification.previews import Previews
+from veltrix.ports.notification.settings import NotificationSettingsStore
+from veltrix.ports.queries import Queries
+from veltrix.ports.system import Clock, Entropy
+from veltrix.ports.vault import Vault
+
+
+@dataclass(frozen=True, slots=True)
+class Ports:
+    """The ports that registration needs."""
+
+    log: Log
+    queries: Queries
+    vault: Vault
+    feed: Feed
+    replies: Replies
+    access: Access
+    clock: Clock
+    entropy: Entropy
+    documents: Documents
+
+
+@dataclass(frozen=True, slots=True)
+class NotificationPorts:
+    """Ports beside those of registering. `secret_key` (32 bytes) seals what organizers entrust
+    (`sealing.seal_secret`); notification opens it with the same. Without `previews` nobody has texts of their
+    own. `carried_out` belongs to the store of `deliveries`; without it nobody writes messages."""
+
+    notification_settings: NotificationSettingsStore
+    deliveries: Deliveries
+    destinations: Destinations
+    secret_key: bytes
+    previews: Previews | None = None
+    carried_out: ActionProgress | None = None

@@ -1,0 +1,1 @@
+"""Encrypted documents beside the ledger: the store, locks, and records that several features share."""

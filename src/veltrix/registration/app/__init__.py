@@ -1,1 +1,0 @@
-"""Receives requests, finds their operation, and describes the API."""

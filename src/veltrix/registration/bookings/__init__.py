@@ -1,1 +1,0 @@
-"""Dates of several events that somebody books together."""

@@ -1,1 +1,0 @@
-"""Cards: several visits to dates of a series, bought together and chosen later."""

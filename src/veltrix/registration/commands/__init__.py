@@ -1,1 +1,0 @@
-"""From a validated request to its decision: append, wait, read back."""

@@ -1,1 +1,0 @@
-"""Operations on events, and the cache of events that requests read."""

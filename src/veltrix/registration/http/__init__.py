@@ -1,1 +1,0 @@
-"""Requests, responses, errors and their texts, authentication, rate limits, event streams, OpenAPI."""

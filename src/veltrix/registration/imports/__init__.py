@@ -1,1 +1,0 @@
-"""Registers the people of a list."""

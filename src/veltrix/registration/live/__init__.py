@@ -1,1 +1,0 @@
-"""Streams (server-sent events): free seats, places in line, changes of events and registrations."""

@@ -1,1 +1,0 @@
-"""Payments at organizers' payment providers, and their refunds."""

@@ -1,1 +1,0 @@
-"""Operations for organizers: webhooks, notices, mail templates, suppressions, personal data."""

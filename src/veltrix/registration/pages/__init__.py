@@ -1,1 +1,0 @@
-"""The public HTML pages."""

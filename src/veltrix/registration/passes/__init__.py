@@ -1,1 +1,0 @@
-"""Tickets for the wallets of phones: signed files for Apple, signed links for Google."""

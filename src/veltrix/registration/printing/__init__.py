@@ -1,4 +1,0 @@
-"""Badges, lists and tickets as PDF.
-
-A separate process sets them with Typst, which shapes all scripts. The system's fonts are used.
-"""

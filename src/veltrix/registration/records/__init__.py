@@ -1,1 +1,0 @@
-"""What organizers keep beside the ledger, encrypted: notes, branding, the audit log, and who did what."""

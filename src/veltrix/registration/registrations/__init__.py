@@ -1,1 +1,0 @@
-"""Operations on registrations: register, read, change, list, export, import, check in, erase."""

@@ -1,1 +1,0 @@
-"""Series: events that repeat. Each date is an event of its own."""

@@ -1,0 +1,1 @@
+"""Registers people, and reads, changes, transfers, lists, exports and counts registrations."""

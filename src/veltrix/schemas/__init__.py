@@ -1,0 +1,1 @@
+"""Request and response bodies that several features share, with their validation."""

@@ -1,0 +1,221 @@
+"""Access codes as JSON, and their conversion from and to the specification of an event."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Annotated, Final
+
+import msgspec
+from msgspec import Meta
+
+from veltrix.domain import limits
+from veltrix.domain.codes import codes_used
+from veltrix.domain.event import AccessCode, CodeBatch, Discount, DiscountKind, EventSpec, Window
+from veltrix.encoding.encryption import KeyedHashes
+from veltrix.schemas.registration_requests import instant
+from veltrix.schemas.registration_responses import time_of
+from veltrix.web.problems import FaultAt
+
+CODE_ID_CHARS: Final = 12
+Key = Annotated[str, Meta(min_length=1, max_length=64)]
+Label = Annotated[str, Meta(max_length=limits.TEXT_MAX_CHARS)]
+Instant = Annotated[str, Meta(max_length=40, examples=["2027-03-01T09:00:00Z"])]
+Amount = Annotated[int, Meta(ge=0, le=limits.PRICE_MAX_MINOR)]
+
+
+class DiscountIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
+    """A lower price: give one of the three. `price_minor` is the new price."""
+
+    percent: Annotated[float, Meta(ge=0, le=100)] | None = None
+    amount_minor: Amount | None = None
+    price_minor: Amount | None = None
+
+
+class AccessCodeIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
+    """A code that people enter. Send `code` for a new one, or `id` to keep an existing one.
+
+    It is valid for `categories`, or for all without any. If it `locks`, these categories can only be had with
+    a code; without categories, the whole event. Codes lock unless they have a `discount`.
+    """
+
+    code: Annotated[str, Meta(min_length=1, max_length=200)] | None = None
+    id: Annotated[str, Meta(max_length=CODE_ID_CHARS)] | None = None
+    label: Label = ""
+    uses: Annotated[int, Meta(ge=1, le=1_000_000)] | None = None
+    categories: Annotated[list[Key], Meta(max_length=limits.CATEGORIES_MAX)] = []
+    discount: DiscountIn | None = None
+    locks: bool | None = None
+    opens_at: Instant | None = None
+    closes_at: Instant | None = None
+
+
+class CodeBatchIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
+    """Many codes for one seat each. Read them at `/v1/events/{event}/code-batches/{key}`."""
+
+    key: Key
+    count: Annotated[int, Meta(ge=1, le=limits.CODES_PER_BATCH_MAX)]
+    label: Label = ""
+    categories: Annotated[list[Key], Meta(max_length=limits.CATEGORIES_MAX)] = []
+    discount: DiscountIn | None = None
+    locks: bool | None = None
+    opens_at: Instant | None = None
+    closes_at: Instant | None = None
+
+
+class DiscountOut(msgspec.Struct):
+    """A lower price: one of the three is set."""
+
+    percent: float | None
+    amount_minor: int | None
+    price_minor: int | None
+
+
+class AccessCodeOut(msgspec.Struct):
+    """A code that people enter. Its text is not stored. `used` is null if it is not known yet."""
+
+    id: str
+    label: str
+    uses: int | None
+    used: int | None
+    categories: list[str]
+    discount: DiscountOut | None = None
+    locks: bool = True
+    opens_at: str | None = None
+    closes_at: str | None = None
+
+
+class CodeBatchOut(msgspec.Struct):
+    """Many codes for one seat each. `used` is null if it is not known yet."""
+
+    key: str
+    count: int
+    label: str
+    categories: list[str]
+    discount: DiscountOut | None
+    locks: bool
+    opens_at: str | None
+    closes_at: str | None
+    used: int | None = None
+
+
+def window_of(
+    pointer: str, opens_at: str | None, closes_at: str | None, faults: list[FaultAt]
+) -> Window | None:
+    """The period between two times, either of which may be open."""
+    edges: list[int | None] = []
+    for name, text in (("opens_at", opens_at), ("closes_at", closes_at)):
+        ms = None if text is None else instant(text)
+        if text is not None and ms is None:
+            faults.append(FaultAt(f"{pointer}/{name}", "no_time"))
+        edges.append(ms)
+    return None if edges == [None, None] else Window(*edges)
+
+
+def opens(window: Window | None) -> str | None:
+    """When a period begins, as text."""
+    return None if window is None or window.opens_ms is None else time_of(window.opens_ms)
+
+
+def closes(window: Window | None) -> str | None:
+    """When a period ends, as text."""
+    return None if window is None or window.closes_ms is None else time_of(window.closes_ms)
+
+
+def access_codes_of(
+    bodies: list[AccessCodeIn], hashes: KeyedHashes, known: Sequence[AccessCode], faults: list[FaultAt]
+) -> Iterable[AccessCode]:
+    """The codes in a request. `known`: the event's existing ones."""
+    by_id = {code.hash[:CODE_ID_CHARS]: code.hash for code in known}
+    for index, body in enumerate(bodies):
+        if body.code is not None and body.code.strip():
+            hashed: str | None = hashes.access_code(body.code)
+        else:
+            hashed = by_id.get(body.id or "")
+        if hashed is None:
+            faults.append(FaultAt(f"/access_codes/{index}", "unknown_code"))
+        else:
+            yield _effect(f"/access_codes/{index}", body, hashed, body.uses, faults)
+
+
+def code_batches_of(bodies: list[CodeBatchIn], faults: list[FaultAt]) -> Iterable[CodeBatch]:
+    """The batches in a request."""
+    for index, body in enumerate(bodies):
+        yield CodeBatch(body.key, body.count, _effect(f"/code_batches/{index}", body, "", 1, faults))
+
+
+def access_codes_out(spec: EventSpec, uses: dict[str, int] | None) -> list[AccessCodeOut]:
+    """The event's codes, for its organizer."""
+    return [
+        AccessCodeOut(
+            code.hash[:CODE_ID_CHARS],
+            code.label,
+            code.uses,
+            None if uses is None else uses.get(code.hash, 0),
+            list(code.categories),
+            _discount_out(code.discount),
+            code.locks,
+            opens(code.valid),
+            closes(code.valid),
+        )
+        for code in spec.access_codes
+    ]
+
+
+def code_batches_out(spec: EventSpec, uses: dict[str, int] | None) -> list[CodeBatchOut]:
+    """The event's batches, for its organizer."""
+    return [
+        CodeBatchOut(
+            each.batch,
+            each.count,
+            each.effect.label,
+            list(each.effect.categories),
+            _discount_out(each.effect.discount),
+            each.effect.locks,
+            opens(each.effect.valid),
+            closes(each.effect.valid),
+            None if uses is None else codes_used(uses, each.batch),
+        )
+        for each in spec.code_batches
+    ]
+
+
+def _effect(
+    pointer: str, body: AccessCodeIn | CodeBatchIn, hashed: str, uses: int | None, faults: list[FaultAt]
+) -> AccessCode:
+    discount = None if body.discount is None else _discount(f"{pointer}/discount", body.discount, faults)
+    return AccessCode(
+        hashed,
+        body.label,
+        uses,
+        tuple(body.categories),
+        discount,
+        discount is None if body.locks is None else body.locks,
+        window_of(pointer, body.opens_at, body.closes_at, faults),
+    )
+
+
+def _discount(pointer: str, body: DiscountIn, faults: list[FaultAt]) -> Discount | None:
+    given = [
+        Discount(kind, value)
+        for kind, value in (
+            (DiscountKind.PERCENT, None if body.percent is None else round(body.percent * 100)),
+            (DiscountKind.AMOUNT, body.amount_minor),
+            (DiscountKind.PRICE, body.price_minor),
+        )
+        if value is not None
+    ]
+    if len(given) != 1:
+        faults.append(FaultAt(pointer, "one_discount"))
+        return None
+    return given[0]
+
+
+def _discount_out(discount: Discount | None) -> DiscountOut | None:
+    if discount is None:
+        return None
+    value = discount.value
+    return DiscountOut(
+        value / 100 if discount.kind is DiscountKind.PERCENT else None,
+        value if discount.kind is DiscountKind.AMOUNT else None,
+        value if discount.kind is DiscountKind.PRICE else None,
+    )

@@ -1,0 +1,44 @@
+"""What a ticket costs, and the visits of a card, as JSON."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+import msgspec
+from msgspec import Meta
+
+from veltrix.domain import limits
+from veltrix.schemas.access_codes import Key
+from veltrix.schemas.payment_methods import TextOut, Words
+
+
+class PriceIn(msgspec.Struct, forbid_unknown_fields=True):
+    """A price in minor units of an ISO 4217 currency."""
+
+    amount_minor: Annotated[int, Meta(ge=0, le=limits.PRICE_MAX_MINOR)] = 0
+    currency: Annotated[str, Meta(max_length=3)] = "EUR"
+
+
+class TaxPartIn(msgspec.Struct, forbid_unknown_fields=True):
+    """A part of the price with a tax of its own, such as the food at a dinner."""
+
+    title: Words
+    amount_minor: Annotated[int, Meta(ge=0, le=limits.PRICE_MAX_MINOR)]
+    tax_percent: Annotated[float, Meta(ge=0, le=100)] = 0.0
+
+
+class CardBody(msgspec.Struct, forbid_unknown_fields=True):
+    """Makes a ticket a card: `visits` to dates of the event's series, within `months` after it was bought.
+    Each takes a ticket of the category `ticket` there."""
+
+    visits: Annotated[int, Meta(ge=1, le=limits.CARD_VISITS_MAX)]
+    months: Annotated[int, Meta(ge=1, le=limits.CARD_MONTHS_MAX)]
+    ticket: Key
+
+
+class TaxPartOut(msgspec.Struct):
+    """A part of the price with a tax of its own."""
+
+    title: TextOut
+    amount_minor: int
+    tax_percent: float

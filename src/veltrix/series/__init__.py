@@ -1,0 +1,1 @@
+"""Recurring events. Each occurrence is an event of its own."""

@@ -1,0 +1,1 @@
+"""Bookings of several occurrences at once, such as a course."""

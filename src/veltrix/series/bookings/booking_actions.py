@@ -1,0 +1,322 @@
+"""Does something for all dates that somebody booked together: takes one payment for them, gives them back,
+or decides about their money.
+
+Other processes may decide some of the dates, and any process may die. So it is a background job, which first
+saves what each date gets, and then tells each of them. Nobody has to send the rest again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass, replace
+from typing import Any, Final
+
+import msgspec
+from msgspec import UNSET
+
+from veltrix.commands.booked_occurrences import (
+    DatesTogether,
+    DateTogether,
+    may_give_back,
+    owed_together,
+    paid_minor,
+)
+from veltrix.commands.core import Core, Request, content_of
+from veltrix.commands.gateway import Settled
+from veltrix.domain import limits
+from veltrix.domain.commands import Actor, Cancel, Command, Envelope, RecordPayment, ReturnMoney
+from veltrix.domain.identifiers import command_id
+from veltrix.domain.money.course_fees import never_paid_minor
+from veltrix.domain.money.refunds import back_minor, undecided_minor
+from veltrix.domain.outcomes import Outcome, Refusal
+from veltrix.domain.registration import MoneySource, Registration, RegistrationStatus
+from veltrix.domain.rules.version_7 import VERSION_7
+from veltrix.jobs.runner import Job, Jobs, JobStatus, Running
+from veltrix.ports.access import ApiKey, Scope
+from veltrix.records.store import Record
+from veltrix.schemas.registration_responses import decision_ref
+from veltrix.web.problems import Problem
+
+KIND: Final = "all-dates"
+PAY: Final = "pay"
+GIVE_BACK: Final = "give_back"
+DECIDE: Final = "decide"
+_ROUTE: Final = "all dates"
+_BY_REGISTRANT: Final = "registrant"
+
+
+@dataclass(frozen=True, slots=True)
+class SharedPayment:
+    """One payment for several dates, or a refund as a negative amount. `operation` names the change in the
+    audit log. `undo`: it takes back what was recorded by mistake. `day` is when the money moved, if that was
+    earlier. With an `identity`, the decision for the date that it names has that id, and no job records the
+    same again."""
+
+    operation: str
+    amount_minor: int
+    reference: str = ""
+    source: MoneySource = MoneySource.BY_HAND
+    accept_less: bool = False
+    undo: bool = False
+    day: str = ""
+    identity: str = ""
+
+
+class AllDates:
+    """Starts these jobs, and does their steps."""
+
+    def __init__(self, core: Core, jobs: Jobs) -> None:
+        self._core = core
+        self._jobs = jobs
+        self.dates = DatesTogether(core)
+        self.tell: Callable[[str, str, Sequence[DateTogether], int, int], Awaitable[None]] | None = None
+        """Mails somebody what was done: the organizer, the job, the dates, what was paid for them (0 if
+        they were given back, and negative if it was a mistake), and what is left to pay for all that they
+        have. It may be called twice for the same."""
+        self.tell_money: Callable[[str, str, Sequence[DateTogether], int], Awaitable[None]] | None = None
+        """The same for dates that somebody has given up: the organizer, what the mail is sent once for, the
+        dates, and what was sent back for them; 0 if the organizer has decided what they get."""
+        jobs.add_kind(KIND, self.step)
+
+    async def pay(self, key: ApiKey, found: Registration, payment: SharedPayment, once: str) -> None:
+        """Record a payment for all dates that were booked with this one. Each gets what it owes, the earliest
+        first, and this one what is left. Raises `Problem`."""
+        order = {"do": PAY, "registration": found.id} | {
+            name: getattr(payment, name) for name in SharedPayment.__slots__
+        }
+        await self._done(key, found, order, once)
+
+    async def is_known(self, key: ApiKey, found: Registration, once: str) -> bool:
+        """Whether a payment with this key was asked for before."""
+        job = self._jobs.id_of(key, KIND, found.event, once)
+        return await self._jobs.records.get(key.organizer, job) is not None
+
+    async def give_back(self, key: ApiKey | None, found: Registration, once: str) -> None:
+        """Give all dates back that can be given back. Without a key, their holder does. Raises `Problem` if
+        none can."""
+        order = {"do": GIVE_BACK, "registration": found.id}
+        if key is None:
+            organizer = (await self._core.event_cache.find(found.event)).event.organizer
+            order["by"] = _BY_REGISTRANT
+            key = ApiKey(found.id, organizer, frozenset({Scope.WRITE}), "", 0)
+        await self._done(key, found, order, once)
+
+    async def decide(self, key: ApiKey, found: Registration, once: str, *, keep: bool) -> None:
+        """Keep what is undecided of the dates that were given back with this one, or let it go back. Raises
+        `Problem`."""
+        order = {"do": DECIDE, "registration": found.id, "keep": keep, "operation": "returnMoney"}
+        await self._done(key, found, order, once)
+
+    async def _done(self, key: ApiKey, found: Registration, order: dict[str, Any], once: str) -> None:
+        job = await self._jobs.start(key, KIND, order, event=found.event, once=once)
+        job = await self._jobs.rested(job, limits.WAIT_MAX_S)
+        _check(job)
+
+    async def step(self, running: Running) -> int | None:
+        """Decide what each date gets, or tell them."""
+        order, state = running.job.order, running.job.state
+        found = await self._core.ports.queries.registration(order["registration"])
+        if found is None:
+            raise Problem("unknown_registration")
+        if order["do"] == DECIDE:
+            return await self._decide(running, found)
+        dates = await self.dates.of(found)
+        if "parts" not in state:
+            if order["do"] == PAY:
+                parts = split(dates, found.id, order["amount_minor"], undo=order["undo"])
+                named = found.id if order.get("identity") else ""
+                state["parts"] = [
+                    each for each in parts if each[1] or order["accept_less"] or each[0] == named
+                ]
+                refunds = order["amount_minor"] < 0 and not order["undo"]
+                state["told"] = refunds and len(dates) > 1 and is_given_up(dates)
+            else:
+                theirs, now_ms = [each for each in dates if each.stands], self._core.ports.clock.now_ms()
+                by_registrant = order.get("by") == _BY_REGISTRANT
+                whole = by_registrant and not await self._core.is_alone(dates[0].event)
+                if whole and theirs and not may_give_back(theirs[0], now_ms):  # the course has begun
+                    raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
+                going = [each for each in theirs if not by_registrant or may_give_back(each, now_ms)]
+                if theirs and not going:
+                    raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
+                left = [each for each in going if now_ms < each.event.spec.ends_ms()]
+                if going and not left:
+                    raise Problem(Refusal.EVENT_ENDED.value)
+                state["parts"] = [(each.registration.id, 0) for each in left]
+                state["fees"] = await self.dates.fees(left, now_ms)
+            return 0
+        if order["do"] == PAY:
+            after = await self._pay(running, found, state["parts"])
+        else:
+            after = await self._give_back(running, state["parts"])
+        paid_minor = order.get("amount_minor", 0)
+        refunds = paid_minor < 0 and not order["undo"]  # dates that somebody has tell of their own
+        if self.tell_money is not None and state.get("told"):
+            await self.tell_money(running.organizer, running.id, dates, -paid_minor)
+        elif self.tell is not None and len(state["parts"]) > 1 and not refunds:
+            dates = [
+                each._replace(registration=after.get(each.registration.id, each.registration))
+                for each in dates
+            ]
+            told = [each for each in dates if each.registration.id in after]
+            amounts = dict(state["parts"])  # a date that only notes the payment is not named
+            told = [each for each in told if amounts[each.registration.id]] or told
+            await self.tell(running.organizer, running.id, told, paid_minor, owed_together(dates))
+        return None
+
+    async def _decide(self, running: Running, found: Registration) -> int | None:
+        """Find the dates that the decision is for, or tell them. One mail is about all."""
+        state, keep = running.job.state, running.job.order["keep"]
+        if "dates" not in state:
+            dates = await self.dates.given_back_with(found)
+            undecided = any(undecided_minor(each.registration) for each in dates)
+            state["dates"] = [each.registration.id for each in dates if undecided]
+            return 0
+        after, told = list[DateTogether](), len(state["dates"]) > 1
+        for registration in state["dates"]:
+            each = await self._found(registration)
+            command = ReturnMoney(each.id, keep=keep or UNSET, told=told or UNSET)
+            await self._core.announce(running.organizer, each, command, told=told)
+            each = _after(await self._tell(running, each, command, registration), each)
+            after.append(DateTogether(each, (await self._core.event_cache.find(each.event)).event))
+        if self.tell_money is not None and told:
+            await self.tell_money(running.organizer, running.id, after, 0)
+        return None
+
+    async def _pay(
+        self, running: Running, first: Registration, parts: Sequence[tuple[str, int]]
+    ) -> dict[str, Registration]:
+        """Record each part; the registrations after that. What a date refuses goes to the first one: the
+        money is there."""
+        order, rest_minor, after = running.job.order, 0, dict[str, Registration]()
+        for number, (registration, amount_minor) in enumerate(parts):
+            found = await self._found(registration)
+            command = self._payment(order, found, amount_minor, len(parts))
+            command = replace(command, told=running.job.state.get("told") or UNSET)
+            settled = await self._tell(running, found, command, f"{number}")
+            if settled.decision.outcome is Outcome.ACCEPTED:
+                after[registration] = _after(settled, found)
+                continue
+            if registration == parts[0][0]:
+                raise Problem(Refusal.PAYMENT_REFUSED.value)
+            rest_minor += amount_minor
+        if rest_minor:
+            await self._tell(running, first, self._payment(order, first, rest_minor, len(parts)), "rest")
+        await self.dates.look_again(first)
+        return after
+
+    def _payment(
+        self, order: dict[str, Any], found: Registration, amount_minor: int, dates: int
+    ) -> RecordPayment:
+        body = RecordPayment(
+            found.id, found.person, amount_minor, order["reference"], MoneySource(order["source"]),
+            order["accept_less"] or UNSET, day=order.get("day") or UNSET,
+        )  # fmt: skip
+        if dates > 1 and (order["undo"] or amount_minor >= 0):
+            return replace(body, moved=True)  # one mail is about all
+        return replace(body, mistaken=True) if order["undo"] else body
+
+    async def _give_back(self, running: Running, parts: Sequence[tuple[str, int]]) -> dict[str, Registration]:
+        """Cancel each date that can be; the registrations after that. Raises `Problem` if none can."""
+        refusal, after = Refusal.NOT_ACTIVE.value, dict[str, Registration]()
+        for registration, _ in parts:
+            found = await self._found(registration)
+            fee_minor = running.job.state.get("fees", {}).get(registration, UNSET)
+            command = Cancel(found.id, moved=True if len(parts) > 1 else UNSET, fee_minor=fee_minor)
+            told = len(parts) > 1 and await self._tells_refund(running, found)
+            await self._core.announce(running.organizer, found, command, told=told)
+            settled = await self._tell(running, found, command, registration)
+            if settled.decision.outcome is Outcome.ACCEPTED:
+                after[registration] = _after(settled, found)
+            else:
+                refusal = (settled.decision.refusal or Refusal.NOT_ACTIVE).value
+        if not after:
+            raise Problem(refusal)
+        return after
+
+    async def _tells_refund(self, running: Running, found: Registration) -> bool:
+        """Whether the mail about all dates says what comes back for this one. If the organizer decides that
+        later, there is a mail about it then."""
+        event = (await self._core.event_cache.latest(found.event)).event
+        now_ms, numbers = self._core.ports.clock.now_ms(), {each.number for each in found.active_seats()}
+        gives = running.job.order.get("by") == _BY_REGISTRANT and may_give_back(
+            DateTogether(found, event), now_ms
+        )
+        return gives and back_minor(event.spec, found, numbers, now_ms) is not None
+
+    async def _found(self, registration: str) -> Registration:
+        found = await self._core.ports.queries.registration(registration)
+        if found is None:
+            raise Problem("overloaded")
+        return found
+
+    async def _tell(self, running: Running, about: Registration, command: Command, name: str) -> Settled:
+        """Send a command in the name of whoever asked. Raises `Problem` if it is not decided yet, after which
+        the step is repeated."""
+        core, job = self._core, running.job
+        entry = await core.event_cache.latest(about.event)
+        await core.rules.require(entry.partition, VERSION_7)
+        by_registrant = job.order.get("by") == _BY_REGISTRANT
+        actor = Actor.REGISTRANT if by_registrant else Actor.ORGANIZER
+        request = Request(_ROUTE, job.by, f"{running.id}/{name}", made_key=False, actor=actor)
+        envelope: Envelope = core.envelope(request, entry, command, content_of((_ROUTE, about.id, name)))
+        if by_registrant:
+            envelope.holder = about.holder
+        if identity := job.order.get("identity"):
+            envelope.id = identity if name == "0" else command_id((identity, name))
+        settled = await core.gateway.append_and_wait(envelope, entry.partition, limits.WAIT_DEFAULT_S, "")
+        if not isinstance(settled, Settled):
+            raise Problem("overloaded")
+        if not by_registrant and settled.decision.outcome is Outcome.ACCEPTED and not settled.replayed:
+            decided = msgspec.json.encode({"decision": decision_ref(settled.decision)})
+            operation = job.order.get("operation", "cancelRegistration")
+            core.audit_log.add(operation, running.key, about.id, about.event, decided)
+        return settled
+
+
+def _after(settled: Settled, before: Registration) -> Registration:
+    """A registration after a decision."""
+    own = None if settled.own is None else settled.own.fact.registration
+    return before if own is None else own
+
+
+def is_given_up(dates: Sequence[DateTogether]) -> bool:
+    """Whether all these dates were given back."""
+    return all(each.registration.status is RegistrationStatus.CANCELLED for each in dates)
+
+
+def split(
+    dates: Sequence[DateTogether], first: str, amount_minor: int, *, undo: bool
+) -> list[tuple[str, int]]:
+    """What each date gets of a payment, that for the registration `first` at the beginning. Together it is
+    the whole amount."""
+    currency = next(each.registration for each in dates if each.registration.id == first).seats[0].currency
+    dates = [each for each in dates if each.registration.seats[0].currency == currency]
+    parts, left_minor = {first: 0}, abs(amount_minor)
+    if amount_minor > 0 and is_given_up(dates):  # it is recorded late, and pays their fees first
+        missing = [(each, never_paid_minor(each.registration)) for each in dates]
+        rounds = [[(each, minor[turn]) for each, minor in missing] for turn in (0, 1)]
+    elif amount_minor >= 0:
+        rounds = [[(each, each.due_minor if each.stands else 0) for each in dates]]
+    else:  # what is owed goes back first, and then what was paid last
+        owed = [(each, 0 if undo else -each.due_minor) for each in dates]
+        rounds = [owed, [(each, paid_minor(each, at_door=undo)) for each in reversed(dates)]]
+    for some in rounds:
+        for each, most_minor in some:
+            registration = each.registration.id
+            part_minor = min(left_minor, max(0, most_minor - parts.get(registration, 0)))
+            if part_minor or (amount_minor >= 0 and most_minor > 0):
+                parts[registration] = parts.get(registration, 0) + part_minor
+            left_minor -= part_minor
+    parts[first] += left_minor
+    sign = 1 if amount_minor >= 0 else -1
+    return [(registration, sign * part) for registration, part in parts.items()]
+
+
+def _check(job: Record[Job]) -> None:
+    """Raise `Problem` if a job did not end well, or not yet."""
+    value = job.value
+    if value.status in (JobStatus.FAILED, JobStatus.STOPPED):
+        raise Problem(value.problem or "overloaded")
+    if value.status is not JobStatus.DONE:
+        raise Problem("overloaded").retry_after(5)

@@ -1,0 +1,1 @@
+"""Passes: several visits to a series, bought together and booked later."""

@@ -1,0 +1,219 @@
+"""Series as JSON."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from typing import Annotated, Any, Final
+
+import msgspec
+from msgspec import Meta
+
+from veltrix.domain import limits
+from veltrix.domain.event import EventStatus
+from veltrix.ports.queries import EventView
+from veltrix.records.store import Record
+from veltrix.schemas.payment_methods import TextOut
+from veltrix.schemas.registration_responses import time_of
+from veltrix.series.occupancy import places_of, too_few
+from veltrix.series.occurrence_generator import going_on, title_of
+from veltrix.series.records import Series, SeriesDate, Warn, mark_of
+from veltrix.series.recurrence import LOCAL, Calendar, local
+
+LocalTime = Annotated[str, Meta(max_length=40, examples=["2031-03-18T19:00"])]
+_Day = Annotated[str, Meta(max_length=40, examples=["2031-04-15"])]
+_Times = Annotated[list[LocalTime], Meta(max_length=limits.SERIES_DATES_MAX)]
+_Rule = Annotated[str, Meta(max_length=limits.SERIES_RULE_MAX_CHARS, examples=["FREQ=WEEKLY;COUNT=10"])]
+_Hours = Annotated[int, Meta(ge=0, le=limits.RETURNING_UNTIL_MAX_H)]
+
+
+class SeriesSettings(msgspec.Struct, forbid_unknown_fields=True):
+    """When a series takes place, and what holds for all its dates. Times are local.
+
+    `rule` is an RRULE of RFC 5545, from the first date on. `dates` are further times, and `without` are days
+    or times on which nothing takes place. Without an end, there are dates for the next four months. If it is
+    `open`, new dates take registrations at once. Until `changeable_until` hours before the start, people can
+    change to another date; null is never. `only_together`: the public books all dates or none, as for a
+    course, and gives them back together.
+    """
+
+    rule: _Rule = ""
+    dates: _Times = []
+    without: Annotated[list[_Day], Meta(max_length=limits.SERIES_DATES_MAX)] = []
+    open: bool = False
+    changeable_until: _Hours | None = None
+    warn: Warn | None = None
+    only_together: bool = False
+
+
+class SeriesIn(msgspec.Struct, forbid_unknown_fields=True):
+    """A new series. All dates are like `event`, which is the first one.
+
+    `codes` has the texts of its access codes, by their ids, because they are not stored. Codes without a text
+    are left out. Default of `open`: whether the event takes registrations. The other fields are as in a
+    change.
+    """
+
+    event: Annotated[str, Meta(max_length=64)]
+    rule: _Rule = ""
+    dates: _Times = []
+    without: Annotated[list[_Day], Meta(max_length=limits.SERIES_DATES_MAX)] = []
+    open: bool | None = None
+    changeable_until: _Hours | None = None
+    warn: Warn | None = None
+    only_together: bool = False
+    codes: Annotated[
+        dict[str, Annotated[str, Meta(max_length=200)]], Meta(max_length=limits.ACCESS_CODES_MAX)
+    ] = {}
+
+
+class SeriesOut(msgspec.Struct):
+    """A series. `coming` is the number of dates to come that are not cancelled, `unmade` how many of them
+    have no event yet.
+
+    `next_at` is when the next one begins. `url` is its page, and `calendar_url` a feed for calendar programs.
+    Since all later dates were moved, new ones begin `moved_minutes` later than `rule` and `dates` say.
+    """
+
+    id: str
+    title: TextOut
+    time_zone: str
+    starts_at: str
+    rule: str
+    dates: list[str]
+    without: list[str]
+    moved_minutes: int
+    open: bool
+    changeable_until: int | None
+    warn: Warn | None
+    only_together: bool
+    coming: int
+    unmade: int
+    next_at: str | None
+    url: str
+    calendar_url: str
+    created_at: str
+
+
+class SeriesPage(msgspec.Struct):
+    """All series, the newest first."""
+
+    items: list[SeriesOut]
+
+
+class SeriesDateOut(msgspec.Struct):
+    """A date of a series. `event` is null until it is made; `problem` says why it could not be.
+
+    `planned_at` is its time by the series' calendar, and `starts_at` when it begins. `by_hand`: somebody
+    changed it, so that changes of later dates leave it alone. `extra`: it is in the calendar no more, but
+    people have registered. `too_few`: it is time to decide whether it takes place.
+    """
+
+    planned_at: str
+    starts_at: str
+    event: str | None
+    status: str
+    capacity: int
+    taken: int
+    free: int
+    waiting: int
+    by_hand: bool
+    extra: bool
+    too_few: bool
+    problem: str | None
+
+
+class SeriesDatePage(msgspec.Struct):
+    """A page of dates, the earliest first."""
+
+    items: list[SeriesDateOut]
+    next_cursor: str | None
+
+
+def series_out(record: Record[Series], base_url: str, now_ms: int) -> SeriesOut:
+    """A series as the API shows it."""
+    series, document = record.value, record.document
+    left = going_on(series, now_ms)
+    page = f"{base_url}/e/{document.organizer}/{record.id}"
+    return SeriesOut(
+        id=record.id,
+        title=msgspec.convert(title_of(series.template), TextOut),
+        time_zone=series.zone,
+        starts_at=series.calendar.starts,
+        rule=series.calendar.rule,
+        dates=list(series.calendar.further),
+        without=list(series.calendar.without),
+        moved_minutes=series.moved_by // timedelta(minutes=1),
+        open=series.open,
+        changeable_until=series.changeable_until,
+        warn=series.warn,
+        only_together=series.only_together,
+        coming=len(left),
+        unmade=sum(not each.event for each in left),
+        next_at=min((each.starts for each in left), default=None),
+        url=page,
+        calendar_url=f"{page}/calendar.ics",
+        created_at=time_of(document.created_ms),
+    )
+
+
+def calendar_of(starts: str, body: SeriesSettings | SeriesIn) -> Calendar:
+    """The calendar in a request. Times that cannot be read stay as they are, for `faults_of`."""
+    return Calendar(
+        starts,
+        body.rule.strip().upper().removeprefix("RRULE:"),
+        tuple(dict.fromkeys(_written(each) for each in body.dates)),
+        tuple(dict.fromkeys(_written(each) for each in body.without)),
+    )
+
+
+def settings_of(series: Series) -> dict[str, Any]:
+    """The settings as they would be sent, as the base of a merge patch."""
+    calendar = series.calendar
+    return {
+        "rule": calendar.rule,
+        "dates": list(calendar.further),
+        "without": list(calendar.without),
+        "open": series.open,
+        "changeable_until": series.changeable_until,
+        "warn": None if series.warn is None else msgspec.to_builtins(series.warn),
+        "only_together": series.only_together,
+    }
+
+
+_GOING_ON: Final = frozenset({EventStatus.DRAFT, EventStatus.OPEN, EventStatus.CLOSED})
+
+
+def date_out(
+    series: Series, date: SeriesDate, view: EventView | None, now_ms: int, *, extra: bool
+) -> SeriesDateOut:
+    """A date as the API shows it."""
+    if view is None:
+        status = "deleted" if date.event else "planned"
+        return SeriesDateOut(
+            date.at, date.starts, None, status, 0, 0, 0, 0, False, False, False, date.problem or None
+        )
+    places, spec = places_of(view), view.event.spec
+    return SeriesDateOut(
+        planned_at=date.at,
+        starts_at=spec.starts_local[: len("2031-03-18T19:00")],
+        event=view.event.id,
+        status=view.event.status.value,
+        capacity=places.capacity,
+        taken=places.taken,
+        free=places.free,
+        waiting=view.waiting,
+        by_hand=is_by_hand(date, view),
+        extra=extra and view.event.status in _GOING_ON,
+        too_few=too_few(series, view, now_ms),
+        problem=date.problem or None,
+    )
+
+
+def is_by_hand(date: SeriesDate, view: EventView) -> bool:
+    """Whether somebody changed an event since the series did."""
+    return bool(date.made) and date.made != mark_of(view.event.spec)
+
+
+def _written(text: str) -> str:
+    found = local(text)
+    return text.strip() if found is None else f"{found:{LOCAL}}"

@@ -1,0 +1,1 @@
+"""The registration service: connects all features, receives HTTP requests and describes the API."""

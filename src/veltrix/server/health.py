@@ -1,0 +1,134 @@
+"""Liveness, readiness and metrics."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+import msgspec
+
+from veltrix.commands.core import Core
+from veltrix.observability.diagnosis import (
+    EXPLAINED,
+    Diagnosis,
+    by_partition,
+    diagnosed,
+    is_ready,
+    of_error,
+    partitions_of,
+)
+from veltrix.web.authorization import Who
+from veltrix.web.operations import PROBES, Operation, Shape
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Answer, Call, json_answer
+
+
+class Health(msgspec.Struct, omit_defaults=True):
+    """Whether the process can work. `checks` says what holds, `problems` what is wrong and what to do."""
+
+    status: str
+    checks: dict[str, bool]
+    problems: list[Diagnosis] = []
+
+
+_STUCK: Final = "commands are accepted, but none is decided"
+_STUCK_REMEDY: Final = (
+    "start processing; if it runs, see partition_stuck and partition_interrupted in its log"
+)
+
+
+class Probes:
+    """Handlers for monitoring."""
+
+    def __init__(self, core: Core) -> None:
+        self._core = core
+        self.started = False
+        self.stopping = False
+
+    @Operation(
+        "GET",
+        "/livez",
+        "live",
+        "Check that the process is alive",
+        PROBES,
+        "A liveness probe. No rate limit.",
+        open_to=Who.EVERYBODY,
+        always=True,
+        answers={200: Shape(Health, meaning="It is alive")},
+    )
+    async def live(self, call: Call) -> Answer:
+        """The process is alive."""
+        return json_answer(Health("live", {}))
+
+    @Operation(
+        "GET",
+        "/readyz",
+        "ready",
+        "Check that the process is ready",
+        PROBES,
+        "A readiness probe. No rate limit. `partitions_sound` is also false while a partition decides "
+        "nothing. Requests are accepted meanwhile, so that alone gives no 503.",
+        open_to=Who.EVERYBODY,
+        always=True,
+        answers={200: Shape(Health, meaning="It is ready"), 503: Shape(Health, meaning="It is not ready")},
+    )
+    async def ready(self, call: Call) -> Answer:
+        """Whether the process is ready for requests."""
+        checks = self.checks()
+        ready = is_ready(checks | {"partitions_sound": not self._core.settings.halted})
+        health = Health("ready" if ready else "not_ready", checks, diagnosed(checks, self._problems()))
+        return json_answer(health, 200 if ready else 503)
+
+    def checks(self) -> dict[str, bool]:
+        """The conditions for readiness, and whether each holds."""
+        return {
+            "started": self.started,
+            "not_stopping": not self.stopping,
+            "keys_reserved": self._core.reserve.ready,
+            "partitions_sound": not self._core.settings.halted
+            and not any(progress.stuck for progress in self._core.gateway.progress),
+            "commands_accepted": self._core.gateway.appends.accepts,
+        } | {name: check() for name, check in self._core.settings.ready_checks.items()}
+
+    def _problems(self) -> Iterator[Diagnosis]:
+        settings, appends = self._core.settings, self._core.gateway.appends
+        yield from settings.diagnose()
+        yield from by_partition("partitions_sound", settings.halted, "no commands are accepted")
+        if stuck := [one.partition for one in self._core.gateway.progress if one.stuck]:
+            yield Diagnosis("partitions_sound", f"{partitions_of(stuck)}: {_STUCK}", _STUCK_REMEDY)
+        if not appends.accepts:
+            problem, remedy = EXPLAINED["commands_accepted"]
+            yield of_error("commands_accepted", problem, appends.error, remedy)
+
+    @Operation(
+        "GET",
+        "/hot-events",
+        "hotEvents",
+        "The most requested events",
+        always=True,
+        documented=False,
+        open_to=Who.EVERYBODY,
+    )
+    async def hot_events(self, call: Call) -> Answer:
+        """The most requested events of this process."""
+        document = self._core.settings.hot_events
+        if document is None:
+            raise Problem("not_found")
+        return json_answer(await document())
+
+    @Operation(
+        "GET",
+        "/metrics",
+        "metrics",
+        "Metrics for Prometheus",
+        always=True,
+        documented=False,
+        open_to=Who.EVERYBODY,
+    )
+    async def metrics(self, call: Call) -> Answer:
+        """Metrics for Prometheus."""
+        page = self._core.settings.metrics_page
+        if page is None:
+            raise Problem("not_found")
+        body, content_type = await page(call.headers.get(b"accept", b"").decode("latin-1"))
+        return Answer(200, body, content_type=content_type.encode())

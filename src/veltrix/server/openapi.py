@@ -1,0 +1,465 @@
+"""Builds `/openapi.json` (OpenAPI 3.1) from the operations and the types of their bodies."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Iterable, Mapping
+from typing import Any, Final
+
+import msgspec
+
+from veltrix.domain import limits
+from veltrix.domain.outcomes import Refusal
+from veltrix.ports.access import Scope
+from veltrix.schemas.registration_responses import RegistrationOut, Undecided
+from veltrix.server.openapi_examples import Examples, file_example, lines_example
+from veltrix.server.openapi_schemas import patch_of, schemas_of
+from veltrix.web.authorization import WORDS, Who
+from veltrix.web.operations import Operation, Shape
+from veltrix.web.problem_codes import STATUS, problem_words
+from veltrix.web.problems import TYPE_PREFIX, ProblemBody
+
+_PROBLEM: Final = "application/problem+json"
+_TEXT: Final = {"type": "string"}
+_BINARY: Final = {"type": "string", "format": "binary"}
+_UNDECIDED: Final = Shape(Undecided, meaning="The request is recorded, but not decided yet")
+
+_INTRODUCTION: Final = """\
+Registrations for events, decided one by one in order of arrival, and never oversold.
+
+Send an `Idempotency-Key` with every change, so that you can safely repeat it. A request waits for its
+decision as long as `Prefer: wait=N` says. After that the response is 202, and `Location` leads to the
+decision. Errors are problems (RFC 9457) with a `type` that never changes, and a text in the client's language
+(`Accept-Language`).
+"""
+
+_TAGS: Final = {
+    "Events": "Events, and their free seats.",
+    "Registrations": "Registrations, for the people who hold them.",
+    "Organizing": "All registrations of an event, for its organizer.",
+    "Team": "Members, who may use the console, and API keys.",
+    "Messages": "Messages that you write to people of an event.",
+    "Mail": "Suppressed addresses, and bounces.",
+    "Templates": "Your own texts for mails.",
+    "Webhooks": "Endpoints that facts are sent to.",
+    "Website": "Your logo and colour, and what your website shows.",
+    "Notices": "Sent notices, and the list of all facts.",
+    "Probes": "Health checks.",
+}
+
+_PATH_PARAMETERS: Final[dict[str, dict[str, Any]]] = {
+    "event": {
+        "description": "The event's id.",
+        "schema": {"type": "string", "pattern": "^evt_[0-9a-f]{32}$"},
+    },
+    "ref": {
+        "description": "A registration's link (`r1…`), that of a single ticket (`s1…`), or its id (`reg_…`) "
+        "with an organizer's key.",
+        "schema": {"type": "string", "pattern": "^(r1[a-z2-7]{42}|s1[a-z2-7]{48}|reg_[0-9a-f]{32})$"},
+    },
+    "upload": {
+        "description": "The id of an uploaded list.",
+        "schema": {"type": "string", "pattern": "^upl_[0-9a-f]{32}$"},
+    },
+    "invoice": {
+        "description": "The invoice's place in its event.",
+        "schema": {"type": "integer", "minimum": 1},
+    },
+    "payment": {
+        "description": "The id of a payment in question.",
+        "schema": {"type": "string", "pattern": "^pay_[0-9a-f]{32}$"},
+    },
+    "file": {
+        "description": "The id of a file with refunds.",
+        "schema": {"type": "string", "pattern": "^refund-[0-9a-f]{16}$"},
+    },
+    "payout": {
+        "description": "The provider's id of a payout.",
+        "schema": {"type": "string", "pattern": "^[A-Za-z0-9_.-]{1,64}$"},
+    },
+    "job": {
+        "description": "The job's id.",
+        "schema": {"type": "string", "pattern": "^job_[0-9a-f]{32}$"},
+    },
+    "series": {
+        "description": "The series' id.",
+        "schema": {"type": "string", "pattern": "^srs_[0-9a-f]{32}$"},
+    },
+    "key": {
+        "description": "The API key's id.",
+        "schema": {"type": "string", "pattern": "^key_[0-9a-f]{32}$"},
+    },
+    "member": {
+        "description": "The member's id.",
+        "schema": {"type": "string", "pattern": "^mem_[0-9a-f]{32}$"},
+    },
+    "message": {
+        "description": "The message's id.",
+        "schema": {"type": "string", "pattern": "^msg_[0-9a-f]{32}$"},
+    },
+    "batch": {
+        "description": "The key of the batch.",
+        "schema": {"type": "string", "minLength": 1, "maxLength": 64},
+    },
+    "offer": {
+        "description": "An offer of a ticket.",
+        "schema": {"type": "string", "pattern": "^o1[a-z2-7]{55}$"},
+    },
+    "proof": {
+        "description": "The last part of the link in the mail to a new address.",
+        "schema": {"type": "string", "pattern": "^[A-Za-z0-9_-]{60,800}$"},
+    },
+    "door": {
+        "description": "The id of a helpers' link (`dlk_…`) or device (`dev_…`).",
+        "schema": {"type": "string", "pattern": "^(dlk|dev)_[0-9a-f]{32}$"},
+    },
+    "draft": {
+        "description": "An id of your choice.",
+        "schema": {"type": "string", "pattern": "^[0-9a-f]{16,64}$"},
+    },
+    "endpoint": {
+        "description": "The endpoint's id.",
+        "schema": {"type": "string", "pattern": "^ep_[0-9a-f]{32}$"},
+    },
+    "address": {
+        "description": "An e-mail address, or its `address` from a list.",
+        "schema": {"type": "string", "minLength": 1, "maxLength": 254},
+    },
+    "kind": {
+        "description": "A kind of notice, such as `confirmed` or `reminder`. `listTemplates` lists all.",
+        "schema": {"type": "string", "pattern": "^[a-z_]{1,64}$"},
+    },
+    "locale": {
+        "description": "A language tag (BCP 47), such as `en` or `de-CH`.",
+        "schema": {"type": "string", "pattern": "^[a-z]{2,8}(-[A-Za-z0-9]{1,8}){0,3}$"},
+    },
+    "secret": {
+        "description": "The id of one of the endpoint's secrets.",
+        "schema": {"type": "string", "pattern": "^sgn_[0-9a-f]{32}$"},
+    },
+    "notice": {
+        "description": "The notice's id, which webhooks send as `webhook-id`.",
+        "schema": {"type": "string", "pattern": "^ntc_[0-9a-f]{32}$"},
+    },
+    "token": {
+        "description": "The last part of `Location` in a 202 response.",
+        "schema": {"type": "string", "pattern": "^d1[a-z2-7]{58}\\.[0-9a-f]{16}$"},
+    },
+}
+
+_KEY_MEANING: Final = (
+    "Makes it safe to repeat this request. Without an API key: a UUID, or at least 22 random characters."
+)
+_HEADER_PARAMETERS: Final[dict[str, dict[str, Any]]] = {
+    "Idempotency-Key": {
+        "description": _KEY_MEANING,
+        "schema": {
+            "type": "string",
+            "minLength": 22,
+            "maxLength": limits.HEADER_VALUE_MAX_CHARS,
+            "pattern": "^[!#-~][!-~]*$",
+        },
+        "example": "0193f6f2-6c34-7d1f-9d5a-3f6d5f1f0c11",
+    },
+    "Prefer": {
+        "description": f"`wait=N`: wait up to N seconds, at most {limits.WAIT_MAX_S:.0f}; "
+        "`respond-async`: do not wait.",
+        "schema": {"type": "string"},
+        "example": "wait=10",
+    },
+    "If-Match": {
+        "description": "An `ETag`: only change this version.",
+        "schema": {"type": "string", "pattern": '^("[0-9]{1,9}"|\\*)$'},
+    },
+    "Last-Event-ID": {
+        "description": "The `id` of the last event that the client received, to resume after it.",
+        "schema": {"type": "string"},
+    },
+    "Accept-Language": {
+        "description": "The language of problem texts: English or German.",
+        "schema": {"type": "string"},
+        "example": "en",
+    },
+    "traceparent": {
+        "description": "W3C trace context, which the request joins.",
+        "schema": {"type": "string"},
+    },
+}
+
+_ANSWER_HEADERS: Final[dict[str, str]] = {
+    "X-Trace-Id": "The request's trace id.",
+    "Location": "The URL of the result.",
+    "Retry-After": "Seconds to wait before trying again.",
+    "ETag": "The version of the response's content.",
+    "Idempotent-Replayed": "`true`: this is the response to an earlier request with the same "
+    "Idempotency-Key.",
+    "Preference-Applied": "The preferences that were applied.",
+    "WWW-Authenticate": "The authentication that is needed.",
+    "Content-Language": "The language of the texts.",
+}
+
+
+class Description:
+    """Builds the description, with `operations` in the given order."""
+
+    def __init__(self, operations: Iterable[Operation], version: str, base_url: str) -> None:
+        self._operations = [operation for operation in operations if operation.documented]
+        self._version = version
+        self._base_url = base_url
+        shapes = {
+            repr(each): each
+            for operation in self._operations
+            for shape in (*operation.body, *operation.answers.values(), _UNDECIDED)
+            if shape is not None and shape.type is not None
+            for each in (shape.type if isinstance(shape.type, tuple) else (shape.patch_of or shape.type,))
+        }
+        types = [*shapes.values(), ProblemBody, RegistrationOut]
+        made, self._components = schemas_of(types)
+        self._schemas = dict(zip(map(repr, types), made, strict=True))
+        self._examples = Examples(self._components)
+        self._shown: dict[str, dict[str, Any]] = {}
+
+    def build(self) -> dict[str, Any]:
+        """The description as a JSON value."""
+        paths: dict[str, dict[str, Any]] = defaultdict(dict)
+        for operation in self._operations:
+            paths[operation.path][operation.method.lower()] = self._operation(operation)
+        tags = dict.fromkeys(operation.tag for operation in self._operations)
+        for name in {
+            shape.patch_of.__name__ for each in self._operations for shape in each.body if shape.patch_of
+        }:
+            if f'/{name}"'.encode() not in msgspec.json.encode([paths, self._components]):
+                del self._components[name]  # it is only sent as a patch
+        return {
+            "openapi": "3.1.0",
+            "info": {
+                "title": "Veltrix",
+                "version": self._version,
+                "summary": "Registrations for events, fair and never oversold.",
+                "description": _INTRODUCTION,
+                "contact": {"name": "The operator of this platform", "url": self._base_url},
+                "license": {"name": "Apache-2.0", "identifier": "Apache-2.0"},
+            },
+            "servers": [{"url": self._base_url}],
+            "tags": [{"name": tag, "description": _TAGS[tag]} for tag in tags],
+            "paths": paths,
+            "components": {
+                "schemas": self._components,
+                "examples": dict(sorted(self._shown.items())),
+                "securitySchemes": {
+                    "organizer": {
+                        "type": "http",
+                        "scheme": "bearer",
+                        "bearerFormat": "vk_…",
+                        "description": "An organizer's API key. Scopes: "
+                        + ", ".join(f"`{scope}`" for scope in Scope),
+                    }
+                },
+            },
+        }
+
+    def _operation(self, operation: Operation) -> dict[str, Any]:
+        made: dict[str, Any] = {
+            "operationId": operation.name,
+            "summary": operation.summary,
+            "tags": [operation.tag],
+            "parameters": [*self._parameters(operation)],
+            "responses": self._responses(operation),
+        }
+        described = [operation.description] if operation.description else []
+        described.append(_who(operation))
+        made["description"] = "\n\n".join(described)
+        by_key: list[dict[str, list[str]]] = [] if operation.scope is None else [{"organizer": []}]
+        made["security"] = by_key if operation.needs_key or not by_key else [{}, *by_key]
+        if operation.body:
+            made["requestBody"] = {
+                "required": operation.body_required,
+                "content": {shape.media_type: self._sent(shape) for shape in operation.body},
+            }
+        return made
+
+    def _sent(self, shape: Shape) -> dict[str, Any]:
+        if shape.type is None:
+            return (
+                {"schema": _BINARY} if shape.example is None else {"schema": _TEXT, "example": shape.example}
+            )
+        if shape.patch_of is not None:
+            schema = patch_of(shape.patch_of.__name__, self._components)
+        else:
+            schema = self._schemas[repr(shape.type)]
+        return {"schema": schema, "example": shape.example}
+
+    @staticmethod
+    def _parameters(operation: Operation) -> Iterable[dict[str, Any]]:
+        for name in re.findall(r"{(\w+)}", operation.path):
+            yield {"name": name, "in": "path", "required": True, **_PATH_PARAMETERS[name]}
+        for param in operation.query:
+            yield {
+                "name": param.name,
+                "in": "query",
+                "description": param.meaning,
+                "schema": dict(param.schema),
+            } | ({"required": True} if param.required else {})
+        named = {
+            "Idempotency-Key": operation.keyed,
+            "Prefer": operation.waits,
+            "If-Match": operation.if_match,
+            "Last-Event-ID": operation.streams,
+            "Accept-Language": not operation.always,
+            "traceparent": not operation.always,
+        }
+        for name, wanted in named.items():
+            if wanted:
+                made = {"name": name, "in": "header", **_HEADER_PARAMETERS[name]}
+                if name == "Idempotency-Key" and operation.needs_key:
+                    made["schema"] = made["schema"] | {"minLength": 1}
+                yield made
+
+    def _responses(self, operation: Operation) -> dict[str, Any]:
+        responses: dict[str, Any] = {}
+        answers = {**operation.answers, 202: _UNDECIDED} if operation.waits else operation.answers
+        for status, shape in answers.items():
+            names = ["X-Trace-Id"]
+            names += ["Location"] if status in (201, 202) else []
+            names += ["Retry-After"] if status == 202 else []
+            names += ["ETag"] if operation.etag and status in (200, 201) else []
+            names += ["Idempotent-Replayed"] if operation.keyed and status in (200, 201) else []
+            names += ["Preference-Applied"] if operation.waits else []
+            made: dict[str, Any] = {
+                "description": (shape.meaning if shape is not None else "") or "No content",
+                "headers": _headers(names, required=("X-Trace-Id", *(["Location"] * (status in (201, 202))))),
+            }
+            if shape is not None:
+                made["content"] = self._carried(shape)
+            responses[str(status)] = made
+        if operation.always:
+            responses["400"] = {
+                "description": "Not a valid HTTP request",
+                "content": {"text/plain": {"schema": _TEXT}},
+            }
+        by_status: dict[int, list[str]] = defaultdict(list)
+        for code in problem_codes(operation):
+            by_status[STATUS[code]].append(code)
+            if code == "version_conflict":
+                by_status[409].append(code)
+        for status, codes in sorted(by_status.items()):
+            responses.setdefault(str(status), self._problem(status, codes))
+        return responses
+
+    def _carried(self, shape: Shape) -> dict[str, Any]:
+        if shape.type is None or shape.media_type in ("text/event-stream", "application/x-ndjson"):
+            schema: dict[str, Any] = dict(_TEXT)
+            if shape.type is not None:  # the type of each line, or of each event's data
+                schema["contentMediaType"] = "application/json"
+                schema["contentSchema"] = self._schemas[repr(shape.type)]
+            shown = file_example(shape.media_type)
+            if shape.type is not None:
+                value = self._examples.of(self._schemas[repr(shape.type)])
+                shown = {"example": lines_example(shape.media_type, value)}
+            content: dict[str, Any] = {shape.media_type: {"schema": schema} | shown}
+            return content | {
+                each: {"schema": _TEXT if each.startswith("text/") else _BINARY} | file_example(each)
+                for each in shape.also
+            }
+        one_of = shape.type if isinstance(shape.type, tuple) else (shape.type,)
+        schemas = [self._schemas[repr(each)] for each in one_of]
+        schema = {"anyOf": schemas} if isinstance(shape.type, tuple) else schemas[0]
+        return {shape.media_type: {"schema": schema, "examples": dict(map(self._shared_example, schemas))}}
+
+    def _shared_example(self, schema: dict[str, Any]) -> tuple[str, dict[str, str]]:
+        """The name of an answer's example, and where all operations with this answer find it."""
+        name = schema["$ref"].rpartition("/")[2]
+        self._shown[name] = {"value": self._examples.of(schema)}
+        return name, {"$ref": f"#/components/examples/{name}"}
+
+    def _problem(self, status: int, codes: list[str]) -> dict[str, Any]:
+        names = ["X-Trace-Id", "Content-Language"]
+        names += ["Retry-After"] if status in (429, 503) else []
+        names += ["WWW-Authenticate"] if status in (401, 403) else []
+        return {
+            "description": "\n".join(
+                f"- `{code}`: {problem_words(code, 'en').title}" for code in sorted(set(codes))
+            ),
+            "headers": _headers(names, required=("X-Trace-Id",)),
+            "content": {
+                _PROBLEM: {
+                    "schema": self._schemas[repr(ProblemBody)],
+                    "examples": {code: {"value": _sample(code, status)} for code in sorted(set(codes))},
+                }
+            },
+        }
+
+
+def _who(operation: Operation) -> str:
+    """Who may call an operation, in a sentence."""
+    needed = f"a key with the scope `{operation.scope}`"
+    if not operation.open_to:
+        return f"Needs {needed}."
+    known = [words for visitor, words in WORDS.items() if visitor in operation.open_to]
+    if operation.scope is None:
+        return f"Open to {' and '.join(known)}."
+    if Who.EVERYBODY in operation.open_to:
+        return f"Open to everybody. Organizers with {needed} may see or do more."
+    return f"Open to {', '.join(known)}, and organizers with {needed}."
+
+
+def problem_codes(operation: Operation) -> list[str]:
+    """The codes of all problems that an operation may answer with."""
+    codes = [str(code) for code in operation.problems]
+    if operation.always:
+        return codes
+    codes += ["too_many_requests", "internal", "stopping", "unavailable", "invalid_query"]
+    if operation.keyed or operation.if_match:
+        codes.append("invalid_header")
+    if operation.keyed:
+        codes += ["key_reused", "outcome_unknown", "overloaded"]
+    elif operation.body:
+        codes += ["outcome_unknown", "overloaded"]
+    if operation.keyed and not operation.needs_key:
+        codes.append("weak_key")
+    if operation.if_match:
+        codes += ["precondition_failed", Refusal.VERSION_CONFLICT.value]
+    if operation.needs_key:
+        codes += ["unauthorized", "forbidden"]
+    elif operation.scope is not None:
+        codes.append("unauthorized")
+    if operation.open_to is Who.CONTACT:
+        codes.append(Refusal.ORGANIZER_MUST_CHANGE)
+    if operation.method in ("POST", "PATCH", "PUT"):
+        codes += [
+            "body_too_large",
+            "unsupported_media_type",
+            "malformed_json",
+            "invalid_body",
+            "request_timeout",
+        ]
+    if operation.streams:
+        codes.append("too_many_streams")
+    return list(dict.fromkeys(codes))
+
+
+def _sample(code: str, status: int) -> Mapping[str, Any]:
+    words = problem_words(code, "en")
+    params = {
+        "scope": "write",
+        "most": limits.WEBHOOK_SECRETS_MAX
+        if code == "too_many_secrets"
+        else limits.ENDPOINTS_PER_ORGANIZER_MAX,
+        "most_bytes": limits.BODY_MAX_BYTES,
+        "types": "application/json",
+        "why": "more_permissions_required",
+    }
+    return {
+        "type": TYPE_PREFIX + code,
+        "title": words.title,
+        "status": status,
+        "detail": words.detail.format_map(params),
+    }
+
+
+def _headers(names: Iterable[str], required: Iterable[str] = ()) -> dict[str, Any]:
+    return {
+        name: {"description": _ANSWER_HEADERS[name], "required": name in set(required), "schema": _TEXT}
+        for name in names
+    }

@@ -1,0 +1,1 @@
+"""The public HTML pages, for guests."""

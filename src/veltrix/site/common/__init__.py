@@ -1,0 +1,1 @@
+"""What all public pages share: rendering, forms, and the views of events and registrations."""

@@ -1,0 +1,1 @@
+"""Pages before registering: an event or series, the list of events, embedded forms and the queue."""

@@ -1,0 +1,1 @@
+"""Pages for bookings of several occurrences, for passes, and for rebooking."""

@@ -1,0 +1,5 @@
+"""Reads and writes CSV files and workbooks.
+
+Untrusted files are read in a separate process (`list_reader`), and workbooks are written in one
+(`xlsx_writer`); see `ports/isolation.py`.
+"""

@@ -1,0 +1,214 @@
+"""Text files with separators (CSV): detects encoding and separator, and reads the rows.
+
+Lists of names are too short for statistics, and a wrong encoding corrupts names silently. So a code page must
+fit the alphabets of its languages, line by line. `charset_normalizer` decides about all other code pages.
+"""
+
+from __future__ import annotations
+
+import codecs
+import csv
+import io
+import re
+from collections.abc import Callable
+from itertools import islice, pairwise
+from typing import Final
+
+import charset_normalizer
+
+from veltrix.domain import limits
+from veltrix.spreadsheets.reader_protocol import Fault, Unreadable
+
+_MARKS: Final = (
+    (codecs.BOM_UTF8, "utf-8"),
+    (codecs.BOM_UTF32_LE, "utf-32"),
+    (codecs.BOM_UTF32_BE, "utf-32"),
+    (codecs.BOM_UTF16_LE, "utf-16"),
+    (codecs.BOM_UTF16_BE, "utf-16"),
+)
+_SAMPLE_LINES: Final = 2_000
+_WESTERN: Final = (
+    *("äöüßé", "àâæçéèêëîïôœùûüÿ", "áéíóúñüªº", "áàâãçéêíóôõúü", "àèéìíîòóùú", "æøåäöéü", "áàéèëïíóöüç"),
+    *("àçèéíïòóúü·", "áéíóú"),
+)
+# The letters of the languages that use each code page, more common code pages first. Icelandic comes after
+# Turkish, whose letters have the same bytes.
+_ALPHABETS: Final[tuple[tuple[str, tuple[str, ...]], ...]] = (
+    ("cp1252", _WESTERN),
+    (
+        "cp1250",
+        ("ąćęłńóśźż", "áčďéěíňóřšťúůýž", "áäčďéíĺľňóôŕšťúýž", "áéíóöőúüű", "ăâîşţ", "čćđšž", "äöüß", "ëç"),
+    ),
+    ("cp1254", ("âçğıîöşüû",)),
+    ("cp1257", ("āčēģīķļņšūž", "ąčęėįšųūž", "äõöüšž")),
+    ("cp1252", ("áðéíóúýþæö",)),
+    ("cp1251", ("абвгдеёжзийклмнопрстуфхцчшщъыьэюяєіїґўђјљњћџѓќѕ",)),
+    ("cp1253", ("αβγδεζηθικλμνξοπρσςτυφχψωάέήίόύώϊϋΐΰ",)),
+    ("mac_roman", _WESTERN),
+    ("cp850", _WESTERN),
+)
+_OTHER_SCRIPTS: Final = re.compile("[\u0370-\u04ff]+")
+_VOWELS: Final = re.compile("[аеёиоуыэюяіїєαεηιουωάέήίόύώ]", re.IGNORECASE)
+_PUNCTUATION: Final = frozenset("\u00a0’‘“”„‚«»‹›–—…•·€°§©®™´´ˈ")
+
+
+def decode(raw: bytes, declared: str = "") -> tuple[str, str]:
+    """The text and its encoding. Raises `Unreadable`.
+
+    UTF-8 and UTF-16 are recognizable. `declared` decides between code pages that fit equally well.
+    """
+    for mark, charset in _MARKS:
+        if raw.startswith(mark):
+            return _strict(raw, charset).removeprefix("\ufeff"), charset
+    if b"\0" in raw[:4_096]:
+        charset = "utf-16-le" if raw[1:200:2].count(0) >= raw[:200:2].count(0) else "utf-16-be"
+        return _strict(raw, charset), charset
+    try:
+        return raw.decode("utf-8"), "utf-8"
+    except UnicodeDecodeError:
+        charset = _code_page(raw, _known(declared))
+        return _strict(raw, charset), charset
+
+
+def _strict(raw: bytes, charset: str) -> str:
+    try:
+        return raw.decode(charset)
+    except (UnicodeDecodeError, LookupError):
+        raise Unreadable(Fault("", "no_charset")) from None
+
+
+def _known(declared: str) -> str:
+    """Python's name of the declared encoding, if it is a code page. Windows calls cp1252 latin-1."""
+    try:
+        name = codecs.lookup(declared).name
+    except LookupError:
+        return ""
+    return "cp1252" if name == "iso8859-1" else "" if name.startswith("utf") else name
+
+
+def _code_page(raw: bytes, declared: str) -> str:
+    lines = [line for line in re.split(rb"[\r\n]+", raw) if not line.isascii()][:_SAMPLE_LINES]
+    found = [(name, _fit(lines, name, alphabets)) for name, alphabets in _ALPHABETS]
+    best = max(fit for _, fit in found)
+    if best > 0:
+        fitting = [name for name, fit in found if fit == best]
+        return declared if declared in fitting else fitting[0]
+    if declared:
+        return declared
+    match = charset_normalizer.from_bytes(b"\n".join(lines)).best()
+    if match is None:
+        raise Unreadable(Fault("", "no_charset"))
+    return match.encoding
+
+
+def _fit(lines: list[bytes], name: str, alphabets: tuple[str, ...]) -> int:
+    """How many lines are written in one of the alphabets; -1 where one cannot be decoded."""
+    fitting = 0
+    for line in lines:
+        try:
+            text = line.decode(name)
+        except UnicodeDecodeError:
+            return -1
+        letters = {each for each in text.lower() if each > "\x7f"} - _PUNCTUATION
+        fitting += _readable(text) and any(letters <= set(alphabet) for alphabet in alphabets)
+    return fitting
+
+
+def _readable(text: str) -> bool:
+    """Whether the text looks like words. A wrong code page puts capitals inside words, mixes scripts, or
+    leaves no vowels."""
+    if any(one.islower() and two.isupper() and (one > "\x7f" or two > "\x7f") for one, two in pairwise(text)):
+        return False
+    for word in _OTHER_SCRIPTS.finditer(text):
+        beside = text[max(0, word.start() - 1) : word.start()] + text[word.end() : word.end() + 1]
+        if re.search("[a-z]", beside, re.IGNORECASE) or (len(word[0]) > 3 and not _VOWELS.search(word[0])):
+            return False
+    return True
+
+
+SEPARATORS: Final = (",", ";", "\t", "|")
+_EMPTY: Final[list[str]] = []
+_SAMPLE_CHARS: Final = 64 * 1024
+_NAMED: Final = re.compile(r'"?sep=(.)"?[ ,;\t]*(?:\r\n?|\n)', re.IGNORECASE)
+"""A first line that names the separator for Excel."""
+_AFTER_QUOTE: Final = re.compile(r'(?<=")[ ]+(?=[,;\t|\r\n]|$)')
+
+
+def read_delimited(
+    text: str, rows_max: int, score: Callable[[list[str]], int], *, damaged: bool = False
+) -> tuple[list[list[str]], str, int]:
+    """The rows, their separator, and the number of lines before them. Raises `Unreadable`.
+
+    `score` says how well a row serves as the heading of a list. Of `damaged` files, in which quotation marks
+    are not doubled, each line is read as a row.
+    """
+    csv.field_size_limit(limits.SPREADSHEET_CELL_MAX_CHARS)
+    named = _NAMED.match(text)
+    if named is not None:
+        return _rows(text[named.end() :], named.group(1), rows_max), named.group(1), 1
+    separator = _separator(text, score)
+    try:
+        return _rows(text, separator, rows_max), separator, 0
+    except Unreadable as error:
+        if not damaged or error.faults[0].code != "no_csv":
+            raise
+        return _lines(text, separator, rows_max), separator, 0
+
+
+def _separator(text: str, score: Callable[[list[str]], int]) -> str:
+    """The separator that gives the best heading, or else the most frequent one in the first line."""
+    sample = text[:_SAMPLE_CHARS]
+    first = sample.lstrip().splitlines()[0] if sample.strip() else ""
+
+    def quality(separator: str) -> tuple[int, int]:
+        reader = csv.reader(io.StringIO(sample, newline=""), delimiter=separator, skipinitialspace=True)
+        try:
+            best = max(map(score, islice(reader, limits.SPREADSHEET_HEADER_ROWS_MAX)), default=0)
+        except csv.Error:
+            best = 0
+        return best, first.count(separator)
+
+    return max(SEPARATORS, key=quality)
+
+
+def _lines(text: str, separator: str, rows_max: int) -> list[list[str]]:
+    """Each line as a row, with its quotation marks as far as they can be understood."""
+    lines = text.splitlines()
+    if len(lines) > rows_max + limits.SPREADSHEET_HEADER_ROWS_MAX:
+        raise Unreadable(Fault("", "too_many", {"most": rows_max}))
+    between = f'"{separator}"'
+    return [
+        line.rstrip(separator)[1:-1].split(between)
+        if line.startswith('"') and between in line
+        else next(csv.reader([line], delimiter=separator), _EMPTY)
+        for line in lines
+    ]
+
+
+def _rows(text: str, separator: str, rows_max: int) -> list[list[str]]:
+    for attempt in (text, None):
+        # The second attempt ignores spaces between a closing quotation mark and the separator.
+        reader = csv.reader(
+            io.StringIO(_AFTER_QUOTE.sub("", text) if attempt is None else attempt, newline=""),
+            strict=True,
+            delimiter=separator,
+            skipinitialspace=separator != " ",
+        )
+        rows: list[list[str]] = []
+        filled = 0
+        try:
+            for row in reader:
+                empty = not any(map(str.strip, row))
+                rows.append(_EMPTY if empty else row)
+                filled += not empty
+                if filled > rows_max + limits.SPREADSHEET_HEADER_ROWS_MAX:
+                    raise Unreadable(Fault("", "too_many", {"most": rows_max}))
+        except csv.Error as error:
+            if "field larger" in str(error):
+                most = limits.SPREADSHEET_CELL_MAX_CHARS
+                raise Unreadable(Fault("", "long_cell", {"row": len(rows) + 1, "most": most})) from None
+            if attempt is None:
+                raise Unreadable(Fault("", "no_csv")) from None
+        else:
+            return rows
+    raise AssertionError("the second attempt returns or raises")

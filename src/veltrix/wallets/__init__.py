@@ -1,0 +1,1 @@
+"""Tickets for Apple Wallet and Google Wallet: signed files and signed links."""

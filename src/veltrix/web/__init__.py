@@ -1,0 +1,1 @@
+"""The HTTP toolkit: requests, operations, routing, authentication, problems, rate limits and streams."""

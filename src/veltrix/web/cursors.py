@@ -1,0 +1,76 @@
+"""Cursors of lists: opaque to clients, and valid only for the list that returned them."""
+
+from __future__ import annotations
+
+import base64
+import binascii
+import re
+from typing import Annotated, TypeVar
+
+import msgspec
+
+from veltrix.domain import limits
+from veltrix.web.problems import Problem, invalid_query
+
+T = TypeVar("T")
+
+_CURSOR_MAX_CHARS = 512
+_POSITION = re.compile(r"(\d{1,18})/([0-9a-z_.]{1,64})", re.ASCII)
+
+
+class _Cursor(msgspec.Struct, array_like=True):
+    kind: str
+    of: str
+    after: Annotated[int, msgspec.Meta(ge=0, le=2**63 - 1)] | str  # the largest number in any store
+
+
+_decoder = msgspec.json.Decoder(_Cursor)
+
+
+def write_cursor(kind: str, of: str, after: int | str) -> str:
+    """The cursor of the next page, which begins after `after`."""
+    return base64.urlsafe_b64encode(msgspec.json.encode(_Cursor(kind, of, after))).decode().rstrip("=")
+
+
+def read_cursor(query: dict[str, str], kind: str, of: str, expected: type[T]) -> T | None:
+    """The position after which the page begins; None for the first page. Raises `Problem` bad_cursor."""
+    text = query.get("cursor")
+    if text is None:
+        return None
+    try:
+        if len(text) > _CURSOR_MAX_CHARS or not text.isascii():
+            raise ValueError(text)
+        raw = base64.b64decode(text + "=" * (-len(text) % 4), altchars=b"-_", validate=True)
+        cursor = _decoder.decode(raw)
+    except (ValueError, binascii.Error, msgspec.DecodeError):
+        raise Problem("bad_cursor") from None
+    if cursor.kind != kind or cursor.of != of or type(cursor.after) is not expected:
+        raise Problem("bad_cursor")
+    return cursor.after
+
+
+def write_position(kind: str, of: str, time_ms: int, record: str) -> str:
+    """The cursor of a list of records, the newest first, which goes on after this one."""
+    return write_cursor(kind, of, f"{time_ms}/{record}")
+
+
+def read_position(query: dict[str, str], kind: str, of: str) -> tuple[int, str] | None:
+    """The time and id of the record after which the page begins; None for the first page. Raises `Problem`
+    bad_cursor."""
+    text = read_cursor(query, kind, of, str)
+    if text is None:
+        return None
+    match = _POSITION.fullmatch(text)
+    if match is None:
+        raise Problem("bad_cursor")
+    return int(match.group(1)), match.group(2)
+
+
+def page_size(query: dict[str, str]) -> int:
+    """The number of items on a page. Raises `Problem`."""
+    text = query.get("limit")
+    if text is None:
+        return limits.PAGE_DEFAULT_ROWS
+    if not (text.isascii() and text.isdigit() and len(text) <= 4 and 1 <= int(text) <= limits.PAGE_MAX_ROWS):
+        raise invalid_query("limit", "out_of_range", expected=f"1 to {limits.PAGE_MAX_ROWS}")
+    return int(text)

@@ -1,0 +1,156 @@
+"""Parses request headers. Invalid ones raise `HeaderFault` and nothing else."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from functools import lru_cache
+from operator import itemgetter
+from typing import Final, NamedTuple
+
+from veltrix.domain import limits
+from veltrix.domain.event import Text
+from veltrix.domain.languages import TAG_MAX_CHARS, best_tag, tag_of
+from veltrix.formatting.formats import language_of
+
+
+class HeaderFault(ValueError):
+    """An invalid header. `code` names its text in `faults.toml`."""
+
+    def __init__(self, header: str, code: str) -> None:
+        super().__init__(header)
+        self.header = header
+        self.code = code
+
+
+_STRONG_CHARS: Final = limits.PUBLIC_KEY_MIN_BITS // 6 + 1
+_SF_STRING = re.compile(r'"((?:[ !#-\[\]-~]|\\["\\])*)"(?:\s*;.*)?')
+_BARE = re.compile(r"[!#-~][!-~]*")
+is_bare_key: Final = re.compile(rb"[!#-~][!-~]{0,%d}" % (limits.HEADER_VALUE_MAX_CHARS - 1)).fullmatch
+"""Matches an Idempotency-Key without quotes, the most common form."""
+
+
+def idempotency_key(value: bytes) -> str:
+    """The key in an Idempotency-Key header: a quoted string (RFC 8941), or the same without quotes."""
+    text = value.decode("latin-1").strip()
+    if text.startswith('"'):
+        match = _SF_STRING.fullmatch(text)
+        if match is None:
+            raise HeaderFault("Idempotency-Key", "key_shape")
+        text = re.sub(r"\\(.)", r"\1", match.group(1))
+    elif not _BARE.fullmatch(text):
+        raise HeaderFault("Idempotency-Key", "key_shape")
+    if not 1 <= len(text) <= limits.HEADER_VALUE_MAX_CHARS or not text.strip():
+        raise HeaderFault("Idempotency-Key", "key_length")
+    return text
+
+
+def is_strong(key: str) -> bool:
+    """Whether a key is long enough for 128 random bits: 22 characters of base64, or a UUID."""
+    return len(key) >= _STRONG_CHARS
+
+
+class Preference(NamedTuple):
+    """A parsed Prefer header (RFC 7240): how long to wait (None: the default), and the `Preference-Applied`
+    value."""
+
+    wait_s: float | None
+    applied: bytes
+
+
+NO_PREFERENCE = Preference(None, b"")
+
+
+@lru_cache(maxsize=256)
+def preference(value: bytes | None) -> Preference:
+    """Parses `wait=N` in seconds and `respond-async`. Other preferences are ignored, as the RFC requires."""
+    if value is None or len(value) > limits.HEADER_VALUE_MAX_CHARS:
+        return NO_PREFERENCE
+    wait_s: float | None = None
+    asynchronous = False
+    for part in value.decode("latin-1").split(","):
+        token = part.partition(";")[0].strip()
+        name, _, argument = token.partition("=")
+        argument = argument.strip().strip('"')
+        if name.strip().lower() == "respond-async":
+            asynchronous = True
+        elif name.strip().lower() == "wait" and re.fullmatch(r"[0-9]{1,6}", argument) and wait_s is None:
+            wait_s = float(argument)
+    if wait_s is not None:
+        wait_s = min(wait_s, limits.WAIT_MAX_S)
+        applied = f"wait={wait_s:.0f}"
+        return Preference(wait_s, (f"respond-async, {applied}" if asynchronous else applied).encode())
+    return Preference(0.0, b"respond-async") if asynchronous else NO_PREFERENCE
+
+
+_QUALITY: Final = re.compile(r";\s*q\s*=\s*([01](?:\.[0-9]{0,3})?)\s*(?:;|$)", re.IGNORECASE)
+
+
+@lru_cache(maxsize=512)
+def language(value: bytes) -> str:
+    """The best language of Accept-Language (RFC 9110, 12.5.4) for which there are texts."""
+    return language_of(*languages(value))
+
+
+def preferred_locale(value: bytes | None, title: Text) -> str:
+    """The locale for mails to a person who gave none: the best of Accept-Language that is available, else the
+    event's own."""
+    return locale_for(languages(value or b""), title)
+
+
+def locale_for(wanted: Sequence[str], title: Text) -> str:
+    """The best of the wanted languages for mails about an event with this title."""
+    return _locale_for(tuple(wanted), title.default, tuple(title.values))
+
+
+@lru_cache(maxsize=512)
+def _locale_for(wanted: tuple[str, ...], default: str, translated: tuple[str, ...]) -> str:
+    ours = language_of(*wanted, default)
+    for tag in wanted:
+        if best_tag((tag,), translated) is not None and language_of(tag, default) == ours:
+            return tag
+    found = best_tag((ours,), wanted)
+    return found or next(iter(wanted), default)
+
+
+@lru_cache(maxsize=512)
+def languages(value: bytes) -> tuple[str, ...]:
+    """The language tags of Accept-Language, best first, up to `*`. Invalid tags are skipped."""
+    weighted: list[tuple[float, str]] = []
+    for part in value[: limits.HEADER_VALUE_MAX_CHARS].decode("latin-1").split(","):
+        tag, _, parameters = part.partition(";")
+        match = _QUALITY.search(f";{parameters}")
+        weighted.append((1.0 if match is None else float(match.group(1)), tag.strip()))
+    found: list[str] = []
+    for weight, text in sorted(weighted, key=itemgetter(0), reverse=True):
+        if weight <= 0 or text == "*":
+            break
+        tag_or_none = tag_of(text[:TAG_MAX_CHARS].rstrip("-"))
+        if tag_or_none is not None:
+            found.append(tag_or_none)
+    return tuple(found)
+
+
+_ETAG = re.compile(r'(?:W/)?"v?([0-9]{1,9})(?:[-;][a-z]{1,8})?"')
+"""An entity tag, also as compressing proxies change it: weak, or with `-gzip` at the end."""
+
+
+def if_match(value: bytes | None) -> frozenset[int] | None:
+    """The versions that If-Match accepts; None if it is absent or `*`. Raises `HeaderFault`."""
+    if value is None:
+        return None
+    text = value.decode("latin-1").strip()
+    if text == "*":
+        return None
+    versions: set[int] = set()
+    for part in text.split(","):
+        match = _ETAG.fullmatch(part.strip())
+        if match is None or len(text) > limits.HEADER_VALUE_MAX_CHARS:
+            raise HeaderFault("If-Match", "etag_shape")
+        versions.add(int(match.group(1)))
+    return frozenset(versions)
+
+
+def etag(version: int) -> bytes:
+    """The entity tag of a version."""
+    return b'"%d"' % version
