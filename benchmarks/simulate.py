@@ -26,13 +26,17 @@ from veltrix.lab.simulator.plans import PlannedWorkload
 
 GOAL: Final = 100.0
 COMMANDS_GOAL: Final = 20.0
+_REGISTRATION: Final = (
+    "server", "site", "invoices", "door", "imports", "printing", "payments", "series", "organizers",
+    "messaging", "jobs", "registrations", "events", "commands", "records", "schemas", "spreadsheets", "web",
+    "wallets",
+)  # fmt: skip
 _PARTS: Final = (
-    ("veltrix/registration", "registration"),
+    *((f"veltrix/{package}/", "registration") for package in _REGISTRATION),
     ("veltrix/processing", "processing"),
     ("veltrix/notification", "notification"),
     ("veltrix/domain", "deciding and values"),
-    ("veltrix/wire", "deciding and values"),
-    ("veltrix/sealing", "deciding and values"),
+    ("veltrix/encoding", "deciding and values"),
     ("veltrix/lab/simulator/loop", "the event loop"),
     ("asyncio", "the event loop"),
     ("veltrix/lab/simulator/network", "the network"),

@@ -32,10 +32,10 @@ class Place(NamedTuple):
 PLACES: Final = {
     "serve": Place("serve", "serve", "Run the whole platform on this machine."),
     "run": Place("serve", "run", "Run one service of a cluster."),
-    "demo": Place("load", "demo", "Show the whole platform under load."),
-    "load": Place("load", "load", "Send many registrations at once and check every answer."),
+    "demo": Place("lab.load", "demo", "Show the whole platform under load."),
+    "load": Place("lab.load", "load", "Send many registrations at once and check every answer."),
     "doctor": Place("doctor", "doctor", "Check a deployment end to end."),
-    "top": Place("top", "top", "Show processes, rates, latencies and lag, live."),
+    "top": Place("top.command", "top", "Show processes, rates, latencies and lag, live."),
     "trace": Place("trace", "trace", "Show the path of one registration, step by step."),
     "audit": Place("audit", "audit", "Compare the ledger with a replay of the log."),
     "move": Place("maintenance", "move", "Move a data directory into an empty cluster."),
@@ -53,9 +53,9 @@ PLACES: Final = {
     "record": Place("records", "app", "List records that were set aside, or skip one."),
     "bounce": Place("suppressions", "bounce", "Process a bounced mail from standard input."),
     "config": Place("config", "app", "Show and check the configuration."),
-    "simulate": Place("simulate", "app", "Test the services in simulated time with random faults."),
+    "simulate": Place("lab.simulate", "app", "Test the services in simulated time with random faults."),
     "cluster": Place(
-        "rehearse", "cluster_app", "Prepare a cluster, change its settings, or run a test cluster here."
+        "lab.rehearse", "cluster_app", "Prepare a cluster, change its settings, or run a test cluster here."
     ),
 }
 """Where each command is."""

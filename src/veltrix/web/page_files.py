@@ -5,11 +5,13 @@ from __future__ import annotations
 import hashlib
 import re
 from collections.abc import Mapping, Sequence
+from functools import cache
 from importlib.resources import files
+from importlib.resources.abc import Traversable
 from types import CodeType
 from typing import Final
 
-from jinja2 import BytecodeCache, Environment, PackageLoader, StrictUndefined
+from jinja2 import BytecodeCache, ChoiceLoader, Environment, PackageLoader, StrictUndefined
 from jinja2.bccache import Bucket
 
 from veltrix.web.problems import Problem
@@ -39,10 +41,40 @@ class _Compiled(BytecodeCache):
 _COMPILED = _Compiled()
 
 
+def template_environment(*packages: str) -> Environment:
+    """An environment that finds templates by file name in the folders `templates` of these packages."""
+    return Environment(
+        loader=ChoiceLoader([PackageLoader(package) for package in packages]),
+        autoescape=True,
+        undefined=StrictUndefined,
+        trim_blocks=True,
+        lstrip_blocks=True,
+        bytecode_cache=_COMPILED,
+    )
+
+
+@cache
+def _subpackages_with(package: str, folder: str) -> tuple[str, ...]:
+    names = sorted(child.name for child in files(package).iterdir() if (child / folder).is_dir())
+    return tuple(f"{package}.{name}" for name in names)
+
+
+@cache
+def _asset_files(package: str) -> Mapping[str, Traversable]:
+    return {
+        file.name: file
+        for subpackage in _subpackages_with(package, "assets")
+        for file in (files(subpackage) / "assets").iterdir()
+    }
+
+
 class PageFiles:
-    """The folders `templates` and `assets` of a package. `types` has the media type of each asset, which is
-    served below `path`. Templates get an asset's URL from the function `asset`. An asset in `joined` is made
-    of these scripts, which share their names, so that browsers need one request for them."""
+    """The folders `templates` and `assets` of a package's subpackages. Files are found by name alone, so a
+    name must be unique in the package.
+
+    `types` has the media type of each asset, which is served below `path`. Templates get an asset's URL from
+    the function `asset`. An asset in `joined` is made of these scripts, which share their names, so that
+    browsers need one request for them."""
 
     def __init__(
         self,
@@ -51,21 +83,14 @@ class PageFiles:
         types: Mapping[str, bytes],
         joined: Mapping[str, Sequence[str]] | None = None,
     ) -> None:
-        self.environment = Environment(
-            loader=PackageLoader(package),
-            autoescape=True,
-            undefined=StrictUndefined,
-            trim_blocks=True,
-            lstrip_blocks=True,
-            bytecode_cache=_COMPILED,
-        )
-        folder = files(package) / "assets"
+        self.environment = template_environment(*_subpackages_with(package, "templates"))
+        assets = _asset_files(package)
         self._types = types
         parts = joined or {}
         self._assets = {
-            name: b"".join(_FOR_PEOPLE.sub(b"", (folder / part).read_bytes()) for part in parts[name])
+            name: b"".join(_FOR_PEOPLE.sub(b"", assets[part].read_bytes()) for part in parts[name])
             if name in parts
-            else (folder / name).read_bytes()
+            else assets[name].read_bytes()
             for name in types
         }
         self._tags = {

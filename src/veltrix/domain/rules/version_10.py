@@ -1,9 +1,9 @@
 """Rules version 10: the fee for a course is that of all its dates, and can be kept of money that is recorded
-late (`domain/money/course_fees.py`). One mail tells what the organizer decides for several dates. What an invoice
-says is kept has the day that somebody had (`invoices.py`).
+late (`domain/money/course_fees.py`). One mail tells what the organizer decides for several dates. What an
+invoice says is kept has the day that somebody had (`invoices.py`).
 
-Seats know which payments paid for them, and money goes back to those (`domain/money/payers.py`). A payment provider
-returns only what a registration still has of that payment (`settling.py`)."""
+Seats know which payments paid for them, and money goes back to those (`domain/money/payers.py`). A payment
+provider returns only what a registration still has of that payment (`settling.py`)."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""Rules version 9: an invoice says “kept” only of what somebody decided to keep (`domain/money/invoicing.py`). It
-has a ticket once, also from an event's thousandth on. One for several dates is corrected only on request, and
-a correction stays with the buyer. After a ticket was passed on, each registration corrects its own part
-(`invoices.py`).
+"""Rules version 9: an invoice says “kept” only of what somebody decided to keep
+(`domain/money/invoicing.py`). It has a ticket once, also from an event's thousandth on. One for several dates
+is corrected only on request, and a correction stays with the buyer. After a ticket was passed on, each
+registration corrects its own part (`invoices.py`).
 
 A course can be paid by bank transfer (`bookings.py`). Somebody whose address is corrected stays the same
 holder."""
