@@ -14,6 +14,7 @@ from typing import Any, Final
 from zoneinfo import ZoneInfo
 
 from veltrix.domain.currencies import MINOR_DIGITS
+from veltrix.domain.event import EventSpec
 from veltrix.domain.languages import best_tag
 from veltrix.texts import LANGUAGES, texts
 
@@ -258,3 +259,15 @@ def _offset(moment: datetime) -> str:
         return "UTC"
     minutes = round(abs(offset).total_seconds() / 60)
     return f"UTC{'-' if offset < timedelta() else '+'}{minutes // 60:02d}:{minutes % 60:02d}"
+
+
+def grouped(iban: str) -> str:
+    """An IBAN in groups of four, as banks print it."""
+    plain = "".join(iban.split())
+    return " ".join(plain[at : at + 4] for at in range(0, len(plain), 4))
+
+
+def when(spec: EventSpec, language: str) -> str:
+    """Start and end, in the event's time zone."""
+    times = spec.starts_ms(), spec.ends_ms(), spec.time_zone
+    return f"{span(*times, language)} ({zone_label(*times)})"

@@ -15,8 +15,8 @@ from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKin
 from veltrix.ports.notification.notices import EMAIL, LETTER, NoticeStatus, Wanted
 from veltrix.ports.notification.previews import Letter
 from veltrix.ports.registration import NotificationPorts
-from veltrix.site.common.pages import Pages
 from veltrix.texts import texts
+from veltrix.web.page_files import template_environment
 
 
 class LetterLink(NamedTuple):
@@ -42,10 +42,10 @@ class LetterText(NamedTuple):
 class Letters:
     """Asks notification to send them."""
 
-    def __init__(self, core: Core, ports: NotificationPorts, pages: Pages) -> None:
+    def __init__(self, core: Core, ports: NotificationPorts) -> None:
         self._core = core
         self._ports = ports
-        self._pages = pages
+        self._templates = template_environment("veltrix.messaging")
 
     async def send(
         self, organizer: str, email: str, name: str, text: LetterText, once: str = ""
@@ -65,7 +65,8 @@ class Letters:
         about = {"hello": hello, "lang": text.language, "t": words, "branding": branding}
         about["colon"] = texts(text.language, "formats")["colon"]
         plain, html = (
-            self._pages.render(f"letter.{kind}", **about, **text._asdict()) for kind in ("txt", "html")
+            self._templates.get_template(f"letter.{kind}").render(**about, **text._asdict())
+            for kind in ("txt", "html")
         )
         now_ms = core.ports.clock.now_ms()
         identity = f"ltr_{core.ports.entropy.token(16).hex()}"

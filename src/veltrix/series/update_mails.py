@@ -8,11 +8,10 @@ from msgspec import UNSET
 
 from veltrix.commands.booked_occurrences import was_paid
 from veltrix.commands.core import Core
-from veltrix.formatting.formats import day_and_time, language_of, minute
+from veltrix.formatting.formats import day_and_time, language_of, minute, when
 from veltrix.messaging.deliverability import MailTrouble, mail_trouble
 from veltrix.messaging.direct_mails import LetterLink, Letters, LetterText
 from veltrix.series.updates import BookedDate, What
-from veltrix.site.common.event_view import when
 from veltrix.texts import texts
 
 

@@ -318,7 +318,7 @@ class RegistrationService:
         ]
         if ports.previews is not None:
             letters, corrections = (
-                Letters(core, ports, pages),
+                Letters(core, ports),
                 Corrections(core, registrations, self.following),
             )
             handlers += [
@@ -358,7 +358,7 @@ class RegistrationService:
         cards = CardOperations(core, registrations, self.card_visits)
         card_pages = CardPages(core, pages, registrations, own_page, self.series.store, cards)
         if ports is not None:
-            letters = card_pages.letters = Letters(core, ports, pages)
+            letters = card_pages.letters = Letters(core, ports)
             operations.changes.tell = SeriesMails(core, letters).tell
             mails = BookingMails(core, letters)
             self._bookings.tell, self.all_dates.tell = mails.tell, mails.tell_done

@@ -13,8 +13,7 @@ from veltrix.domain.event import BankTransfer, EventSpec
 from veltrix.domain.money.invoicing import open_invoice
 from veltrix.domain.money.payment_reference import payment_reference
 from veltrix.domain.registration import PaymentMethod
-from veltrix.formatting.formats import amount, calendar_day, local_day
-from veltrix.site.common.registration_view import grouped
+from veltrix.formatting.formats import amount, calendar_day, grouped, local_day
 from veltrix.texts import texts
 
 

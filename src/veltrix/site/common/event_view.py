@@ -27,7 +27,7 @@ from veltrix.domain.event import (
 )
 from veltrix.domain.money.refunds import Course, promised_now, promised_until
 from veltrix.domain.registration import PaymentMethod
-from veltrix.formatting.formats import day_and_time, minute, money, span, zone_label
+from veltrix.formatting.formats import day_and_time, minute, money, when
 from veltrix.formatting.markdown import as_html
 from veltrix.formatting.refund_terms import refund_terms
 from veltrix.ports.queries import PoolView
@@ -332,12 +332,6 @@ def changes(seen: str, terms: str, spec: EventSpec, chosen: Collection[str], lan
             was = money(int(old[3]), old[4], language)
             told.append(words["changed_price"].format(ticket=title, price=price, before=was))
     return told
-
-
-def when(spec: EventSpec, language: str) -> str:
-    """Start and end, in the event's time zone."""
-    when = spec.starts_ms(), spec.ends_ms(), spec.time_zone
-    return f"{span(*when, language)} ({zone_label(*when)})"
 
 
 def _printed(text: Text | None) -> str:

@@ -262,10 +262,6 @@ class Pages:
         headers = [*security(call), (b"content-language", language.encode()), (b"vary", b"Accept-Language")]
         return Answer(200, text.encode(), headers, _HTML)
 
-    def render(self, template: str, **values: Any) -> str:
-        """A text from a template that is no page."""
-        return self._environment.get_template(template).render(values)
-
     def language(self, call: Call) -> str:
         """The page's language: from the URL, else the browser's preference, else the event's."""
         wanted, offered = (asked_language(call), *_accepted_languages(call)), offered_languages(call)

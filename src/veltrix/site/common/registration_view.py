@@ -36,7 +36,7 @@ from veltrix.domain.registration import (
     RegistrationStatus,
     Seat,
 )
-from veltrix.formatting.formats import amount, day_and_time, minute, money
+from veltrix.formatting.formats import amount, day_and_time, grouped, minute, money
 from veltrix.formatting.refund_terms import terms_for, to_giver
 from veltrix.ports.queries import PoolView
 from veltrix.schemas.personal_data import RegistrationData
@@ -601,12 +601,6 @@ class RegistrationViewer:
 def masked(iban: str) -> str:
     """The beginning and the end of an IBAN: enough for its owner."""
     return f"{iban[:4]} … {iban[-4:]}"
-
-
-def grouped(iban: str) -> str:
-    """An IBAN in groups of four, as banks print it."""
-    plain = "".join(iban.split())
-    return " ".join(plain[at : at + 4] for at in range(0, len(plain), 4))
 
 
 def group_operations(description: dict[str, Any]) -> list[tuple[str, list[dict[str, Any]]]]:
