@@ -33,6 +33,7 @@ from veltrix.app.engines import (
     Kind,
     Probe,
     shared_signer,
+    watch_engines,
 )
 from veltrix.app.erasure_check import refuse_remembered
 from veltrix.app.http_server import connections_of, listen_on, open_to, served, uncancel
@@ -52,7 +53,6 @@ from veltrix.app.telemetry import (
     metrics_of,
     watch_bounds,
     watch_certificates,
-    watch_engines,
     watch_registration,
 )
 from veltrix.commands.settings import Settings

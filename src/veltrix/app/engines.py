@@ -413,3 +413,10 @@ class EngineSetup:
                 self.config, self.name, ROLES[self.kind], self.stack, vault=vault, metrics=self.metrics
             ),
         )
+
+
+def watch_engines(metrics: Metrics, checks: EngineChecks, coordinator: EtcdCoordinator | None) -> None:
+    """Register gauges for reachable engines and the remaining lease time."""
+    metrics.engines_up(lambda: checks.answers)
+    if coordinator is not None:
+        metrics.lease(lambda: coordinator.margin_s, lambda: coordinator.leases_lost)

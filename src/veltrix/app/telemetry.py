@@ -21,8 +21,6 @@ from veltrix.observability.tracing import OFF, Tracer
 from veltrix.ports.system import Clock, Entropy
 
 if TYPE_CHECKING:
-    from veltrix.adapters.etcd import EtcdCoordinator
-    from veltrix.app.engines import EngineChecks
     from veltrix.server.service import RegistrationService
 
 _log = get_logger("metrics")
@@ -65,13 +63,6 @@ def watch_bounds(
     """Register gauges for the use and the maximum of each limited resource."""
     for name, (used, most) in bounded.items():
         metrics.bound(name, used, most)
-
-
-def watch_engines(metrics: Metrics, checks: EngineChecks, coordinator: EtcdCoordinator | None) -> None:
-    """Register gauges for reachable engines and the remaining lease time."""
-    metrics.engines_up(lambda: checks.answers)
-    if coordinator is not None:
-        metrics.lease(lambda: coordinator.margin_s, lambda: coordinator.leases_lost)
 
 
 def watch_certificates(metrics: Metrics, config: Config) -> None:

@@ -13,10 +13,12 @@ comparison.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Any, ClassVar, Final, TextIO
+
+from veltrix.observability.sink import Fields, Sink
 
 DEBUG: Final = 10
 INFO: Final = 20
@@ -26,8 +28,6 @@ LEVELS: Final = {"debug": DEBUG, "info": INFO, "warning": WARNING, "error": ERRO
 
 _DOUBLED_MAX: Final = 16
 
-Fields = dict[str, Any]
-Sink = Callable[[int, Fields], None]
 
 _bound: ContextVar[Mapping[str, Any] | None] = ContextVar("veltrix_log_fields", default=None)
 

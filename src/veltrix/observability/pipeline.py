@@ -10,8 +10,8 @@ from typing import Any, Final, TextIO
 
 import msgspec
 
-from veltrix.observability.logging import Fields, Sink
 from veltrix.observability.masking import mask_fields, mask_text
+from veltrix.observability.sink import Fields, Sink
 
 FIRST_KEYS: Final = ("time", "level", "service", "message")
 # uvicorn logs each request here; registration logs what is important itself.

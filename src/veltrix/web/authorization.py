@@ -16,7 +16,9 @@ What somebody has opened ends with their right to it, also streams and downloads
 from __future__ import annotations
 
 from enum import Flag, auto
-from typing import Final
+from typing import Final, Protocol
+
+from veltrix.ports.access import Scope
 
 
 class Who(Flag):
@@ -68,3 +70,15 @@ WORDS: Final = {
     Who.ADDRESSEE: "whoever has the link from the mail",
 }
 """How the API's description calls them."""
+
+
+class AccessRule(Protocol):
+    """The part of an operation's declaration that says who may call it."""
+
+    @property
+    def scope(self) -> Scope | None:
+        """The scope that an API key or a member needs."""
+
+    @property
+    def open_to(self) -> Who | None:
+        """Who may call the operation without that scope."""

@@ -9,7 +9,7 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequen
 from contextlib import aclosing
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol, TypeVar
 from urllib.parse import parse_qsl
 
 import msgspec
@@ -22,6 +22,7 @@ from veltrix.ports.access import ApiKey
 from veltrix.ports.branding import NO_BRANDING
 from veltrix.texts import LANGUAGES
 from veltrix.web import headers
+from veltrix.web.authorization import AccessRule
 from veltrix.web.body_validation import faults_of
 from veltrix.web.problems import (
     FaultAt,
@@ -31,9 +32,6 @@ from veltrix.web.problems import (
     invalid_query,
     size_fault,
 )
-
-if TYPE_CHECKING:  # an operation has a handler of calls
-    from veltrix.web.operations import Operation
 
 Headers = list[tuple[bytes, bytes]]
 Still = Callable[[], Awaitable[None]]
@@ -156,7 +154,7 @@ class Call:
         self.params = params
         self.trace_id = trace_id
         self.trace = trace
-        self.operation: Operation
+        self.operation: AccessRule
         self.key: ApiKey | None = None
         self.still: Still | None = None
         self.event_language = ""

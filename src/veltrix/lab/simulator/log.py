@@ -1,4 +1,4 @@
-"""The log as an unreliable engine, and the port `Log` as one process sees it.
+"""The log as an unreliable engine.
 
 A record is acknowledged and visible only once it is synced. At a power loss an unsynced record may stay or be
 lost, and its sender cannot know. With `weak` acknowledgements it is acknowledged earlier. The guarantees
@@ -7,20 +7,16 @@ forbid that; the option exists to check that the simulator notices.
 
 from __future__ import annotations
 
-import asyncio
 from dataclasses import dataclass
 from random import Random
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from veltrix.adapters.memory import MemoryLog
 from veltrix.lab.simulator.loop import SimulatedLoop
-from veltrix.lab.simulator.network import PATIENCE_S, Reply, Server
+from veltrix.lab.simulator.network import Reply, Server
 from veltrix.ports.errors import Mismatch, OutcomeUnknown, PortError, Unavailable
 from veltrix.ports.log import Appended, LogIdentity, LogRecord, Record
 from veltrix.ports.system import Clock
-
-if TYPE_CHECKING:
-    from veltrix.lab.simulator.engines import Engines
 
 SYNC_S: Final = 0.0005
 WEAK_SYNC_S: Final = 0.3
@@ -239,77 +235,6 @@ class LogEngine(MemoryLog):
             for fetch in fetches:
                 fetch.end([], Unavailable("the log's leader is gone"))
             fetches.clear()
-
-
-class SimLog:
-    """The port `Log`, as one process sees the log."""
-
-    def __init__(self, engines: Engines) -> None:
-        self._engine = engines.log
-        self._network = engines.network
-        self._server = engines.servers["log"]
-        self._appending: set[asyncio.Future[Any]] = set()
-        self._reading: set[asyncio.Future[Any]] = set()
-        self._closed = False
-
-    @property
-    def identity(self) -> LogIdentity:
-        """Return the identity of the log."""
-        return self._engine.identity
-
-    async def append(self, partition: int, record: Record) -> Appended:
-        """Append a record. Without an answer the outcome is unknown."""
-        self._check_open()
-        asked = self._network.begin(self._server, self._engine.take, partition, record, writes=True)
-        self._appending.add(asked)
-        try:
-            appended: Appended = await asked
-            return appended
-        finally:
-            self._appending.discard(asked)
-            del asked  # an error that it has holds on to this frame
-
-    async def read(self, partition: int, offset: int, max_records: int, wait_s: float) -> list[LogRecord]:
-        """Return records below the high watermark; wait at the log for the first one."""
-        self._check_open()
-        asked = self._network.begin(
-            self._server,
-            self._engine.fetch,
-            partition,
-            offset,
-            max_records,
-            wait_s,
-            writes=False,
-            patience_s=wait_s + PATIENCE_S,
-        )
-        self._reading.add(asked)
-        try:
-            found: list[LogRecord] = await asked
-            return found
-        finally:
-            self._reading.discard(asked)
-            del asked
-
-    async def bounds(self, partition: int) -> tuple[int, int]:
-        """Return (first, next) of the visible records."""
-        self._check_open()
-        found: tuple[int, int] = await self._network.begin(
-            self._server, self._engine.ends, partition, writes=False
-        )
-        return found
-
-    async def close(self) -> None:
-        """Finish pending appends and end pending reads."""
-        self._closed = True
-        for asked in list(self._reading):
-            if not asked.done():
-                asked.set_exception(Unavailable("the log was closed"))
-        if self._appending:
-            await asyncio.wait(self._appending)
-
-    def _check_open(self) -> None:
-        if self._closed:
-            raise Unavailable("the log is closed")
 
 
 def _at_once(appending: Any) -> Appended:

@@ -4,7 +4,7 @@ from tests.support.simulator.mutants.planting import Mutant, Patch
 
 _TABLES = "veltrix.adapters.memory.tables"
 _LEDGER = "veltrix.adapters.memory.ledger"
-_CLIENT = "veltrix.lab.simulator.ledger"
+_CLIENT = "veltrix.lab.simulator.engines"
 _COMMIT = "        await self._write(lambda: self._ledger.commit(changes))\n"
 _RELAYED = """    async def relayed(
         self, partition: int, term: Term, seq: int, times: Sequence[tuple[int, int]] = ()
