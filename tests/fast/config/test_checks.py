@@ -171,7 +171,8 @@ def test_every_setting_is_used():
     """No setting is only talk: what puts the platform together, or the command line, reads each of them."""
     files = {f"{section}.password_file" for section in WITH_PASSWORDS}
     used_here = {"http.public_url"} | files  # by `Http.url` and by the reader itself
-    sources = [path for package in ("app", "cli") for path in (ROOT / "src/veltrix" / package).glob("*.py")]
+    source = ROOT / "src/veltrix"
+    sources = [*source.glob("app/*.py"), *source.glob("cli/**/*.py")]
     text = "\n".join(path.read_text(encoding="utf-8") for path in sources)
     names = {setting.key: setting.attribute for setting in SETTINGS.values()}
     unused = {key for key, name in names.items() if not re.search(rf"\.{name}\b", text)}

@@ -16,9 +16,12 @@ from veltrix import __version__
 _LINK = re.compile(r"(?<!!)\[(?:[^\]\[]|\[[^\]]*\])*\]\(([^)\s]+)\)")
 # A path in backticks that begins with one of the repository's own folders.
 _PATH = re.compile(r"`((?:src|docs|tests|scripts|benchmarks|\.ci)/[\w./-]*\w/?)(?:::?[\w:\[\]-]*)?`")
+_PACKAGES = sorted(
+    {"registration", *(path.parent.name for path in pages.ROOT.glob("src/veltrix/*/__init__.py"))}
+)  # also the former package `registration`, so that outdated paths are found
 # A module or folder in backticks, written below src/veltrix as the documents mostly do.
 _MODULE = re.compile(
-    r"`((?:domain|ports|adapters|processing|registration|notification|observability|config|app|ops|lab|cli)"
+    rf"`((?:{'|'.join(_PACKAGES)})"
     r"/[\w./-]*\w/?|[a-z_]+\.py)(?:::?[\w.]*)?`"
 )
 

@@ -317,7 +317,7 @@ def protocols(tree):
 def test_metrics_fit_what_the_services_ask_for():
     """Every protocol of the services' own is met, method by method, with the same arguments."""
     found = 0
-    for path in sorted((ROOT / "src/veltrix").glob("[rpn]*/*.py")):
+    for path in sorted((ROOT / "src/veltrix").rglob("*.py")):
         for protocol in protocols(ast.parse(path.read_text(encoding="utf-8"))):
             for method in protocol.body:
                 if isinstance(method, ast.FunctionDef):

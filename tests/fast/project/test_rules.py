@@ -32,7 +32,9 @@ def at(path: str) -> PurePosixPath:
         "from importlib import import_module",
     ],
 )
-@pytest.mark.parametrize("path", ["domain/event.py", "wire.py", "processing/processor.py"])
+@pytest.mark.parametrize(
+    "path", ["domain/event.py", "encoding/wire.py", "processing/processor.py", "new_feature/api.py"]
+)
 def test_the_outside_world_is_found(path, source):
     """Clocks, randomness, threads, the environment and files are found where they must come through ports."""
     assert len(list(rules.outside_world_findings(source, at(path)))) == 1

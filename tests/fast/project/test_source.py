@@ -18,11 +18,11 @@ FILE_MAX_BYTES = 500_000
 SUITES = ("fast", "system")
 
 PORT_METHODS = rules.port_methods(
-    path.read_text(encoding="utf-8") for path in (SRC / "veltrix" / "ports").glob("*.py")
+    path.read_text(encoding="utf-8") for path in (SRC / "veltrix" / "ports").rglob("*.py")
 )
 
-# A file or function that is longer than the house allows, and why that is right. Keys are paths below the
-# checkout, for a function with its name: "src/veltrix/encoding/wire.py:decode". An entry that is not needed fails.
+# A file or function that is longer than the rules allow, and why that is right. Keys are paths below the
+# checkout, for a function with its name: "src/veltrix/cli/app.py:run". An entry that is not needed fails.
 LONG_FILES: dict[str, str] = {}
 LONG_FUNCTIONS: dict[str, str] = {}
 
@@ -96,7 +96,7 @@ def report(findings: list[str]) -> None:
 
 
 def test_the_outside_world_comes_through_ports(found):
-    """Domain, ports, wire and the services use no clock, randomness, thread, environment or file directly."""
+    """The services and their ground use no clock, randomness, thread, environment or file directly."""
     report(found["outside world"])
 
 

@@ -8,16 +8,16 @@ from typing import Annotated
 
 import msgspec
 import pytest
-import veltrix.registration
 from msgspec import Meta
 
+import veltrix
 from veltrix.domain.outcomes import Refusal
 from veltrix.texts import LANGUAGES, texts
 from veltrix.web.problem_codes import REFUSALS, STATUS, fault_words, problem_words
 from veltrix.web.problems import Problem
 from veltrix.web.requests import decode
 
-PACKAGE = Path(veltrix.registration.__file__).parent
+PACKAGE = Path(veltrix.__file__).parent
 
 
 def test_every_refusal_has_a_status():
@@ -47,7 +47,7 @@ def test_every_fault_has_a_remedy(language):
 def test_every_fault_in_the_code_has_its_words():
     """A code without words would fail when somebody is to read about the fault."""
     known, named = texts("en", "faults"), set()
-    for path in (each for each in PACKAGE.parent.rglob("*.py") if "lab" not in each.parts):
+    for path in (each for each in PACKAGE.rglob("*.py") if "lab" not in each.parts):
         for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
             if isinstance(node, ast.Call) and ast.unparse(node.func).endswith(("Fault", "FaultAt", "_fault")):
                 named |= {each.value for each in node.args[1:2] if isinstance(each, ast.Constant)}
@@ -57,7 +57,7 @@ def test_every_fault_in_the_code_has_its_words():
 
 def test_no_fault_is_idle():
     """Every fault in the catalogue is used in the code."""
-    code = "".join(path.read_text(encoding="utf-8") for path in PACKAGE.parent.rglob("*.py"))
+    code = "".join(path.read_text(encoding="utf-8") for path in PACKAGE.rglob("*.py"))
     assert [fault for fault in texts("en", "faults") if f'"{fault}"' not in code] == []
 
 
@@ -68,7 +68,11 @@ def test_templates_find_every_text_of_the_pages():
 
 def test_no_text_of_the_pages_is_idle():
     """Every text is used by a template or by the code."""
-    sources = [*PACKAGE.glob("pages/templates/*.html"), *PACKAGE.parent.rglob("*.py")]
+    sources = [
+        *PACKAGE.glob("site/*/templates/*.html"),
+        *PACKAGE.glob("messaging/templates/*.html"),
+        *PACKAGE.rglob("*.py"),
+    ]
     used = "".join(path.read_text(encoding="utf-8") for path in sources)
     families = [
         "status_",

@@ -13,13 +13,9 @@ from functools import lru_cache
 from pathlib import PurePosixPath
 from typing import NamedTuple
 
-SERVICES = frozenset({"registration", "processing", "notification"})
-
-
-# These get time, identifiers and the outside world through ports, so that the simulator can stand in for it.
-PORTS_ONLY = (
-    frozenset({"domain", "ports", "wire", "sealing", "formats", "text", "public", "addresses"}) | SERVICES
-)
+# All other packages get time, identifiers and the outside world through ports, so that the simulator can
+# stand in for it.
+MAY_USE_OUTSIDE_WORLD = frozenset({"adapters", "app", "cli", "config", "lab", "observability", "ops"})
 OUTSIDE_WORLD = frozenset(
     {
         "asyncio.to_thread",
@@ -50,6 +46,7 @@ UNREPEATABLE_BUILTINS = frozenset({"hash", "id"})
 
 FILE_LINES_MAX = 800
 FUNCTION_LINES_MAX = 60
+FOLDER_FILES_MAX = 30
 
 # Written in two halves, so that this file passes its own test.
 REGISTRY_HOSTS = tuple(
@@ -133,7 +130,7 @@ def outside_world_findings(source: str, path: PurePosixPath) -> Iterator[str]:
     """Find direct uses of clocks, randomness, threads, the environment and files in packages that must use
     ports."""
     package = package_of(module_of(path))
-    if package not in PORTS_ONLY:
+    if package.partition(".")[0] in MAY_USE_OUTSIDE_WORLD:
         return
     known: dict[str, str] = {}
     for line, name, bound, target in imports_of(source, path):
