@@ -23,10 +23,11 @@ from veltrix.domain.state import PartitionState
 from veltrix.encoding.encryption import KeyedHashes, Person, seal, seal_secret
 from veltrix.encoding.wire import encode_command
 from veltrix.messaging.webhook_endpoints import new_secret
-from veltrix.notification.config import NotificationConfig, OptionalStores
+from veltrix.notification.config import NotificationConfig
 from veltrix.notification.mail.built_in_texts import built_in_texts
 from veltrix.notification.metrics import NoMetrics
 from veltrix.notification.service import NotificationService
+from veltrix.notification.stores import OptionalStores
 from veltrix.ports.ledger import Term
 from veltrix.ports.log import LogIdentity, LogRecord
 from veltrix.ports.notification.channel import MailTransport

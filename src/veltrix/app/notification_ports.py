@@ -13,7 +13,8 @@ from veltrix.adapters.webhook import WebhookDestinations, WebhookPoster
 from veltrix.app.cluster_extra import require_extra
 from veltrix.app.data_directory import DataDirectory, master_key_of
 from veltrix.config import Config
-from veltrix.notification.config import NotificationConfig, OptionalStores
+from veltrix.notification.config import NotificationConfig
+from veltrix.notification.stores import OptionalStores
 from veltrix.ports.notification.admin_actions import ActionProgress
 from veltrix.ports.notification.notices import Deliveries
 from veltrix.ports.notification.settings import NotificationSettingsStore

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from veltrix.notification.config import NotificationConfig, OptionalStores
+from veltrix.notification.config import NotificationConfig
 from veltrix.notification.mail.branding import MailBrandings
 from veltrix.notification.mail.built_in_texts import built_in_texts
 from veltrix.notification.mail.custom_texts import CustomTextCache
@@ -18,6 +18,7 @@ from veltrix.notification.mail.messages import MessageTexts
 from veltrix.notification.mail.renderer import Renderer
 from veltrix.notification.notice_data import NoticeDataLoader
 from veltrix.notification.sender import Sender
+from veltrix.notification.stores import OptionalStores
 from veltrix.notification.webhook_sender import WebhookEndpoints, WebhookSender
 from veltrix.ports.branding import Brandings
 from veltrix.ports.notification.attachments import Attachments

@@ -1,4 +1,4 @@
-"""What the notification service is given: its settings, and the stores and transports beside mail."""
+"""The settings of the notification service."""
 
 from __future__ import annotations
 
@@ -10,10 +10,6 @@ from veltrix.domain.credentials import Signer
 from veltrix.formatting.email_addresses import mailable_email
 from veltrix.notification.mail.mime import mailbox
 from veltrix.notification.mail.prepared_template import SenderIdentity
-from veltrix.ports.notification.admin_actions import ActionExecutor
-from veltrix.ports.notification.channel import WebhookTransport
-from veltrix.ports.notification.notices import Deliveries
-from veltrix.ports.notification.settings import NotificationSettingsStore
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,19 +62,3 @@ class NotificationConfig:
             bounces,
             self.wallet,
         )
-
-
-@dataclass(frozen=True, slots=True)
-class OptionalStores:
-    """What webhooks, suppressions, custom texts and admin actions need. Without it the service only sends
-    mail.
-
-    `deliveries` and `action_executor` belong to the store that also holds the notices. `secret_key` (32
-    bytes) opens what registration sealed for organizers (`sealing.seal_secret`).
-    """
-
-    notification_settings: NotificationSettingsStore
-    deliveries: Deliveries
-    action_executor: ActionExecutor
-    poster: WebhookTransport
-    secret_key: bytes

@@ -10,7 +10,7 @@ from veltrix.formatting.qr_codes import prepare_ticket_qr_codes
 from veltrix.notification.admin_actions import AdminActionRunner
 from veltrix.notification.channels import all_channels
 from veltrix.notification.circuit_breaker import CircuitBreakers
-from veltrix.notification.config import NotificationConfig, OptionalStores
+from veltrix.notification.config import NotificationConfig
 from veltrix.notification.dispatcher import Dispatcher
 from veltrix.notification.fanout import FanOuts
 from veltrix.notification.mail.built_in_texts import built_in_texts
@@ -18,6 +18,7 @@ from veltrix.notification.metrics import NoMetrics, NotificationMetrics
 from veltrix.notification.notice_data import NoticeDataLoader, NoticeEvents, RecentFacts
 from veltrix.notification.planner import NoticeMaker, Planner
 from veltrix.notification.shared_clock import SharedClock
+from veltrix.notification.stores import OptionalStores
 from veltrix.notification.webhook_sender import WebhookEndpoints
 from veltrix.observability.tracing import OFF, Tracer
 from veltrix.ports.branding import Brandings

@@ -11,10 +11,10 @@ from tests.support.notification.webhooks import Poster
 from veltrix.adapters.memory import MemoryNotices, MemoryNotificationSettings
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import TargetState
-from veltrix.notification.config import OptionalStores
 from veltrix.notification.notice_data import NoticeData, NoticeDataLoader
 from veltrix.notification.retry import MAIL, Schedule
 from veltrix.notification.sender import NoMessage, PreparedMessage
+from veltrix.notification.stores import OptionalStores
 from veltrix.ports.notification.channel import Attempt, Sent
 from veltrix.ports.notification.notices import Claimed, NoticeStatus, Wanted
 

@@ -11,7 +11,7 @@ from tests.support.notification.stage import SIGNER, address_of
 from veltrix.adapters.memory import MemoryNotices
 from veltrix.domain.commands import Cancel, Move
 from veltrix.encoding.encryption import AddressHashes
-from veltrix.notification.config import OptionalStores
+from veltrix.notification.stores import OptionalStores
 from veltrix.ports.notification.notices import NoticeStatus
 from veltrix.ports.notification.settings import Reason, Suppression
 

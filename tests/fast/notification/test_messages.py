@@ -15,10 +15,10 @@ from veltrix.adapters.memory import MemoryNotificationSettings
 from veltrix.domain.notices import NoticeKind
 from veltrix.encoding.encryption import AddressHashes, seal_secret
 from veltrix.notification.admin_actions import AdminActionRunner
-from veltrix.notification.config import OptionalStores
 from veltrix.notification.mail.branding import MailBrandings
 from veltrix.notification.mail.messages import MessageTexts
 from veltrix.notification.mail.renderer import Renderer
+from veltrix.notification.stores import OptionalStores
 from veltrix.ports.branding import Branding
 from veltrix.ports.notification.admin_actions import (
     AdminAction,

@@ -10,8 +10,9 @@ from typing import Any
 from tests.support.house import POLL_S, a_house, person
 from tests.support.notification.mails import opened
 from veltrix.adapters.memory import MemoryMailbox
-from veltrix.notification.config import NotificationConfig, OptionalStores
+from veltrix.notification.config import NotificationConfig
 from veltrix.notification.service import NotificationService
+from veltrix.notification.stores import OptionalStores
 
 WORDS = {
     "en": {"subject": "News: {{ title }}", "text": "Hello {{ name }}, bring a cup.\n\n{{ link }}"},

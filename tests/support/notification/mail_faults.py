@@ -9,7 +9,7 @@ from tests.support.notification.mail_server import MailServer, serving
 from tests.support.notification.stage import Parts, Stage
 from veltrix.adapters.memory import MemoryNotices, MemoryNotificationSettings
 from veltrix.adapters.smtp import Security, SmtpChannel
-from veltrix.notification.config import OptionalStores
+from veltrix.notification.stores import OptionalStores
 from veltrix.ports.notification.channel import Attempt, Post
 
 DAY_MS = 86_400_000

@@ -25,7 +25,7 @@ from veltrix.encoding.encryption import Attendee, KeyedHashes, Person, seal
 from veltrix.encoding.wire import encode_command
 from veltrix.notification.channels import Channels, all_channels
 from veltrix.notification.circuit_breaker import CircuitBreakers
-from veltrix.notification.config import NotificationConfig, OptionalStores
+from veltrix.notification.config import NotificationConfig
 from veltrix.notification.dispatcher import Dispatcher
 from veltrix.notification.fanout import FanOuts
 from veltrix.notification.mail.built_in_texts import built_in_texts
@@ -34,6 +34,7 @@ from veltrix.notification.metrics import NoMetrics
 from veltrix.notification.notice_data import NoticeDataLoader, NoticeEvents, RecentFacts
 from veltrix.notification.planner import NoticeMaker, Planner
 from veltrix.notification.shared_clock import SharedClock
+from veltrix.notification.stores import OptionalStores
 from veltrix.notification.webhook_sender import WebhookEndpoints
 from veltrix.ports.feed import Published
 from veltrix.ports.ledger import Term

@@ -12,7 +12,7 @@ from veltrix.domain.circuit_breakers import TargetState
 from veltrix.domain.event import PoolSpec
 from veltrix.domain.facts import FactKind
 from veltrix.encoding.encryption import seal_secret
-from veltrix.notification.config import OptionalStores
+from veltrix.notification.stores import OptionalStores
 from veltrix.ports.notification.channel import Attempt, Post, Sent
 from veltrix.ports.notification.notices import Delivery, Wanted
 from veltrix.ports.notification.settings import Endpoint, Scheme, SigningSecret

@@ -12,8 +12,8 @@ from tests.support.notification.stage import ORGANIZER, Dice, Stage, settings
 from tests.support.webhook.receiver import SECRET
 from veltrix.adapters.webhook import WebhookPoster
 from veltrix.encoding.encryption import NONCE_BYTES, seal_secret
-from veltrix.notification.config import OptionalStores
 from veltrix.notification.service import NotificationService
+from veltrix.notification.stores import OptionalStores
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
 from veltrix.ports.notification.channel import Sent
 from veltrix.ports.notification.notices import OPEN, WEBHOOK, AttemptRow, Delivery, NoticeStatus, Wanted

@@ -10,13 +10,13 @@ from typing import Final
 from veltrix.domain.notices import CATEGORIES, NoticeKind, category_of
 from veltrix.encoding.encryption import AddressHashes
 from veltrix.formatting.email_addresses import spellings
-from veltrix.notification.config import OptionalStores
 from veltrix.notification.mail.invoices import mailed_invoices
 from veltrix.notification.mail.one_off_mails import is_test_mail, open_test_mail
 from veltrix.notification.mail.renderer import MailImpossible, Renderer
 from veltrix.notification.notice_data import NoticeData, NoticeDataLoader
 from veltrix.notification.retry import MAIL, Schedule
 from veltrix.notification.sender import NoMessage, PreparedMessage
+from veltrix.notification.stores import OptionalStores
 from veltrix.observability.logging import get_logger
 from veltrix.ports.notification.attachments import Attachment, Attachments
 from veltrix.ports.notification.channel import MailTransport

@@ -20,7 +20,7 @@ from veltrix.adapters.memory import MemoryNotificationSettings
 from veltrix.domain import limits
 from veltrix.domain.facts import FactKind
 from veltrix.encoding.encryption import seal_secret
-from veltrix.notification.config import OptionalStores
+from veltrix.notification.stores import OptionalStores
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
 from veltrix.ports.notification.channel import Attempt, Mail, Post, Sent
