@@ -556,7 +556,7 @@ NEVER_MEET = {
     (R.CARD_USED_UP, R.NOT_ON_LIST),
     (R.NOT_CHECKED_IN, R.FORM_VERSION_OUTDATED),
 }
-# These are reasons of a record that is no command; tests/fast/wire shows their order.
+# These are reasons of a record that is no command; tests/fast/encoding shows their order.
 OF_RECORDS = {(R.OVERSIZED, R.UNKNOWN_VERSION), (R.UNKNOWN_VERSION, R.MALFORMED)}
 
 

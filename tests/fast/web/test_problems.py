@@ -48,13 +48,13 @@ NOT_BY_REQUEST = {
     "card_used_up",  # of a card: test_cards.py
     "card_too_early",
     "unknown_choice",  # of a page: test_suppressions.py
-    "form_expired",  # of the console: tests/fast/console/test_people.py
-    "single_events_only",  # of the console: tests/fast/console/test_single_events.py
-    "openid_refused",  # of the console: tests/fast/console/test_openid.py
+    "form_expired",  # of the console: tests/fast/console/people/test_people.py
+    "single_events_only",  # of the console: tests/fast/console/access/test_single_events.py
+    "openid_refused",  # of the console: tests/fast/console/access/test_openid.py
     "openid_unknown",
-    "passkey_refused",  # of the console: tests/fast/console/test_passkeys.py
+    "passkey_refused",  # of the console: tests/fast/console/access/test_passkeys.py
     "too_many_passkeys",
-    "unknown_member",  # of the team: tests/fast/console/test_team.py, as the next three
+    "unknown_member",  # of the team: tests/fast/console/access/test_team.py, as the next three
     "already_member",
     "last_owner",
     "too_many_members",
