@@ -18,7 +18,7 @@ from veltrix.adapters.memory import MemoryMembers
 from veltrix.console.service import console_of
 
 pytestmark = pytest.mark.timeout(300)  # so that this long file begins early
-STREAMS = "watch"  # they do not end; tests/fast/registrations/live/test_availability.py and test_live_changes.py listen
+STREAMS = "watch"  # they do not end; the tests in tests/fast/registrations/live listen
 EXAMPLES = max(2, settings().max_examples // 15)  # of each operation
 WITH_EDGES = ("register",)
 """Operations whose edge cases the public sends too, up to 1,500 requests. With --full, it is all."""

@@ -1,4 +1,4 @@
-"""Names as people write them. The door's script passes the same examples (`console/test_door_page.py`)."""
+"""Names as people write them. The door's script passes the same examples (`test_door_page.py`)."""
 
 from __future__ import annotations
 

@@ -673,7 +673,7 @@ GOLDEN_MAILS = {
 def test_golden_mails(name, goldens):
     """Mails equal the reviewed golden files."""
     raw = rendered(GOLDEN_MAILS[name]).raw.replace(b"\r\n", b"\n")
-    # Each zlib packs a picture in its own way; test_qr.py looks at the pixels.
+    # Each zlib packs a picture in its own way; test_qr_codes.py looks at the pixels.
     raw = re.sub(rb'(filename="ticket-\d+\.png"\n\n)[A-Za-z0-9+/=\n]+?(?=\n--)', rb"\1(a picture)", raw)
     goldens.check(f"mail/{name}.eml", raw)
 

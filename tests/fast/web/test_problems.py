@@ -43,9 +43,9 @@ NOT_BY_REQUEST = {
     "invalid_change",
     "not_ended_yet",
     "hold_not_due",
-    "date_taken",  # of a page: test_series_dates.py
-    "only_together",  # test_all_dates.py
-    "card_used_up",  # of a card: test_cards.py
+    "date_taken",  # of a page: test_rebooking.py
+    "only_together",  # test_booking_actions.py
+    "card_used_up",  # of a card: test_passes.py
     "card_too_early",
     "unknown_choice",  # of a page: test_suppressions.py
     "form_expired",  # of the console: tests/fast/console/people/test_people.py

@@ -1,0 +1,68 @@
+"""The layout of the source and the tests."""
+
+import re
+from collections import Counter
+from graphlib import TopologicalSorter
+
+import grimp
+import pytest
+
+from tests.support.paths import ROOT, SOURCE
+from tests.support.project import rules
+
+# Folders that may have more files, and why. An entry that is not needed fails.
+LARGE_FOLDERS = {
+    "src/veltrix/texts/*/mails": "one template for each kind of mail",
+    "tests/golden/*/v1": "one file for each kind of command or fact",
+}
+# Tests of several packages at once, or of something that is not a package.
+CROSS_CUTTING = {"api", "clients", "cluster", "conformance", "deploy", "docs", "e2e", "project", "released"}
+
+
+def test_folders_are_small():
+    """A folder has at most 30 files, or an exemption with a reason. Unnecessary exemptions fail too."""
+    sizes = Counter(
+        path.parent.relative_to(ROOT)
+        for top in ("src", "benchmarks", "scripts", "tests")
+        for path in (ROOT / top).rglob("*")
+        if path.is_file() and "__pycache__" not in path.parts
+    )
+    large = [folder for folder, files in sizes.items() if files > rules.FOLDER_FILES_MAX]
+    assert [str(folder) for folder in large if not any(map(folder.match, LARGE_FOLDERS))] == []
+    assert [pattern for pattern in LARGE_FOLDERS if not any(folder.match(pattern) for folder in large)] == []
+
+
+def test_no_modules_import_each_other():
+    """There is no import cycle, not even in functions, under TYPE_CHECKING, or through an `__init__.py`."""
+    graph = grimp.build_graph("veltrix", cache_dir=None)
+    imports = {module: graph.find_modules_directly_imported_by(module) for module in graph.modules}
+    TopologicalSorter(imports).prepare()  # raises CycleError, which names the modules
+
+
+@pytest.mark.parametrize("package", ["console", "site"])
+@pytest.mark.parametrize("folder", ["templates", "assets"])
+def test_templates_and_assets_have_unique_names(package, folder):
+    """They are found by file name in all subpackages, so one would hide another of the same name."""
+    names = Counter(path.name for path in (SOURCE / package).glob(f"*/{folder}/*"))
+    assert names
+    assert [name for name, count in names.items() if count > 1] == []
+
+
+@pytest.mark.parametrize("suite", ["fast", "system"])
+def test_tests_mirror_the_source(suite):
+    """Each top folder of a suite is named after a package, or is known to be cross-cutting."""
+    top = ROOT / "tests" / suite
+    folders = {path.relative_to(top).parts[0] for path in top.rglob("test_*.py")}
+    assert folders - CROSS_CUTTING - packages() == set()
+
+
+def test_the_architecture_page_lists_every_package():
+    """Each package is in the first column of a table."""
+    page = (ROOT / "docs" / "architecture.md").read_text(encoding="utf-8")
+    first_cells = " ".join(re.findall(r"^\| ([^|]+) \|", page, re.MULTILINE))
+    assert packages() - set(re.findall(r"`(\w+)`", first_cells)) == set()
+
+
+def packages() -> set[str]:
+    """The names of the top-level packages."""
+    return {path.parent.name for path in SOURCE.glob("*/__init__.py")}
