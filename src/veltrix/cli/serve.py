@@ -208,7 +208,6 @@ def run(kind: Which, file: ConfigFile = None) -> None:
     from veltrix.app.cluster_extra import require_extra
     from veltrix.app.process import raise_file_limit
     from veltrix.cli.common.output import console
-    from veltrix.cli.serve import run_until_signal
     from veltrix.observability.logging import configure, wants_json
 
     require_extra()

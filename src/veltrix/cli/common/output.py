@@ -68,8 +68,6 @@ class Progress:
         self._shown_s = 0.0
 
     def __enter__(self) -> Progress:
-        from veltrix.cli.common.output import console
-
         errors = console(stderr=True)
         if not self._quiet and errors.is_terminal:
             from rich.progress import BarColumn, MofNCompleteColumn, TextColumn, TimeRemainingColumn
