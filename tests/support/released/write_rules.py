@@ -39,14 +39,23 @@ from veltrix.domain.state import PartitionState
 from veltrix.lab.simulator.explore import features_of, seeds_with
 from veltrix.processing.batch import Poisoned
 
-API_TOPICS: Final = (
-    "booking_invoices", "cards", "corrected_addresses", "course_money", "course_transfers", "invoices",
-    "passes", "payer", "payment_races", "refunds", "replaced_dates",
-)  # fmt: skip
+API_TESTS: Final = (
+    "tests/fast/invoices/test_booking_invoices.py",
+    "tests/fast/series/passes/test_passes.py",
+    "tests/fast/series/bookings/test_email_sync.py",
+    "tests/fast/series/bookings/test_course_money.py",
+    "tests/fast/series/bookings/test_bank_transfer.py",
+    "tests/fast/invoices/test_invoices.py",
+    "tests/fast/wallets/test_passes.py",
+    "tests/fast/payments/online/test_payer.py",
+    "tests/fast/payments/online/test_payment_races.py",
+    "tests/fast/payments/test_refunds.py",
+    "tests/fast/series/bookings/test_replaced_occurrences.py",
+)
 TESTS: Final = (
     "tests/fast/domain",
     "--ignore=tests/fast/domain/test_machine.py",
-    *(f"tests/fast/registration/test_{topic}.py" for topic in API_TOPICS),
+    *API_TESTS,
 )
 """The arguments of pytest for the tests whose commands are candidates."""
 
