@@ -87,3 +87,19 @@ async def test_changes_are_kept_while_the_store_is_away(monkeypatch):
             with suppress(Unavailable):
                 await log.store()
         assert [each["operation"] for each in await changes(house)] == ["openEvent", "createEvent"]
+
+
+async def test_a_query_hides_no_change():
+    """`dry_run=true` exempts only operations that have a dry run. Others ignore it and make their change."""
+    async with a_house() as house:
+        event = await house.open_event()
+        closed = await house.organizer.post(f"/v1/events/{event}/close?dry_run=true")
+        assert closed.json()["status"] == "closed"
+        checked = await house.organizer.post(
+            f"/v1/events/{event}/imports?dry_run=true",
+            content="name,email,categories\nAda,ada@example.org,std\n",
+            headers={"content-type": "text/csv"},
+        )
+        assert checked.status_code == 200, checked.text
+        operations = [entry["operation"] for entry in await changes(house)]
+        assert operations == ["closeEvent", "openEvent", "createEvent"]

@@ -120,7 +120,8 @@ class AuditLog:
 
         async def recorded(call: Call) -> Sendable:
             answer = await handler(call)
-            if call.key is not None and answer.status < 300:  # some handlers use a link instead of the key
+            # Some handlers use a link instead of the key.
+            if call.key is not None and answer.status < 300 and not _is_dry_run(operation, call):
                 self._note(call, operation.name, answer)
             return answer
 
@@ -147,8 +148,6 @@ class AuditLog:
             if any(name == _REPLAYED for name, _ in answer.headers):
                 return
             body = answer.body[:_HEAD_BYTES] + answer.body[_HEAD_BYTES:][-_TAIL_BYTES:]
-        if b"dry_run=true" in call.scope["query_string"]:
-            return
         target = "/".join(call.params[name] for name in _NAMED if name in call.params)
         self.add(operation, call.organizer_key, target, call.params.get("event", ""), body)
 
@@ -202,3 +201,8 @@ class AuditLog:
             about=target if target.startswith(REGISTRATION) else "",
             expires_ms=change.at_ms + limits.AUDIT_LOG_DAYS * limits.DAY_MS,
         )  # fmt: skip
+
+
+def _is_dry_run(operation: Operation, call: Call) -> bool:
+    has_dry_run = any(parameter.name == "dry_run" for parameter in operation.query)
+    return has_dry_run and b"dry_run=true" in call.scope["query_string"].split(b"&")
