@@ -295,7 +295,7 @@ async def _payments(platform: Platform, event: str) -> dict[str, Any]:
     read = await platform.api("acme", "POST", path, content=file, content_type="text/csv")
     results = {each["result"] for each in read["payments"]}
     assert len(results) > 1, "some are recorded, and others are not"
-    platform.ask("", f"/v1/registrations/{ada['link']}")
+    platform.example("", ref=ada["link"])
     platform.ask("", f"/r/{ada['link']}", has=["Dev Days", "Ada Lovelace", "Byron King"])
     return ben
 
@@ -316,13 +316,14 @@ async def _codes(platform: Platform, event: str) -> dict[str, Any]:
     for batch in ("speakers", "half"):
         path = f"/v1/events/{event}/code-batches/{batch}"
         codes[batch] = (await platform.api("acme", "GET", path))["codes"][0]["code"]
-        platform.ask("acme", path)
+        platform.example("acme", event=event, batch=batch)
     speaker = await platform.guest(event, "Sue Speaker", "speaker", **GIVEN, access_code=codes["speakers"])
     await platform.guest(event, "Petra Press", "vip", **AT_DOOR, access_code="PRESS")
     await platform.guest(event, "Hal Half", "regular", **AT_DOOR, access_code=codes["half"])
     dinner = {"seat": speaker["seats"][0]["number"], "category": "dinner"}
     await platform.act(speaker["id"], "addons", dinner, who="acme")
-    platform.ask("", *(f"/v1/registrations/{each['link']}" for each in (door, waits)))
+    for guest in (door, waits):
+        platform.example("", ref=guest["link"])
     return door
 
 
@@ -348,7 +349,7 @@ async def _changes(platform: Platform, event: str, ben: dict[str, Any], door: di
     gone = await platform.guest(event, "Erik Erased", "regular", **AT_DOOR)
     await platform.api("acme", "PATCH", f"/v1/registrations/{gone['id']}/note", {"text": "Erik called."})
     await platform.api("acme", "POST", f"/v1/events/{event}/erasures", {"email": "erik@example.org"})
-    platform.ask("", f"/v1/offers/{offers[1]}")
+    platform.example("", offer=offers[1])
     platform.ask("", f"/o/{offers[1]}", has=["Dev Days"])
 
 
@@ -360,6 +361,7 @@ async def _at_the_door(platform: Platform, event: str, guest: dict[str, Any]) ->
         row for row in map(json.loads, rows.splitlines()) if row["category"] in ("early", "regular", "vip")
     ]
     one, two, three = [row["ticket"] for row in seats if row.get("ticket")][:3]
+    platform.example("checker", event=event, ticket=one)
     scans = [
         {"ticket": one},
         {"ticket": one, "list": "lunch"},
@@ -423,15 +425,14 @@ async def _jobs(platform: Platform, event: str) -> None:
     at = f"/v1/events/{event}"
     people = {"people": {"status": "confirmed"}}
 
-    async def begun(job: dict[str, Any]) -> str:
+    async def begun(job: dict[str, Any]) -> None:
         await platform.job("acme", job)
         await platform.api("acme", "POST", f"/v1/jobs/{job['id']}/begin")
         ended = await platform.job("acme", job)
         assert ended["status"] == "done", ended
-        return str(job["id"])
 
     tag = {"action": "add_tag", "tag": "seen", **people}
-    tagged = await begun(await platform.api("acme", "POST", f"{at}/actions", tag))
+    await begun(await platform.api("acme", "POST", f"{at}/actions", tag))
     again = {"action": "send_tickets", **people}
     await platform.job("acme", await platform.api("acme", "POST", f"{at}/actions", again))
     wanted = {"format": "csv", **people}
@@ -442,11 +443,11 @@ async def _jobs(platform: Platform, event: str) -> None:
     columns = {"A": "name", "B": "email", "C": "answers.firm", "D": "answers.terms"}
     chosen = {"columns": columns, "category": "vip"}
     path = f"{at}/uploads/{upload['id']}"
-    imported = await begun(await platform.api("acme", "POST", f"{path}/import", chosen))
-    platform.ask("acme", f"/v1/jobs/{file['id']}/file", path)
-    platform.ask("acme", *(f"/v1/jobs/{each}/report" for each in (tagged, imported)))
+    await begun(await platform.api("acme", "POST", f"{path}/import", chosen))
+    platform.example("acme", event=event, upload=upload["id"])
     platform.ask("owner", f"/console/events/{event}/lists/{upload['id']}", has=["Ula Upload"])
     unclear, path = b"when,sum one,sum two\n2031-01-04,25,10\n", f"/v1/events/{event}/payments/uploads"
     upload = await platform.api("acme", "POST", path, content=unclear, content_type="text/csv")
+    platform.example("acme", event=event, upload=upload["id"])
     platform.ask("owner", f"/console/events/{event}/payments/files/{upload['id']}", has=["sum one"])
     platform.ask("owner", f"/console/events/{event}/export")

@@ -7,7 +7,6 @@ import re
 from datetime import UTC, datetime, timedelta
 from email import message_from_string
 from email.policy import default
-from typing import Any
 from urllib.parse import urlsplit
 from zoneinfo import ZoneInfo
 
@@ -63,14 +62,14 @@ async def fill(platform: Platform) -> None:
     endpoints = await organize(platform)
     event = await conference(platform)
     others = await _other_events(platform)
-    tokyo = await _tokyo(platform)
+    await _tokyo(platform)
     await platform.later(END_S)
     await _expired(platform, others["short"])
     await _mails(platform)
     quiet = {"kinds": ["event.cancelled"]}, {"enabled": False}
     for endpoint, change in zip(endpoints, quiet, strict=False):  # opening the data posts nothing
         await platform.api("acme", "PATCH", f"/v1/endpoints/{endpoint}", change)
-    await ask_everything(platform, {"acme": [event, *others.values()], "beta": [tokyo]})
+    _ask_with_filters(platform, event)
     for who, texts in {
         "owner": ["Dev Days", "Begun, not created"],
         "manager": ["Dev Days", "Gala"],
@@ -190,7 +189,7 @@ async def _expired(platform: Platform, event: str) -> None:
     await platform.until(ended)
 
 
-async def _tokyo(platform: Platform) -> str:
+async def _tokyo(platform: Platform) -> None:
     """An event of another organizer, in a currency without cents."""
     tokyo = await platform.event(
         "beta",
@@ -201,22 +200,22 @@ async def _tokyo(platform: Platform) -> str:
         title={"default": "ja", "values": {"ja": "東京の夕べ", "en": "Tokyo evening"}},
     )
     await platform.guest(tokyo, "Sakura 山田", locale="ja")
-    return tokyo
 
 
 async def _mails(platform: Platform) -> None:
     """A mail that came back, and somebody who unsubscribed."""
 
+    def conference_notices() -> list[str]:
+        mails = [message_from_string(text, policy=default) for text in platform.mails().values()]
+        ids = [mail["message-id"] for mail in mails if "Dev Days" in mail["subject"]]
+        return [message_id for message_id in ids if "ltr_" not in message_id]  # letters are no notices
+
     async def sent() -> bool:
-        return len(platform.mails()) >= MAILS_MIN
+        return len(platform.mails()) >= MAILS_MIN and bool(conference_notices())
 
     await platform.until(sent)
     texts = [text.replace("\r", "").replace("\n ", "") for text in platform.mails().values()]
-    mails = [message_from_string(text, policy=default) for text in platform.mails().values()]
-    # Letters are no notices, and Sakura's is another organizer's.
-    message = next(
-        it["message-id"] for it in mails if "ltr_" not in it["message-id"] and "Sakura" not in it["to"]
-    )
+    message = conference_notices()[0]
     returned = MAIL_RETURNED.format(id=message).replace("\n", "\r\n").encode()
     await platform.api("acme", "POST", "/v1/bounces", content=returned, content_type="message/rfc822")
     links = [link for text in texts for link in re.findall(r"List-Unsubscribe: <([^>]+)>", text)]
@@ -224,44 +223,14 @@ async def _mails(platform: Platform) -> None:
     await platform.api("", "POST", urlsplit(links[0]).path, **form)
 
 
-async def ask_everything(platform: Platform, events: dict[str, list[str]]) -> None:
-    """Everything that can be read about organizers, events, and each registration."""
-    for organizer, ids in events.items():
-        for event in ids:
-            await _ask_event(platform, organizer, event)
-        lists = [
-            *("events?limit=100", "members", "keys", "drafts", "website", "branding", "endpoints"),
-            *("templates", "suppressions", "bounces", "facts?limit=500", "notices?limit=500"),
-            *("audit-log?limit=500", "jobs"),
-        ]
-        platform.ask(organizer, *(f"/v1/{each}" for each in lists))
-    main = events["acme"][0]
+def _ask_with_filters(platform: Platform, event: str) -> None:
+    """Requests with optional parameters or fewer rights, which do not follow from the API's description."""
     filters = [
         *("q=Löwe", "payment=due", "payment=refund_owed", "tag=vip", "addon=rust", "answer=diet:vegan"),
         *("checked_in=true", "email=byron@example.org"),
     ]
-    platform.ask("acme", *(f"/v1/events/{main}/registrations?{each}" for each in filters))
-    names = ["ada", "byron", "ben", "dora", "erik", "nora", "paul", "rita", "silent0", "walt", "nobody"]
-    platform.ask("acme", *(f"/v1/people/export?email={name}@example.org" for name in names))
-    platform.ask(
-        "acme", *(f"/v1/templates/{each}" for each in ("confirmed/en", "reminder/de", "cancelled/en"))
-    )
-    dead = await platform.api("acme", "GET", "/v1/notices?channel=webhook&limit=5&status=dead")
-    platform.ask("acme", *(f"/v1/notices/{each['id']}" for each in dead["items"]))
+    platform.ask("acme", *(f"/v1/events/{event}/registrations?{query}" for query in filters))
+    platform.ask("acme", f"/v1/jobs?event={event}", "/v1/notices?channel=webhook&limit=5&status=dead")
     platform.ask("reader", "/v1/events?limit=100")
-
-
-async def _ask_event(platform: Platform, organizer: str, event: str) -> None:
-    at = f"/v1/events/{event}"
-    parts = ["summary", "registrations?limit=500", "messages", "doors", "branding", "check-ins?limit=500"]
-    platform.ask(organizer, at, *(f"{at}/{part}" for part in parts), f"/v1/jobs?event={event}")
-    exports = [
-        f"{at}/export?by={by}&format={kind}" for by in ("registration", "seat") for kind in ("ndjson", "csv")
-    ]
-    platform.ask(organizer, *exports)
-    shown: dict[str, Any] = await platform.api(organizer, "GET", at)
-    if shown["status"] != "draft":
-        platform.ask("", at, f"{at}/seats")
-    for each in (await platform.api(organizer, "GET", f"{at}/registrations?limit=500"))["items"]:
-        about = ("", "/history", "/note", "/preferences")
-        platform.ask(organizer, *(f"/v1/registrations/{each['id']}{part}" for part in about))
+    for name in ("ada", "byron", "ben", "dora", "erik", "nora", "paul", "rita", "silent0", "walt", "nobody"):
+        platform.example("acme", email=f"{name}@example.org")

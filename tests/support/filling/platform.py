@@ -28,6 +28,18 @@ class Question:
 
 
 @dataclass
+class Example:
+    """Values for the required parameters of API operations, and who may use them.
+
+    `with_documents`: PDFs and workbooks are requested too, which take long to make.
+    """
+
+    who: str
+    values: dict[str, str]
+    with_documents: bool = True
+
+
+@dataclass
 class Platform:
     """Where it is, and who uses it.
 
@@ -48,6 +60,7 @@ class Platform:
     keys: dict[str, str]
     cookies: dict[str, str] = field(default_factory=dict)
     questions: list[Question] = field(default_factory=list)
+    examples: list[Example] = field(default_factory=list)
     _client: httpx.AsyncClient | None = None
 
     @property
@@ -108,7 +121,9 @@ class Platform:
         body = {"contact": contact, "seats": [{"category": "seat"}]}
         path = f"/v1/events/{event}/registrations"
         accepted = await self.api("", "POST", path, body, status=202, prefer="respond-async")
-        return "/d/" + str(accepted["location"]).rpartition("/")[2]
+        token = str(accepted["location"]).rpartition("/")[2]
+        self.example("", token=token)
+        return f"/d/{token}"
 
     async def act(self, ref: str, action: str, body: Any = None, *, who: str = "") -> Any:
         """Does something with a registration, by its link or by its id and a key."""
@@ -150,6 +165,10 @@ class Platform:
     def ask(self, who: str, *paths: str, has: list[str] | None = None) -> None:
         """Remember what may be read later."""
         self.questions += [Question(who, path, has or []) for path in paths]
+
+    def example(self, who: str, **values: str) -> None:
+        """Remember values of parameters that no list of the API has, such as a private link."""
+        self.examples.append(Example(who, values))
 
 
 def cookies_of(browser: Browser) -> str:

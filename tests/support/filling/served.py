@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import AsyncIterator, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -53,21 +53,55 @@ class Connect:
 
 
 class MovedClock:
-    """The time of platforms in this process. It runs on, but can be set."""
+    """The time of platforms in this process. It runs on, but can be set and stopped."""
 
     ahead_ms = 0
+    _stopped_ms: int | None = None
 
     def now_ms(self) -> int:
         """Milliseconds since the epoch."""
-        return time.time_ns() // 1_000_000 + self.ahead_ms
+        return self._stopped_ms or time.time_ns() // 1_000_000 + self.ahead_ms
 
     def set(self, now_ms: int) -> None:
-        """Make it this time now."""
+        """Make it this time now, and run on from there."""
+        self._stopped_ms = None
         self.ahead_ms = now_ms - time.time_ns() // 1_000_000
+
+    def stop(self, at_ms: int | None = None) -> None:
+        """Stay at this time, or at the present one, until `set` is called. No work becomes due meanwhile."""
+        self._stopped_ms = at_ms or self.now_ms()
 
     async def later(self, seconds: float) -> None:
         """Let time pass at once."""
         self.ahead_ms += round(seconds * 1000)
+
+
+class _StreamEnded(BaseException):
+    """Leaves a stream's handler as a cancellation would, past the application's error handling."""
+
+
+class FirstEventOnly:
+    """An application whose event streams end after one event: `ASGITransport` waits for a whole response."""
+
+    def __init__(self, app: Any) -> None:
+        self._app = app
+        self.paths = app.paths
+
+    async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
+        """Answer a request."""
+        is_stream = False
+
+        async def send_until_first_event(message: dict[str, Any]) -> None:
+            nonlocal is_stream
+            if message["type"] == "http.response.start":
+                is_stream = b"text/event-stream" in dict(message["headers"]).get(b"content-type", b"")
+            elif is_stream and b"data:" in message.get("body", b""):
+                await send(message | {"more_body": False})
+                raise _StreamEnded
+            await send(message)
+
+        with suppress(_StreamEnded):
+            await self._app(scope, receive, send_until_first_event)
 
 
 @asynccontextmanager
@@ -111,7 +145,7 @@ async def served(config: Config, *, decides: bool = True) -> AsyncIterator[Conne
     async with embedded(config, 8080) as platform:
         service = platform if decides else platform.registration
         await service.start()
-        transport = httpx.ASGITransport(platform.registration.app)
+        transport = httpx.ASGITransport(FirstEventOnly(platform.registration.app))
         try:
             async with clients(transport=transport, base_url=URL) as connect:
                 yield connect

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import csv
+import asyncio
 import io
 import json
 import lzma
@@ -18,9 +18,11 @@ import httpx
 from tests.support.filling.platform import Question
 from tests.support.filling.served import Connect
 from tests.support.paths import RELEASED
+from tests.support.released.contents import content_of
 from veltrix.ports.log import LogRecord
 
 ORGANIZER = "acme"
+ANSWER_TIMEOUT_S = 60
 DATABASES = {"platform": "database", "vault": "vault_database"}
 """A cluster's databases, and the settings that name them."""
 
@@ -43,7 +45,7 @@ class Release:
 
     def unpack_embedded(self, directory: Path) -> None:
         """Write the data directory of `veltrix serve`, as the release left it."""
-        with tarfile.open(self.folder / "embedded.tar.xz") as archive:
+        with tarfile.open(fileobj=io.BytesIO(self._read("embedded.tar.xz"))) as archive:
             for member in archive:
                 if member.isfile():
                     file = directory / Path(member.name).name
@@ -63,6 +65,11 @@ class Release:
         """When the release gave its answers."""
         return int(self._about(of)["time_ms"])
 
+    def provider_state(self, of: str) -> dict[str, Any] | None:
+        """What the payment provider knew; None for releases that were recorded without one."""
+        file = self.folder / f"{of}-provider.json.xz"
+        return json.loads(lzma.decompress(file.read_bytes())) if file.exists() else None
+
     def _about(self, of: str) -> Any:
         return json.loads((self.folder / f"{of}.json").read_text("utf-8"))
 
@@ -78,14 +85,23 @@ class Release:
 
     def sql(self, database: str) -> str:
         """The statements that restore a database of the cluster: "platform" or "vault"."""
-        return lzma.decompress((self.folder / f"{database}.sql.xz").read_bytes()).decode()
+        return lzma.decompress(self._read(f"{database}.sql.xz")).decode()
+
+    def _read(self, name: str) -> bytes:
+        """A file, with the parts `NAME.part2` … that follow if it is large."""
+        parts = [self.folder / name, *sorted(self.folder.glob(f"{name}.part*"))]
+        return b"".join(part.read_bytes() for part in parts)
 
     def _lines(self, name: str) -> Iterator[Any]:
-        with lzma.open(self.folder / f"{name}.jsonl.xz", "rt", encoding="utf-8") as lines:
+        with lzma.open(io.BytesIO(self._read(f"{name}.jsonl.xz")), "rt", encoding="utf-8") as lines:
             yield from map(json.loads, lines)
 
 
-RELEASES = [Release(path.parent) for path in sorted(RELEASED.glob("*/embedded.tar.xz"))]
+RELEASES = sorted(
+    (Release(path.parent) for path in RELEASED.glob("*/embedded.tar.xz")),
+    key=lambda release: release.time_ms("embedded"),
+)
+"""The oldest first."""
 
 
 async def answers_to(
@@ -97,20 +113,33 @@ async def answers_to(
 
 
 async def _answer(client: httpx.AsyncClient, question: Question) -> Any:
-    """JSON, the rows of a table, or those of the texts that are on the page."""
-    answer = await client.get(question.path)
-    if not answer.is_success:
-        return {"status": answer.status_code}
-    match answer.headers.get("content-type", "").partition(";")[0]:
+    """JSON, the first event of a stream, the content of a file, or those of the texts that are on a page."""
+    async with asyncio.timeout(ANSWER_TIMEOUT_S), client.stream("GET", question.path) as answer:
+        if not answer.is_success:
+            return {"status": answer.status_code}
+        media_type = answer.headers.get("content-type", "").partition(";")[0]
+        if media_type == "text/event-stream":
+            return await _first_event(answer)
+        await answer.aread()
+    match media_type:
         case "application/json":
             return answer.json()
         case "application/x-ndjson":
             return [json.loads(line) for line in answer.text.splitlines()]
-        case "text/csv":
-            return list(csv.DictReader(io.StringIO(answer.text.lstrip("\ufeff"), newline="")))
         case "text/html":
             return [text for text in question.has if text in answer.text]
-    raise AssertionError(f"{question.path} is {answer.headers}")
+    return content_of(answer.content)
+
+
+async def _first_event(stream: httpx.Response) -> dict[str, Any]:
+    name = ""
+    async for line in stream.aiter_lines():
+        field, _, value = line.partition(":")
+        if field == "event":
+            name = value.strip()
+        elif field == "data":
+            return {"event": name, "data": json.loads(value)}
+    raise AssertionError(f"{stream.url} ended without an event")
 
 
 @dataclass(frozen=True)

@@ -18,33 +18,52 @@ import sys
 import tarfile
 import tempfile
 from collections.abc import Iterable
-from contextlib import closing
+from contextlib import AsyncExitStack, closing
 from functools import partial
 from pathlib import Path
 from typing import Any
 
 from tests.support.filling.fill import fill
+from tests.support.filling.money import MERCHANT, Merchant
 from tests.support.filling.outside import outside
 from tests.support.filling.platform import Platform
+from tests.support.filling.provider import Provider
 from tests.support.filling.served import (
+    EVERYTHING,
+    URL,
     Connect,
+    MovedClock,
     config_of,
     moved_clock,
+    new_key,
     run_in_cluster,
     served,
     spooled,
-    to_fill,
 )
 from tests.support.moving.prepared import Cluster
 from tests.support.paths import RELEASED
 from tests.support.released.offered import offered
+from tests.support.released.questions import (
+    get_operations,
+    is_refusal,
+    listed_examples,
+    questions_for,
+    unanswered,
+)
 from tests.support.released.stored import DATABASES, answers_to
 from tests.support.shared_engines import Engines, hosting
 from veltrix.adapters.kafka import KafkaLog
 from veltrix.app.engines import Kind, kafka_settings
+from veltrix.domain import limits
 from veltrix.lab.cluster.tools import Tools
 
 PARTITIONS = 12
+KNOWN_FAILURES = {"/export?by=seat&format=xlsx": "the conference's workbook fails with a TypeError"}
+"""Ends of requests that may fail with a server error, and why. Such an error is not recorded."""
+FILE_MAX_BYTES = 480_000
+ORGANIZERS = ("acme", "beta", MERCHANT)
+ADVANCE_SALE_MS = 32 * limits.DAY_MS
+"""How long ago the first invoices were written: in an earlier month, whatever the day."""
 SERVICES = (Kind.PROCESSING, Kind.TICKER, Kind.NOTIFICATION, Kind.REGISTRATION)
 
 
@@ -54,22 +73,66 @@ def write_lines(path: Path, lines: Iterable[Any]) -> None:
     path.write_bytes(lzma.compress(text.encode(), preset=9))
 
 
-async def write_answers(folder: Path, of: str, platform: Platform, connect: Connect, time_ms: int) -> None:
-    """What can be read, and by whom."""
+async def use(platform: Platform, provider: Provider, clock: MovedClock) -> list[str]:
+    """Fill a platform whose clock is `ADVANCE_SALE_MS` behind, and choose the questions.
+
+    Leaves the clock stopped. Returns the paths of all GET operations.
+    """
+    merchant = Merchant(platform, provider, clock)
+    await merchant.sell_in_advance()
+    await clock.later(ADVANCE_SALE_MS / 1000)
+    await fill(platform)
+    await merchant.sell()
+    await merchant.leave_refund_requested()
+    for payout in provider.payouts:
+        platform.example(MERCHANT, payout=payout.id)
+    for organizer in ORGANIZERS:
+        platform.examples += [example async for example in listed_examples(platform, organizer)]
+    operations = get_operations(await platform.api("", "GET", "/openapi.json"))
+    platform.questions += questions_for(operations, platform.examples)
+    return list(operations)
+
+
+def write_context(folder: Path, of: str, platform: Platform, provider: Provider, time_ms: int) -> None:
+    """What is needed to ask again: the time, the users, and the state of the payment provider."""
     about = {"time_ms": time_ms, "users": platform.users}
     (folder / f"{of}.json").write_text(json.dumps(about, indent=1) + "\n", encoding="utf-8")
+    write_lines(folder / f"{of}-provider.json.xz", [provider.state()])
+
+
+async def write_answers(
+    folder: Path, of: str, platform: Platform, connect: Connect, operations: list[str]
+) -> None:
+    """What can be read, and by whom. Fails unless every operation has a successful answer."""
     answers = await answers_to(connect, platform.users, platform.questions)
+    missing = unanswered(operations, answers)
+    assert not missing, f"no successful answer; add data or an example in tests/support/filling: {missing}"
+    for asked, answer in list(answers.items()):
+        if is_refusal(answer) and answer["status"] >= 429:
+            assert asked.path.endswith(tuple(KNOWN_FAILURES)), f"{asked} failed: {answer}"
+            del answers[asked]
     lines = [{"who": who, "path": path, "answer": answer} for (who, path), answer in answers.items()]
     write_lines(folder / f"{of}-answers.jsonl.xz", lines)
 
 
 async def write_embedded(folder: Path, directory: Path) -> None:
     """The data directory of `veltrix serve`, and what it answers."""
-    async with to_fill(directory) as (platform, clock):
-        await fill(platform)
-        time_ms = clock.now_ms()
-    config = config_of(directory)
-    data = config.data.directory
+    async with outside() as others, moved_clock() as clock:
+        with closing(Provider()) as provider:
+            clock.set(clock.now_ms() - ADVANCE_SALE_MS)
+            config = config_of(directory, others.settings + provider.settings)
+            keys = {name: await new_key(config, name, EVERYTHING) for name in ORGANIZERS}
+            async with served(config) as connect:
+                platform = Platform(connect, URL, others.url, clock.later, partial(spooled, config), keys)
+                operations = await use(platform, provider, clock)
+            write_context(folder, "embedded", platform, provider, clock.now_ms())
+            write_data_directory(folder, config.data.directory)
+            async with served(config, decides=False) as connect:
+                await write_answers(folder, "embedded", platform, connect, operations)
+
+
+def write_data_directory(folder: Path, data: Path) -> None:
+    """An archive of the data directory, without the keys that no record uses."""
     with (
         closing(sqlite3.connect(data / "log.db")) as log,
         closing(sqlite3.connect(data / "vault.db")) as vault,
@@ -87,34 +150,30 @@ async def write_embedded(folder: Path, directory: Path) -> None:
                 entry = tarfile.TarInfo(file.name)
                 entry.size, entry.mode = file.stat().st_size, 0o600
                 archive.addfile(entry, io.BytesIO(file.read_bytes()))
-    async with moved_clock() as clock:
-        clock.set(time_ms)
-        async with served(config, decides=False) as connect:
-            await write_answers(folder, "embedded", platform, connect, time_ms)
 
 
 async def write_cluster(folder: Path, directory: Path, engines: Engines) -> None:
     """The databases and the log of a cluster, its master key, and what it answers."""
-    async with outside() as others, moved_clock() as clock:
+    async with outside() as others, moved_clock() as clock, AsyncExitStack() as stack:
+        provider = stack.enter_context(closing(Provider()))
         engine = engines.kafka(), engines.postgres(), engines.etcd()
-        cluster = await Cluster.make(directory / "cluster", *engine, PARTITIONS, others.settings)
+        settings = others.settings + provider.settings
+        cluster = await Cluster.make(directory / "cluster", *engine, PARTITIONS, settings)
+        stack.push_async_callback(cluster.drop)
         config = cluster.config
-        try:
-            keys = {name: await cluster.key(name, "admin", "write", "door") for name in ("acme", "beta")}
-            async with run_in_cluster(config, *SERVICES) as connect:
-                mails = partial(spooled, config)
-                url = str(config.http.public_url)
-                platform = Platform(connect, url, others.url, clock.later, mails, keys)
-                await fill(platform)
-            time_ms = clock.now_ms()
-            await write_log(folder, cluster)
-            for kind, setting in DATABASES.items():
-                dump = dumped(cluster, getattr(config.postgres, setting))
-                (folder / f"{kind}.sql.xz").write_bytes(lzma.compress(dump, preset=9))
-            async with run_in_cluster(config, Kind.REGISTRATION) as connect:
-                await write_answers(folder, "cluster", platform, connect, time_ms)
-        finally:
-            await cluster.drop()
+        keys = {name: await cluster.key(name, *EVERYTHING) for name in ORGANIZERS}
+        clock.set(clock.now_ms() - ADVANCE_SALE_MS)
+        async with run_in_cluster(config, *SERVICES) as connect:
+            url = str(config.http.public_url)
+            platform = Platform(connect, url, others.url, clock.later, partial(spooled, config), keys)
+            operations = await use(platform, provider, clock)
+        write_context(folder, "cluster", platform, provider, clock.now_ms())
+        await write_log(folder, cluster)
+        for kind, setting in DATABASES.items():
+            dump = dumped(cluster, getattr(config.postgres, setting))
+            (folder / f"{kind}.sql.xz").write_bytes(lzma.compress(dump, preset=9))
+        async with run_in_cluster(config, Kind.REGISTRATION) as connect:
+            await write_answers(folder, "cluster", platform, connect, operations)
 
 
 async def write_log(folder: Path, cluster: Cluster) -> None:
@@ -149,6 +208,16 @@ def dumped(cluster: Cluster, database: str) -> bytes:
     return b"".join(line for line in text.splitlines(keepends=True) if not line.startswith(for_psql))
 
 
+def split_large_files(folder: Path) -> None:
+    """Keep every file within `FILE_MAX_BYTES`: the rest goes into `NAME.part2` and so on."""
+    for file in list(folder.iterdir()):
+        content = file.read_bytes()
+        for number, start in enumerate(range(0, len(content), FILE_MAX_BYTES), 1):
+            assert number < 10, "parts are read in the order of their names"
+            part = file if number == 1 else file.with_name(f"{file.name}.part{number}")
+            part.write_bytes(content[start : start + FILE_MAX_BYTES])
+
+
 def main(name: str) -> None:
     """Write all of it."""
     folder = RELEASED / name
@@ -156,6 +225,7 @@ def main(name: str) -> None:
     with tempfile.TemporaryDirectory() as directory, hosting() as engines:
         asyncio.run(write_embedded(folder, Path(directory)))
         asyncio.run(write_cluster(folder, Path(directory), engines))
+    split_large_files(folder)
     before = {
         line for file in folder.parent.glob("*/offered.txt") for line in file.read_text("utf-8").splitlines()
     }

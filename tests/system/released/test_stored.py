@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 
 import httpx
@@ -12,6 +12,7 @@ from tests.support.conformance.on_postgres import execute
 from tests.support.engines import PostgresServer
 from tests.support.filling.outside import SETTINGS
 from tests.support.filling.platform import Question
+from tests.support.filling.provider import restored_provider
 from tests.support.filling.served import (
     EVERYTHING,
     Connect,
@@ -34,7 +35,7 @@ from tests.support.released.stored import (
     answers_to,
     unexplained,
 )
-from tests.support.released.write import PARTITIONS
+from tests.support.released.write import PARTITIONS, write_embedded
 from veltrix.adapters.kafka import inspect_topics
 from veltrix.adapters.kafka.log_copy import LogCopy
 from veltrix.adapters.postgres.roles import OWNER
@@ -43,6 +44,7 @@ from veltrix.app.prepare import prepare
 from veltrix.config import Config
 from veltrix.ops.stores import audit
 
+pytestmark = pytest.mark.timeout(900)  # a release has about 2,000 answers
 Headers = dict[str, str]
 OUTSIDE = SETTINGS.format(url="http://127.0.0.1:1", client="veltrix", secret="s3cret")
 
@@ -52,6 +54,20 @@ def release(request: pytest.FixtureRequest) -> Release:
     """Each release."""
     found: Release = request.param
     return found
+
+
+@pytest.fixture
+def embedded_settings(release: Release) -> Iterator[str]:
+    """Settings that lead to a local payment provider, in the state that the embedded platform left."""
+    with restored_provider(release.provider_state("embedded")) as provider:
+        yield OUTSIDE + provider.settings
+
+
+@pytest.fixture
+def cluster_settings(release: Release) -> Iterator[str]:
+    """The same for the cluster."""
+    with restored_provider(release.provider_state("cluster")) as provider:
+        yield OUTSIDE + provider.settings
 
 
 async def sound(config: Config) -> int:
@@ -87,17 +103,18 @@ async def same_answers(release: Release, of: str, connect: Connect, organizer: H
     assert not found, f"if these are corrections, add them to CORRECTED in stored.py:\n{found}"
 
 
-async def test_a_data_directory_opens(release: Release, tmp_path: Path):
+async def test_a_data_directory_opens(release: Release, embedded_settings: str, tmp_path: Path):
     """The audit passes, everything reads as it did, and people can register."""
     async with moved_clock() as clock:
-        clock.set(release.time_ms("embedded"))
-        config = config_of(tmp_path, OUTSIDE)
+        clock.stop(release.time_ms("embedded"))
+        config = config_of(tmp_path, embedded_settings)
         release.unpack_embedded(config.data.directory)
         commands = await sound(config)
         organizer = release.users("embedded").get(ORGANIZER)
         organizer = organizer or bearer(await new_key(config, ORGANIZER, EVERYTHING))
         async with served(config, decides=False) as connect:
             await same_answers(release, "embedded", connect, organizer)
+        clock.set(clock.now_ms())
         async with served(config) as connect:
             await goes_on(connect(**organizer))
         assert await sound(config) > commands
@@ -129,11 +146,16 @@ async def restore(cluster: Cluster, release: Release) -> None:
 
 @pytest.fixture
 async def cluster(
-    release: Release, tmp_path: Path, kafka_broker: str, postgres_server: PostgresServer, etcd_server: str
+    release: Release,
+    cluster_settings: str,
+    tmp_path: Path,
+    kafka_broker: str,
+    postgres_server: PostgresServer,
+    etcd_server: str,
 ) -> AsyncIterator[Cluster]:
     """A cluster on what a release's cluster stored."""
     engines = kafka_broker, postgres_server, etcd_server
-    made = await Cluster.make(tmp_path / "cluster", *engines, PARTITIONS, OUTSIDE)
+    made = await Cluster.make(tmp_path / "cluster", *engines, PARTITIONS, cluster_settings)
     try:
         await restore(made, release)
         yield made
@@ -144,16 +166,24 @@ async def cluster(
 async def test_a_cluster_opens(release: Release, cluster: Cluster):
     """The audit passes, everything reads as it did, and people can register."""
     async with moved_clock() as clock:
-        clock.set(release.time_ms("cluster"))
+        clock.stop(release.time_ms("cluster"))
         config = cluster.config
         commands = await sound(config)
         organizer = release.users("cluster").get(ORGANIZER)
         organizer = organizer or bearer(await cluster.key(ORGANIZER, *EVERYTHING))
         async with run_in_cluster(config, Kind.REGISTRATION) as connect:
             await same_answers(release, "cluster", connect, organizer)
+            clock.set(clock.now_ms())
             async with run_in_cluster(config, Kind.PROCESSING):
                 await goes_on(connect(**organizer))
         assert await sound(config) > commands
+
+
+@pytest.mark.slow
+async def test_this_version_can_be_recorded(tmp_path: Path):
+    """Every GET operation of today has an example with a successful answer; recording fails otherwise."""
+    await write_embedded(tmp_path, tmp_path)
+    assert Release(tmp_path).answers("embedded")
 
 
 def test_a_difference_is_told():

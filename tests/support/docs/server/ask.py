@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import re
 import sys
 from pathlib import Path
 from typing import Any
@@ -19,7 +20,11 @@ from tests.support.released.stored import RELEASES, answers_to
 
 RELEASE = RELEASES[-1]
 SHOWN = ("/v1/events", "/v1/registrations", "/v1/members", "/v1/website", "/v1/branding", "/v1/templates")
-CHANGES_BY_ITSELF = ("/history", "/messages", "/doors")  # mails go out, and links end
+CHANGES_BY_ITSELF = re.compile(
+    r"/(history|messages|doors|stream|report|report-workbook|answer-list)\b|^/v1/registrations/[^/]+/export"
+)
+"""Mails go out, links end, the log grows, and reports and a person's export have the present time."""
+BY_LINK = re.compile(r"/v1/registrations/(r1[^/?]+)")
 
 
 def connect(**headers: str) -> httpx.AsyncClient:
@@ -32,11 +37,11 @@ async def shown() -> list[list[Any]]:
     questions = [
         Question(*asked, [])
         for asked in RELEASE.answers("embedded")
-        if asked.path.startswith(SHOWN) and not asked.path.endswith(CHANGES_BY_ITSELF)
+        if asked.path.startswith(SHOWN) and not CHANGES_BY_ITSELF.search(asked.path)
     ]
     answers = await answers_to(connect, RELEASE.users("embedded"), questions)
     found = [[*asked, answer] for asked, answer in answers.items()]
-    links = [each.path.rpartition("/")[2] for each in questions if "/registrations/r1" in each.path]
+    links = [match[1] for question in questions if (match := BY_LINK.fullmatch(question.path))]
     async with connect() as public:
         for link in links:
             file = await public.get(f"/r/{link}/tickets.pdf")

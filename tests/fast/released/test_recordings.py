@@ -1,0 +1,156 @@
+"""Recordings since 0.7.0 have every GET operation and every kind of money."""
+
+from __future__ import annotations
+
+import copy
+import re
+from typing import Any
+
+import pytest
+
+from tests.support.filling.money import MERCHANT, PRICE_MINOR
+from tests.support.released.questions import is_refusal, unanswered
+from tests.support.released.stored import RELEASES, Answers, Asked, unexplained
+
+FIRST_COMPLETE = [release.folder.name for release in RELEASES].index("0.7.0")
+
+
+@pytest.fixture(scope="module", params=RELEASES[FIRST_COMPLETE:], ids=lambda release: release.folder.name)
+def release(request):
+    """Each release that was recorded from its OpenAPI description."""
+    return request.param
+
+
+@pytest.fixture(scope="module", params=["embedded", "cluster"])
+def answers(request, release) -> Answers:
+    """What it answered."""
+    return release.answers(request.param)
+
+
+def bodies(answers: Answers, path: str) -> list[Any]:
+    """The successful answers to the merchant. `*` in `path` stands for an id."""
+    pattern = re.compile("/v1/" + path.replace("*", "[^/?]+") + r"(\?.*)?")
+    return [
+        answer
+        for asked, answer in answers.items()
+        if asked.who == MERCHANT and pattern.fullmatch(asked.path) and not is_refusal(answer)
+    ]
+
+
+def items(answers: Answers, path: str) -> list[Any]:
+    """The items of all lists at a path."""
+    return [item for body in bodies(answers, path) for item in body["items"]]
+
+
+def registrations_of(answers: Answers, name: str) -> list[Any]:
+    """A person's registrations."""
+    views = bodies(answers, "registrations/*")
+    return [view["registration"] for view in views if view["contact"]["name"] == name]
+
+
+def test_every_get_operation_has_an_answer(release, answers):
+    """Each one that the release offered has a successful one."""
+    earlier = RELEASES[: RELEASES.index(release) + 1]
+    offered = "".join((known.folder / "offered.txt").read_text("utf-8") for known in earlier)
+    paths = re.findall(r"^operation GET (\S+)$", offered, flags=re.MULTILINE)
+    assert "/v1/payouts/{payout}/file" in paths
+    assert unanswered(paths, answers) == []
+
+
+def test_a_refusal_or_a_longer_path_is_no_answer():
+    """An operation counts as answered only by a successful response at its own path."""
+    paths = ["/v1/events", "/v1/events/{event}", "/v1/events/{event}/seats"]
+    answers = {
+        Asked("acme", "/v1/events?limit=5"): {"items": []},
+        Asked("acme", "/v1/events/evt_1"): {"status": 404},
+        Asked("acme", "/v1/events/evt_1/seats"): {"status": "open"},
+    }
+    assert unanswered(paths, answers) == ["/v1/events/{event}"]
+
+
+def test_there_is_an_account_at_a_provider(answers):
+    """With paid and open payments, fees, a dispute, and a payout that its parts explain."""
+    assert [account["provider"] for account in bodies(answers, "payment-account")] == ["stripe"]
+    payments = items(answers, "events/*/online-payments")
+    assert {payment["state"] for payment in payments} >= {"open", "paid"}
+    assert any(payment["fee_minor"] for payment in payments)
+    assert any(payment["disputed"] for payment in payments)
+    (payout,) = bodies(answers, "payouts/*")
+    assert {part["kind"] for part in payout["parts"]} >= {"payment", "refund", "dispute"}
+    assert payout["rest_minor"] == 0
+
+
+def test_there_are_refunds_in_every_state(answers):
+    """Of online payments."""
+    payments = items(answers, "events/*/online-payments")
+    states = {refund["state"] for payment in payments for refund in payment["refunds"]}
+    assert states == {"requested", "on_its_way", "done", "failed"}
+
+
+def test_a_refund_file_is_on_its_way(answers):
+    """It can be downloaded and has the amount. Another one was sent."""
+    files = items(answers, "events/*/refund-files")
+    assert sorted(file["state"] for file in files) == ["open", "sent"]
+    (document,) = bodies(answers, "events/*/refund-files/*")
+    assert document["CstmrCdtTrfInitn"][0]["GrpHdr"][0]["CtrlSum"] == [f"{PRICE_MINOR / 100:.2f}"]
+
+
+@pytest.mark.parametrize("name", ["Cora Course", "Carl Course"])
+def test_there_is_a_paid_course(answers, name):
+    """Its three dates are paid, online or by transfer, and have one valid invoice."""
+    (course,) = [series for series in items(answers, "series") if series["only_together"]]
+    dates = {date["event"] for date in items(answers, f"series/{course['id']}/dates")}
+    registrations = registrations_of(answers, name)
+    assert {registration["event"] for registration in registrations} == dates
+    assert [registration["payment"]["paid_minor"] for registration in registrations] == [PRICE_MINOR] * 3
+    invoices = items(answers, f"registrations/{registrations[0]['id']}/invoices")
+    cancelled = {invoice["about"] for invoice in invoices if invoice["cancels"]}
+    valid = [invoice for invoice in invoices if not invoice["cancels"] and invoice["number"] not in cancelled]
+    assert [invoice["total_minor"] for invoice in valid] == [3 * PRICE_MINOR]
+
+
+def test_there_is_a_change_of_date(answers):
+    """The money went along to the new date."""
+    registrations = registrations_of(answers, "Chad Changer")
+    paid = {registration["status"]: registration["payment"]["paid_minor"] for registration in registrations}
+    assert paid == {"cancelled": 0, "confirmed": PRICE_MINOR}
+    assert len({registration["event"] for registration in registrations}) == 2
+
+
+def test_a_paid_ticket_was_passed_on(answers):
+    """Its money went along to the new holder."""
+    (giver,), (taker,) = registrations_of(answers, "Gus Giver"), registrations_of(answers, "Tara Taker")
+    assert [seat.get("passed_on", False) for seat in giver["seats"]] == [False, True]
+    assert (taker["status"], taker["payment"]["paid_minor"]) == ("confirmed", PRICE_MINOR)
+
+
+def test_a_pass_was_used(answers):
+    """Two of its five visits are booked."""
+    passes = bodies(answers, "registrations/*/visits")
+    assert {(card["visits"], card["used"], card["left"]) for card in passes} == {(5, 2, 3)}
+
+
+def test_there_are_invoices_in_two_months(answers):
+    """One of the earlier month is cancelled in the later one. Documents are recorded with their amounts."""
+    invoices = items(answers, "registrations/*/invoices")
+    first, cancellation, second = max(
+        (body["items"] for body in bodies(answers, "registrations/*/invoices")),
+        key=lambda documents: len({document["date"][:7] for document in documents}),
+    )
+    assert [document["cancels"] for document in (first, cancellation, second)] == [False, True, False]
+    assert first["date"][:7] < cancellation["date"][:7] == second["date"][:7]
+    assert (first["total_minor"], second["total_minor"]) == (2 * PRICE_MINOR, PRICE_MINOR)
+    for form in ("pdf", "xml"):
+        documents = bodies(answers, f"registrations/*/invoices/*/{form}")
+        assert len(documents) == len(invoices)
+        assert any(f"{3 * PRICE_MINOR / 100:.2f}" in str(document) for document in documents)
+
+
+def test_another_amount_is_a_difference(answers):
+    """No entry of `CORRECTED` hides a refund that differs by one cent."""
+    recorded = {asked: answer for asked, answer in answers.items() if "/online-payments" in asked.path}
+    changed = copy.deepcopy(recorded)
+    refunds = [refund for item in items(changed, "events/*/online-payments") for refund in item["refunds"]]
+    refunds[0]["amount_minor"] += 1
+    (difference,) = unexplained(recorded, changed).splitlines()
+    assert "items[].refunds[].amount_minor" in difference

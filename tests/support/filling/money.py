@@ -1,0 +1,255 @@
+"""An organizer with an account at a payment provider: payments, refunds, invoices, courses and passes."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import Any
+from zoneinfo import ZoneInfo
+
+from tests.payment_doubles import stripe
+from tests.support.filling.conference import TRANSFER
+from tests.support.filling.platform import Platform
+from tests.support.filling.provider import Provider
+from tests.support.filling.served import MovedClock
+from tests.support.house import strong_key
+
+MERCHANT = "gamma"
+PRICE_MINOR = 4_900
+SELLER = {
+    "name": "Gamma Kurse GmbH",
+    "street": "Hauptstraße 1",
+    "postal_code": "10115",
+    "city": "Berlin",
+    "country": "DE",
+    "vat_id": "DE123456788",
+}
+COMPANY = {"name": "Buyer AG", "street": "Ring 2", "postal_code": "50667", "city": "Köln", "country": "DE"}
+PAID_EVENT: dict[str, Any] = {
+    "categories": [
+        {
+            "key": "seat",
+            "title": "Seat",
+            "price": {"amount_minor": PRICE_MINOR, "currency": "EUR"},
+            "tax_percent": 19,
+        }
+    ],
+    "payment": {"online": {"minutes": 10_000}, "transfer": TRANSFER},
+    "passing_on": True,
+    "returning": True,
+    "seats_per_registration": 4,
+}
+Json = dict[str, Any]
+
+
+class Merchant:
+    """Sells tickets on a platform. Call `sell_in_advance`, `sell` and `leave_refund_requested` in order."""
+
+    def __init__(self, platform: Platform, provider: Provider, clock: MovedClock) -> None:
+        self._platform = platform
+        self._provider = provider
+        self._clock = clock
+        self._concert = ""
+        self._early_buyer: Json = {}
+        self._advance_month = ""
+
+    async def sell_in_advance(self) -> None:
+        """Open the concert and write two invoices, of which one is paid."""
+        account = {"provider": "stripe", "secret": stripe.KEY, "notice_secret": self._provider.signing_secret}
+        await self._api("PUT", "/v1/payment-account", account)
+        await self._api("PUT", "/v1/invoice-details", SELLER)
+        self._concert = await self._platform.event(MERCHANT, "concert", **PAID_EVENT)
+        await self._api("PUT", f"/v1/events/{self._concert}/invoice-prefix", {"prefix": "CON-"})
+        self._early_buyer = await self._buy_by_transfer("Edda Early", "seat", "seat")
+        unpaid = await self._platform.guest(self._concert, "Uwe Unpaid", payment="transfer")
+        for buyer in (self._early_buyer, unpaid):
+            await self._platform.act(buyer["link"], "invoices", {"buyer": COMPANY})
+        today = datetime.fromtimestamp(self._clock.now_ms() / 1000, ZoneInfo("Europe/Berlin"))
+        self._advance_month = today.strftime("%Y-%m")
+
+    async def sell(self) -> None:
+        """Move money in every way, and close the books of the month of the advance sale."""
+        seat = {"seat": self._early_buyer["seats"][1]["number"]}
+        await self._platform.act(self._early_buyer["id"], "cancel", seat, who=MERCHANT)
+        await self._platform.act(self._early_buyer["id"], "money-returns", who=MERCHANT)
+        await self._refund_online()
+        await self._refund_by_transfer()
+        await self._pass_ticket_on()
+        await self._sell_course()
+        await self._sell_dates_and_pass()
+        self._provider.pay_out("EUR")
+        books = await self._api("POST", "/v1/invoice-books", {"month": self._advance_month})
+        assert (await self._platform.job(MERCHANT, books))["status"] == "done"
+
+    async def leave_refund_requested(self) -> None:
+        """Ask for a refund that the provider does not take. Stops the clock, so that no retry is due."""
+        buyer, payment = await self._buy_online(self._concert, "Rena Requested")
+        self._clock.stop()
+        self._provider.read_only = True
+        await self._platform.act(
+            buyer["id"], "refunds", {"payment": payment, "amount_minor": 700}, who=MERCHANT
+        )
+
+        async def was_refused() -> bool:
+            return self._provider.refused_changes > 0
+
+        await self._platform.until(was_refused)
+
+    async def _refund_online(self) -> None:
+        """Refunds that are done, on their way and failed, a dispute, and a payment that is still open."""
+        outcomes = {
+            "Dana Done": (PRICE_MINOR, "succeeded", "done"),
+            "Wanda Way": (1_000, "pending", "on_its_way"),
+            "Fay Failed": (1_500, "failed", "failed"),
+        }
+        for name, (amount_minor, provider_state, state) in outcomes.items():
+            buyer, payment = await self._buy_online(self._concert, name, invoice={})
+            if amount_minor == PRICE_MINOR:
+                await self._platform.act(buyer["link"], "cancel")
+            refund = {"payment": payment, "amount_minor": amount_minor}
+            if amount_minor < PRICE_MINOR:
+                refund["accept_less"] = True
+            await self._platform.act(buyer["id"], "refunds", refund, who=MERCHANT)
+            await self._wait_for_refund(payment, "on_its_way")
+            self._provider.settle_refund(self._provider.session_of(payment).refunds[0].id, provider_state)
+            await self._deliver_notices()
+            await self._wait_for_refund(payment, state)
+        _, disputed = await self._buy_online(self._concert, "Dirk Dispute")
+        await self._clock.later(6)  # a notice right after a payment is taken to be about the payment
+        self._provider.dispute(self._provider.session_of(disputed).id)
+        await self._deliver_notices()
+
+        async def is_disputed() -> bool:
+            return bool((await self._payment(disputed))["disputed"])
+
+        await self._platform.until(is_disputed)
+        undecided = await self._platform.guest(self._concert, "Opal Open", payment="online")
+        await self._open_payment(undecided["link"])
+
+    async def _refund_by_transfer(self) -> None:
+        """Refund files that were sent, discarded, and are on their way to the bank."""
+        files = f"/v1/events/{self._concert}/refund-files"
+        for name in ("Sven Sent", "Bea Bankfile"):
+            buyer = await self._buy_by_transfer(name)
+            await self._platform.act(buyer["link"], "cancel")
+            await self._platform.act(buyer["id"], "money-returns", who=MERCHANT)
+            account = {"account_holder": name, "iban": "FR14 2004 1010 0505 0001 3M02 606"}
+            await self._api("PUT", f"/v1/registrations/{buyer['id']}/refund-account", account)
+            file = await self._api("POST", files)
+            if name == "Sven Sent":
+                await self._api("POST", f"{files}/{file['id']}/sent")
+            else:
+                await self._api("DELETE", f"{files}/{file['id']}")
+                await self._api("POST", files)
+
+    async def _pass_ticket_on(self) -> None:
+        """One of two tickets that were paid online and invoiced goes to somebody else."""
+        buyer, _ = await self._buy_online(self._concert, "Gus Giver", "seat", "seat", invoice={})
+        offer = await self._platform.act(buyer["link"], "offers", {"seat": buyer["seats"][1]["number"]})
+        taker = {"contact": {"name": "Tara Taker", "email": "tara@example.org"}}
+        await self._platform.api("", "POST", f"/v1/offers/{offer['offer']}/accept", taker)
+
+    async def _sell_course(self) -> None:
+        """A course that is sold as a whole, paid online and by transfer, with one invoice for all dates."""
+        _, dates = await self._series("course", only_together=True)
+        for name, payment in (("Cora Course", "online"), ("Carl Course", "transfer")):
+            booking = {
+                "contact": {"name": name, "email": f"{name.split()[0].lower()}@example.org"},
+                "dates": [{"event": date, "seats": [{"category": "seat"}]} for date in dates],
+                "payment": payment,
+                "invoice": COMPANY,
+            }
+            booked = await self._platform.api(
+                "", "POST", "/v1/bookings", booking, idempotency_key=strong_key()
+            )
+            link = booked["dates"][0]["link"]
+            if payment == "online":
+                await self._pay_online(link)
+            else:
+                first = (await self._api("GET", f"/v1/registrations/{link}/dates"))["dates"][0]
+                money = {"amount_minor": len(dates) * PRICE_MINOR, "source": "transfer"}
+                await self._platform.act(first["registration"], "dates/payments", money, who=MERCHANT)
+            await self._platform.act(link, "invoices", {"buyer": COMPANY})
+            self._platform.example("", ref=link)
+
+    async def _sell_dates_and_pass(self) -> None:
+        """Somebody changes a paid date, and somebody uses two visits of a pass."""
+        series, dates = await self._series("yoga", changeable_until=0)
+        buyer, _ = await self._buy_online(dates[0], "Chad Changer", invoice={})
+        changed = await self._platform.act(buyer["link"], "other-dates", {"event": dates[1]})
+        self._platform.example("", ref=changed["link"])
+        offer = {"visits": 5, "months": 60, "price": {"amount_minor": 20_000, "currency": "EUR"}}
+        sale = (await self._api("POST", f"/v1/series/{series}/cards", offer))["event"]
+        holder, _ = await self._buy_online(sale, "Paula Pass", "visits-5", answers={"begin": True})
+        for date in dates[:2]:
+            await self._platform.act(holder["link"], "visits", {"event": date})
+
+    async def _series(self, slug: str, **options: Any) -> tuple[str, list[str]]:
+        """A series of three paid dates; its id and the ids of the dates."""
+        first = await self._platform.event(MERCHANT, slug, **PAID_EVENT)
+        body = {"event": first, "rule": "FREQ=WEEKLY;COUNT=3", "open": True, **options}
+        series = (await self._api("POST", "/v1/series", body))["id"]
+
+        async def has_all_dates() -> bool:
+            return not (await self._api("GET", f"/v1/series/{series}"))["unmade"]
+
+        await self._platform.until(has_all_dates)
+        dates = await self._api("GET", f"/v1/series/{series}/dates")
+        return series, [date["event"] for date in dates["items"]]
+
+    async def _buy_by_transfer(self, name: str, *seats: str) -> Json:
+        buyer = await self._platform.guest(self._concert, name, *seats, payment="transfer")
+        money = {"amount_minor": len(buyer["seats"]) * PRICE_MINOR, "source": "transfer"}
+        await self._platform.act(buyer["id"], "payments", money, who=MERCHANT)
+        return buyer
+
+    async def _buy_online(self, event: str, name: str, *seats: str, **fields: Any) -> tuple[Json, str]:
+        """The registration of somebody who has paid at the provider, and the id of the payment."""
+        buyer = await self._platform.guest(event, name, *seats, payment="online", **fields)
+        payment = await self._pay_online(buyer["link"])
+        if "invoice" in fields:
+            await self._platform.act(buyer["link"], "invoices")
+        self._platform.example("", ref=buyer["link"])
+        return buyer, payment
+
+    async def _open_payment(self, link: str) -> str:
+        payment: Json = {}
+
+        async def is_open() -> bool:
+            payment.update(await self._platform.act(link, "online-payments"))
+            return payment["url"] is not None
+
+        await self._platform.until(is_open)
+        return str(payment["id"])
+
+    async def _pay_online(self, link: str) -> str:
+        payment = await self._open_payment(link)
+        assert self._provider.pay(self._provider.session_of(payment).id)
+        await self._deliver_notices()
+        event = (await self._platform.api("", "GET", f"/v1/registrations/{link}"))["registration"]["event"]
+
+        async def is_paid() -> bool:
+            return (await self._payment(payment, event))["state"] == "paid"
+
+        await self._platform.until(is_paid)
+        return payment
+
+    async def _wait_for_refund(self, payment: str, state: str) -> None:
+        async def has_state() -> bool:
+            return [refund["state"] for refund in (await self._payment(payment))["refunds"]] == [state]
+
+        await self._platform.until(has_state)
+
+    async def _payment(self, payment: str, event: str = "") -> Json:
+        listed = await self._api("GET", f"/v1/events/{event or self._concert}/online-payments")
+        return next(item for item in listed["items"] if item["id"] == payment)
+
+    async def _deliver_notices(self) -> None:
+        """Post the provider's webhooks, signed with the platform's time."""
+        while self._provider.notices:
+            _, _, content = self._provider.notices.pop(0)
+            signature = self._provider.signature(content, self._clock.now_ms() / 1000)
+            path = f"/payment-notices/stripe/{MERCHANT}"
+            await self._platform.api("", "POST", path, content=content, stripe_signature=signature)
+
+    async def _api(self, method: str, path: str, body: Any = None) -> Any:
+        return await self._platform.api(MERCHANT, method, path, body)

@@ -1,0 +1,73 @@
+"""The payment provider of a filled platform, whose state can be saved with the platform's data."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from dataclasses import asdict
+from typing import Any
+
+from tests.payment_doubles.double import Asked, Moved, Payment, Payout, Refund
+from tests.payment_doubles.stripe import StripeDouble
+
+
+class Provider(StripeDouble):
+    """Stripe on the loopback interface. While `read_only`, it answers changes with 429."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.read_only = False
+        self.refused_changes = 0
+        # No keep-alive: a platform leaves such connections open until its process ends.
+        self._server.RequestHandlerClass.protocol_version = "HTTP/1.0"
+
+    @property
+    def settings(self) -> str:
+        """The section of a platform's configuration that sends all providers' requests here."""
+        return f'[payments]\nstripe_url = "{self.url}"\nmollie_url = "{self.url}"\n'
+
+    def answer(self, asked: Asked) -> Any:
+        """Status and body of the response."""
+        if self.read_only and asked.method != "GET":
+            self.refused_changes += 1
+            return 429, {}
+        return super().answer(asked)
+
+    def session_of(self, payment: str) -> Payment:
+        """The checkout session of one of the platform's payments."""
+        (session,) = [page for page in self.payments.values() if page.sent["client_reference_id"] == payment]
+        return session
+
+    def state(self) -> dict[str, Any]:
+        """Payments, movements and payouts, as JSON."""
+        movements = [
+            vars(moved) | {"page": moved.page and moved.page.id, "refund": moved.refund and moved.refund.id}
+            for moved in self.moved
+        ]
+        return {
+            "payments": [asdict(payment) for payment in self.payments.values()],
+            "movements": movements,
+            "payouts": [asdict(payout) for payout in self.payouts],
+        }
+
+    def restore(self, state: dict[str, Any]) -> None:
+        """Take over what `state` returned."""
+        for saved in state["payments"]:
+            refunds = [Refund(**refund) for refund in saved["refunds"]]
+            self.payments[saved["id"]] = Payment(**saved | {"refunds": refunds})
+        by_id = {refund.id: refund for payment in self.payments.values() for refund in payment.refunds}
+        self.moved = [
+            Moved(**saved | {"page": self.payments.get(saved["page"]), "refund": by_id.get(saved["refund"])})
+            for saved in state["movements"]
+        ]
+        self.payouts = [Payout(**saved) for saved in state["payouts"]]
+
+
+@contextmanager
+def restored_provider(state: dict[str, Any] | None) -> Iterator[Provider]:
+    """A read-only provider with a saved state, or an empty one."""
+    with closing(Provider()) as provider:
+        provider.read_only = True
+        if state is not None:
+            provider.restore(state)
+        yield provider

@@ -1,0 +1,109 @@
+"""The requests that a recording makes: every GET operation of the OpenAPI description, for all it fits."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import AsyncIterator, Iterable, Iterator, Mapping
+from itertools import product
+from typing import Any
+from urllib.parse import quote, urlencode
+
+from tests.support.filling.platform import Example, Platform, Question
+
+Json = dict[str, Any]
+REPRESENTATIONS = ("format", "by")
+"""Optional parameters that choose the form of an answer. Every value is requested."""
+TEXT_FORMATS = ("json", "ndjson", "csv")
+TEXT_TYPES = {"application/json", "application/x-ndjson", "text/csv", "text/event-stream"}
+EVENTS_WITH_DOCUMENTS = ("devdays", "concert")
+"""The events that have most data. Their names need none of the fonts that differ between machines."""
+LISTS = {
+    "series": "/v1/series",
+    "draft": "/v1/drafts",
+    "endpoint": "/v1/endpoints",
+    "job": "/v1/jobs",
+    "member": "/v1/members",
+    "notice": "/v1/notices?limit=10",
+}
+"""Path parameters, and the lists of an organizer that have their values."""
+EVENT_LISTS = {"message": "messages", "file": "refund-files"}
+"""The same below an event."""
+
+
+def get_operations(description: Json) -> dict[str, Json]:
+    """The GET operations of an OpenAPI description, by path."""
+    return {path: methods["get"] for path, methods in description["paths"].items() if "get" in methods}
+
+
+def unanswered(paths: Iterable[str], answers: Mapping[tuple[str, str], Any]) -> list[str]:
+    """The paths of operations, such as `/v1/events/{event}`, that have no successful answer."""
+    answered = {path.partition("?")[0] for (_, path), answer in answers.items() if not is_refusal(answer)}
+    patterns = {path: re.compile(re.sub(r"\{\w+\}", "[^/]+", path)) for path in paths}
+    return [path for path, pattern in patterns.items() if not any(map(pattern.fullmatch, answered))]
+
+
+def is_refusal(answer: Any) -> bool:
+    """Whether a recorded answer is only the status code of an unsuccessful response."""
+    return isinstance(answer, dict) and answer.keys() == {"status"} and isinstance(answer["status"], int)
+
+
+def questions_for(operations: Mapping[str, Json], examples: Iterable[Example]) -> Iterator[Question]:
+    """Each operation with each example that has exactly its required parameters."""
+    for example, (path, operation) in product(examples, operations.items()):
+        parameters = [item for item in operation.get("parameters", []) if item["in"] in ("path", "query")]
+        required = {item["name"] for item in parameters if item.get("required")}
+        if required != example.values.keys() or not _fits(example, operation):
+            continue
+        address = path.format_map({name: quote(value, safe="") for name, value in example.values.items()})
+        choices = {
+            item["name"]: values
+            for item in parameters
+            if item["in"] == "query" and (values := _query_values(item, example))
+        }
+        for chosen in product(*choices.values()):
+            query = urlencode(dict(zip(choices, chosen, strict=True)))
+            yield Question(example.who, f"{address}?{query}" if query else address)
+
+
+def _fits(example: Example, operation: Json) -> bool:
+    is_public = not operation.get("security") or {} in operation["security"]
+    has_text = not TEXT_TYPES.isdisjoint(operation["responses"]["200"]["content"])
+    return (is_public or bool(example.who)) and (has_text or example.with_documents)
+
+
+def _query_values(parameter: Json, example: Example) -> list[Any]:
+    name, schema = parameter["name"], parameter["schema"]
+    if name in example.values:
+        return [example.values[name]]
+    if name == "limit":
+        return [schema["maximum"]]
+    if name == "format" and not example.with_documents:
+        return [value for value in schema["enum"] if value in TEXT_FORMATS]
+    return schema.get("enum", []) if name in REPRESENTATIONS else []
+
+
+async def listed_examples(platform: Platform, organizer: str) -> AsyncIterator[Example]:
+    """Everything of an organizer that the API lists."""
+
+    async def items(path: str) -> list[Json]:
+        return (await platform.api(organizer, "GET", path))["items"]
+
+    yield Example(organizer, {})
+    for name, path in LISTS.items():
+        for item in await items(path):
+            yield Example(organizer, {name: item["id"]})
+    for template in await items("/v1/templates"):
+        yield Example(organizer, {"kind": template["kind"], "locale": template["locale"]})
+    for event in await items("/v1/events?limit=100"):
+        of_event, path = {"event": event["id"]}, f"/v1/events/{event['id']}"
+        yield Example(organizer, of_event, with_documents=event["slug"] in EVENTS_WITH_DOCUMENTS)
+        yield Example("", of_event, with_documents=False)
+        if event.get("series"):
+            yield Example(organizer, of_event | {"series": event["series"]})
+        for name, part in EVENT_LISTS.items():
+            for item in await items(f"{path}/{part}"):
+                yield Example(organizer, of_event | {name: item["id"]})
+        for registration in await items(f"{path}/registrations?limit=500"):
+            yield Example(organizer, {"ref": registration["id"]})
+            for invoice in await items(f"/v1/registrations/{registration['id']}/invoices"):
+                yield Example(organizer, {"ref": registration["id"], "invoice": str(invoice["id"])})
