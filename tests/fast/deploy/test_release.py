@@ -11,6 +11,6 @@ VERSION = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]
 
 
 def test_versions_agree():
-    """The chart installs the version that it is released with."""
+    """The chart installs the version that it is released with. Its own version is that one as SemVer."""
     chart = yaml.safe_load((DEPLOY / "helm" / "veltrix" / "Chart.yaml").read_text("utf-8"))
-    assert (chart["version"], chart["appVersion"]) == (VERSION, VERSION)
+    assert (chart["version"], chart["appVersion"]) == (VERSION.replace(".dev", "-dev"), VERSION)

@@ -15,6 +15,7 @@ from tests.support.engines import unavailable
 from tests.support.paths import ROOT
 
 RELEASES = {
+    "0.7.0": "af5e7c82",
     "0.6.0": "4818f6e2",
     "0.5.0": "71786f79",
     "0.4.0": "faa9ed0c",

@@ -14,13 +14,15 @@ from tests.support.engines import unavailable
 from tests.support.paths import ROOT
 from tests.support.released.stored import RELEASES, Asked, unexplained
 
-RELEASE = "4818f6e2"  # 0.6.0
+RELEASE = "af5e7c82"  # 0.7.0
 SETTINGS = """
 [data]
 directory = "/var/lib/veltrix"
 [http]
 public_url = "https://tickets.example.org"
 trusted_proxies = ["127.0.0.1/32"]
+[payments]
+stripe_url = "http://127.0.0.1:1"  # the release's data has an account; no provider answers
 """
 
 
@@ -73,9 +75,9 @@ def test_the_last_release_is_updated_and_put_back(tmp_path):
     said = run_as_root(tmp_path, "\n".join(steps))
     before, after, back = [answers(tmp_path / f"{name}.json") for name in ("before", "after", "back")]
     assert [line.split()[1] for line in said.splitlines() if line.startswith("veltrix 0")] == [
-        "0.6.0",
         "0.7.0",
-        "0.6.0",
+        "0.8.0.dev0",
+        "0.7.0",
     ]
     assert "PASS" in said
     assert sum(answer.get("pages", []) != [] for answer in before.values() if isinstance(answer, dict)) > 0
