@@ -84,14 +84,16 @@ async def test_who_is_turned_away_costs_no_key():
 
 async def test_an_unknown_outcome_says_where_to_look():
     """When nobody knows whether it was appended: 503, with Location, and the key to repeat it with."""
-    async with a_house(quick(wait_default_s=0.05)) as house:
+    async with a_house() as house:
         event = await house.open_event()
+        house.service.reconfigure(quick(wait_default_s=0.05))
         house.log.fault = OutcomeUnknown("lost")
         answer = await house.public.post(f"/v1/events/{event}/registrations", json=person())
         problem = answer.json()
         assert (answer.status_code, problem["type"]) == (503, "urn:veltrix:problem:outcome_unknown")
         assert answer.headers["location"] == problem["location"]
         house.log.fault = None
+        house.service.reconfigure(quick())
         waiting = await house.public.get(answer.headers["location"], headers={"prefer": "wait=0"})
         assert waiting.status_code == 202
         again = await house.register(event, idempotency_key=problem["idempotency_key"])

@@ -224,11 +224,13 @@ async def test_imports_have_a_bound_of_their_own():
 
 async def test_rows_in_line_are_reported_as_such():
     """A row that is not decided in time is undecided, with the place where its decision will be."""
-    async with a_house(quick(wait_default_s=0.01)) as house:
+    async with a_house() as house:
         event = await house.open_event()
         await house.pause()
+        house.service.reconfigure(quick(wait_default_s=0.01))
         rows, last = await imported(house, event, ndjson(person("A")))
         assert (rows[0]["result"], last["summary"]["undecided"]) == ("undecided", 1)
+        house.service.reconfigure(quick())
         await house.decide()
         assert (await house.public.get(rows[0]["location"])).status_code == 200
 

@@ -44,9 +44,10 @@ async def test_people_register_below_a_path(seen):
 
 async def test_answers_in_line_name_the_place_below_the_path():
     """The body repeats the header: clients read either."""
-    async with a_house(quick(base_url=PUBLIC, wait_default_s=0.01)) as house:
+    async with a_house(quick(base_url=PUBLIC)) as house:
         event = await house.open_event()
         await house.pause()
+        house.service.reconfigure(quick(base_url=PUBLIC, wait_default_s=0.01))
         answer = await house.organizer.post(f"/v1/events/{event}/registrations", json=person("Ada"))
         assert answer.status_code == 202
         assert answer.headers["location"].startswith("/tickets/v1/decisions/")

@@ -109,9 +109,10 @@ async def test_who_will_not_wait_gets_a_receipt():
 
 async def test_the_wait_ends():
     """When no decision comes in time, the answer is 202, and the command stays in line."""
-    async with a_house(quick(wait_default_s=0.01)) as house:
+    async with a_house() as house:
         event = await house.open_event()
         await house.pause()
+        house.service.reconfigure(quick(wait_default_s=0.01))
         answer = await house.register(event)
         assert answer.status_code == 202
         await house.decide()

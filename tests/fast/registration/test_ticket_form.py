@@ -208,7 +208,7 @@ async def test_the_same_address_is_not_registered_twice_by_mistake():
         done = await submitted(house, event)
         page = await house.public.get(done.headers["location"])
         cookie = page.cookies[cookie_name(event)]
-        assert "ada" not in cookie
+        assert re.fullmatch(r"\d+\.[0-9a-f]{24}", cookie), "only a time and a hash, no address"
         again = await submitted(house, event)
         assert again.status_code == 409
         assert "You have already registered with this address" in again.text

@@ -103,7 +103,7 @@ async def test_a_single_ticket_has_its_own_page():
         own = f"/r/{house.signer.seat_link(made['registration']['id'], seat, 1)}"
         text = await read(house, own)
         assert "bob@example.org" in text
-        assert "ada" not in text.lower()
+        assert not re.search(r"\bada\b", text.lower())  # random ids and links can contain these letters
         assert text.count('class="qr"') == 1
         assert "€" not in text.replace("€100.00", "")
         offered = await press(house, f"{own}/offer", seat=seat)

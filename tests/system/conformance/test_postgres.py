@@ -6,6 +6,7 @@ import asyncio
 import signal
 import time
 from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -409,30 +410,31 @@ async def _answers(server: PostgresServer) -> bool:
 async def test_a_standby_is_no_primary_until_it_is_promoted(server: PostgresServer, standby: PostgresServer):
     """A standby is passed over, and alone it is not enough; once it is promoted, the old primary is past."""
     old, new = (f"{each.host}:{each.port}" for each in (server, standby))
-    alone = await owner_of(standby)
-    with pytest.raises(Unavailable, match="not the primary"):
+    async with AsyncExitStack() as cleanup:
+        alone = await owner_of(standby)
+        cleanup.push_async_callback(alone.close)
+        with pytest.raises(Unavailable, match="not the primary"):
+            await alone.head(0)
+        ledger = await owner_of(server, hosts=(new, old))
+        cleanup.push_async_callback(ledger.close)
+        await gateway(ledger)
+        assert connections_of(ledger).primary == old
+        async with superuser(standby) as other:
+            assert await other.fetchval("SELECT pg_promote()")
+
+            async def led() -> bool:
+                return bool(await other.fetchval("SELECT NOT pg_is_in_recovery()"))
+
+            await until(led)
         await alone.head(0)
-    ledger = await owner_of(server, hosts=(new, old))
-    await gateway(ledger)
-    assert connections_of(ledger).primary == old
-    async with superuser(standby) as other:
-        assert await other.fetchval("SELECT pg_promote()")
-
-        async def led() -> bool:
-            return bool(await other.fetchval("SELECT NOT pg_is_in_recovery()"))
-
-        await until(led)
-    await alone.head(0)
-    assert connections_of(alone).primary == new
-    # Both are primaries now, as behind a cut: whoever has seen the newer one never goes back.
-    both = connections_of(alone)
-    found = await find_primary(both.settings, "probe", both.settings.addresses())
-    found.drop()
-    assert found.age.timeline == 2
-    with pytest.raises(Unavailable, match="not the primary"):
-        await find_primary(settings_of(server, PROCESSING), "probe", [(server.host, server.port)], found.age)
-    for each in (alone, ledger):
-        await each.close()
+        assert connections_of(alone).primary == new
+        # Both are primaries now, as behind a cut: whoever has seen the newer one never goes back.
+        both = connections_of(alone)
+        found = await find_primary(both.settings, "probe", both.settings.addresses())
+        found.drop()
+        assert found.age.timeline == 2
+        with pytest.raises(Unavailable, match="not the primary"):
+            await find_primary(both.settings, "probe", [(server.host, server.port)], found.age)
 
 
 async def _reads(ledger: OwnLedger) -> bool:

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+from contextlib import AsyncExitStack
 
 import pytest
 
@@ -54,7 +55,10 @@ async def test_a_form_on_another_website_leads_to_the_provider(tmp_path, languag
     provider's page, which is another site's, by themselves."""
     t, double = texts(language, "pages"), StripeDouble()
     provider = Stripe(double.url)
-    async with a_house(payment_providers={"stripe": provider}) as house, served(house) as url:
+    cleanup = AsyncExitStack()
+    cleanup.callback(double.close)
+    cleanup.push_async_callback(provider.close_connections)
+    async with cleanup, a_house(payment_providers={"stripe": provider}) as house, served(house) as url:
         await house.adopted()
         account = {"provider": "stripe", "secret": KEY}
         assert (await house.organizer.put("/v1/payment-account", json=account)).is_success
@@ -80,5 +84,3 @@ async def test_a_form_on_another_website_leads_to_the_provider(tmp_path, languag
                 while not await tab.run(f"location.href.startsWith({json.dumps(double.url)})"):
                     pass
                 assert [each for each in tab.errors if "Content Security Policy" in each] == []
-    await provider.close_connections()
-    double.close()
