@@ -1,13 +1,11 @@
 """The commands as processes: help, exit codes, JSON, and that no error shows a traceback."""
 
 import json
-import re
 
 import pytest
 from typer.main import get_command
 from typer.testing import CliRunner
 
-from veltrix import __version__
 from veltrix.cli.app import app
 from veltrix.cli.exit_codes import MEANINGS
 from veltrix.config import load
@@ -109,14 +107,6 @@ def test_wrong_usage_ends_with_2(here, arguments):
     assert ended.returncode == 2, ended.stderr
     assert "Traceback" not in ended.stderr
     assert ended.stderr.strip() or not arguments
-
-
-def test_the_version_is_told(here):
-    """As a command, as an option, and as JSON."""
-    said = here("version").stdout
-    assert re.fullmatch(rf"veltrix {re.escape(__version__)} \([0-9a-f]{{8}}\)\n", said)
-    assert here("--version").stdout == said
-    assert json.loads(here("version", "--json").stdout)["version"] == __version__
 
 
 def test_config_show_tells_value_and_origin(here, tmp_path):

@@ -13,7 +13,6 @@ from tests.support.simulator.mutants.planting import Misplanted, Mutant, Patch, 
 PLANTED = [mutant for mutant in MUTANTS.values() if not mutant.equivalent]
 SHORT = [mutant for mutant in PLANTED if not mutant.rare]
 """Those that are rare are for `make mutants`."""
-SAMPLE = list({mutant.breaks: mutant for mutant in reversed(SHORT)}.values())[::4]
 
 
 def test_there_are_enough():
@@ -38,10 +37,3 @@ def test_a_mutant_that_does_not_fit_is_told():
         check(Mutant("twice", "nothing", (Patch("veltrix.domain.decider", "import", ""),)))
     with pytest.raises(Misplanted, match="there is no module"):
         check(Mutant("nowhere", "nothing", (Patch("veltrix.domain.nowhere", "import", ""),)))
-
-
-def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
-    """Plants a sample, or all."""
-    if "planted" in metafunc.fixturenames:
-        planted = SHORT if metafunc.config.getoption("--full") else SAMPLE
-        metafunc.parametrize("planted", planted, ids=lambda mutant: mutant.name)

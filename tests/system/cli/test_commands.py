@@ -1,7 +1,9 @@
 """The commands as processes: help, exit codes, JSON, and that no error shows a traceback."""
 
+import json
 import os
 import pty
+import re
 import subprocess
 import sys
 
@@ -123,3 +125,11 @@ def test_the_deciding_process_loads_no_pages(tmp_path):
         [sys.executable, "-c", code], env=environment(tmp_path), capture_output=True, timeout=60, check=False
     )
     assert ended.returncode == 0, ended.stderr
+
+
+def test_the_version_is_told(here):
+    """As a command, as an option, and as JSON."""
+    said = here("version").stdout
+    assert re.fullmatch(rf"veltrix {re.escape(__version__)} \([0-9a-f]{{8}}\)\n", said)
+    assert here("--version").stdout == said
+    assert json.loads(here("version", "--json").stdout)["version"] == __version__

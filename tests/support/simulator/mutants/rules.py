@@ -297,7 +297,7 @@ MUTANTS = (
     Mutant(
         "an unpaid ticket that was passed on stays its giver's",
         "a ticket that was passed on has one owner",
-        (Patch(_PASSING_ON, "splits_while=SEATED", "splits_while=ticketing.CONFIRMED_ONLY"),),
+        (Patch(_PASSING_ON, "splits_while=SEATED", "splits_while=since_4.CONFIRMED_ONLY"),),
         seeds=40,
         features=("conference",),
     ),
