@@ -2,11 +2,12 @@
 
 import os
 import subprocess
+import threading
 from multiprocessing.process import BaseProcess
 
 import pytest
 
-from tests.support.shared_engines import Engines
+from tests.support.shared_engines import THREAD_NAME, Engines
 
 _popen = subprocess.Popen.__init__
 
@@ -15,9 +16,10 @@ def _refuse(*_arguments, **_options):
     pytest.fail("This test needs a browser, an engine or another process: move it to tests/system.")
 
 
-def _only_git(self, command, *arguments, **options):
-    """The project rules ask Git which files are committed."""
-    if command[:2] != ["git", "ls-files"]:
+def _guarded_popen(self, command, *arguments, **options):
+    """The project rules may ask Git for the committed files. If one process runs both suites, the engines of
+    the system suite start in the background."""
+    if command[:2] != ["git", "ls-files"] and threading.current_thread().name != THREAD_NAME:
         _refuse()
     _popen(self, command, *arguments, **options)
 
@@ -26,7 +28,7 @@ def _only_git(self, command, *arguments, **options):
 def pytest_runtest_setup():
     """Guards a test's fixtures, whatever their scope, and the test itself."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(subprocess.Popen, "__init__", _only_git)
+        patch.setattr(subprocess.Popen, "__init__", _guarded_popen)
         patch.setattr(BaseProcess, "start", _refuse)
         patch.setattr(os, "fork", _refuse)
         patch.setattr(Engines, "port", _refuse)

@@ -40,6 +40,7 @@ HOST = "127.0.0.1"
 POSTGRES = f"postgres-{os.environ.get('PYTEST_XDIST_WORKER', 'main')}"
 FIXTURES = {"kafka_broker": "kafka", "postgres_server": POSTGRES, "etcd_server": "etcd"}
 ATTEMPTS = 3
+THREAD_NAME = "engines"
 _END = "end"
 
 failed_starts: list[str] = []
@@ -159,7 +160,7 @@ def hosting() -> Iterator[Engines]:
         os.mkfifo(directory / "asked")
         # Open for writing too, so that it does not end when a test process closes it.
         requests = os.open(directory / "asked", os.O_RDWR)
-        thread = threading.Thread(target=_host, args=(directory, requests), name="engines", daemon=True)
+        thread = threading.Thread(target=_host, args=(directory, requests), name=THREAD_NAME, daemon=True)
         thread.start()
         engines = Engines(directory)
         try:
@@ -176,7 +177,9 @@ def _host(directory: Path, requests: int) -> None:
     with os.fdopen(requests) as lines:
         while (name := lines.readline().strip()) != _END:
             if name not in threads:
-                threads[name] = threading.Thread(target=_run, args=(name, directory, finished), daemon=True)
+                threads[name] = threading.Thread(
+                    target=_run, args=(name, directory, finished), name=THREAD_NAME, daemon=True
+                )
                 threads[name].start()
     finished.set()
     for thread in threads.values():

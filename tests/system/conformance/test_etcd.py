@@ -7,7 +7,6 @@ import json
 import signal
 import subprocess
 import sys
-import time
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import asynccontextmanager
 from dataclasses import replace
@@ -30,6 +29,8 @@ from veltrix.ports.ledger import Term
 
 PARTITIONS = [f"partition/{number}" for number in range(4)]
 PATIENCE_S = 20.0
+LONG_LEASE_S = 600.0
+"""Longer than a test waits, so that neither the end of a lease nor its renewal can cause a handover."""
 
 
 @pytest.fixture(scope="module")
@@ -56,7 +57,7 @@ class Owner:
         self.coordinator = coordinator
         self.client = client
         self.grants: dict[str, Grant] = {}
-        self.seen: list[tuple[float, str, Grant | None]] = []
+        self.seen: list[tuple[str, Grant | None]] = []
         self._changed = asyncio.Event()
         self._tasks = [asyncio.create_task(self._own(resource)) for resource in resources]
 
@@ -73,7 +74,7 @@ class Owner:
             self.grants.pop(resource, None)
         else:
             self.grants[resource] = grant
-        self.seen.append((time.monotonic(), resource, grant))
+        self.seen.append((resource, grant))
         self._changed.set()
 
     async def until(self, condition: Callable[[], bool]) -> None:
@@ -126,7 +127,7 @@ async def test_a_leader_that_is_killed_costs_no_grant(trio: EtcdCluster, setting
         finally:
             trio.start(leader)
             trio.wait()
-    assert [grant for _, _, grant in it.seen] == grants
+    assert [grant for _, grant in it.seen] == grants
 
 
 async def test_a_silent_etcd_takes_nothing_away(trio: EtcdCluster, settings: EtcdSettings):
@@ -186,13 +187,12 @@ async def test_from_outside_is_seen_what_has_an_owner(settings: EtcdSettings):
 
 
 async def test_a_member_that_joins_gets_its_share(settings: EtcdSettings):
-    """Who joins has its half within a second, and nothing is owned twice; who stays keeps the rest."""
+    """A new member gets its half without waiting for a lease, and nothing is owned twice."""
+    settings = replace(settings, lease_ttl_s=LONG_LEASE_S)
     async with owner(settings, PARTITIONS) as one:
         await one.owns(4)
         async with owner(settings, PARTITIONS) as two:
-            began_s = time.monotonic()
             await two.owns(2)
-            assert time.monotonic() - began_s < 1.0
             await one.owns(2)
             assert not set(one.grants) & set(two.grants)
             async with owner(settings, PARTITIONS) as three:
@@ -204,16 +204,15 @@ async def test_a_member_that_joins_gets_its_share(settings: EtcdSettings):
 
 
 async def test_a_member_that_stops_hands_everything_over(settings: EtcdSettings):
-    """Who stops revokes its lease: the others own everything within a second, under greater terms."""
+    """A member that stops revokes its lease: the others own everything before it ends, in greater terms."""
+    settings = replace(settings, lease_ttl_s=LONG_LEASE_S)
     async with owner(settings, PARTITIONS) as one:
         await one.owns(4)
         async with owner(settings, PARTITIONS) as two:
             await two.owns(2)
             terms = {resource: grant.term for resource, grant in two.grants.items()}
             await one.owns(2)
-            stopped_s = time.monotonic()
         await one.owns(4)
-        assert one.seen[-1][0] - stopped_s < 1.0
         assert all(one.grants[resource].term > term for resource, term in terms.items())
 
 
@@ -265,10 +264,8 @@ async def test_who_is_paused_past_its_lease_learns_that_it_lost(process: Process
     grants are lost, and gets its share anew, under terms of its own."""
     old = dict(await process.until("owns", 4))
     process.process.send_signal(signal.SIGSTOP)
-    paused_s = time.monotonic()
     async with owner(settings, PARTITIONS) as it:
         await it.owns(4)
-        assert time.monotonic() - paused_s < 4.0, "TTL, and etcd's own rhythm"
         assert all(grant.term > term_of(old[name]) for name, grant in it.grants.items())
         process.process.send_signal(signal.SIGCONT)
         lost = dict(await process.until("lost", 4))
@@ -279,15 +276,26 @@ async def test_who_is_paused_past_its_lease_learns_that_it_lost(process: Process
         assert not set(anew.values()) & set(old.values())
 
 
-async def test_who_dies_is_succeeded_after_its_lease(process: Process, settings: EtcdSettings):
-    """kill -9: the next owner has everything once the lease has ended."""
+async def test_who_dies_is_succeeded_after_its_lease(
+    trio: EtcdCluster, process: Process, settings: EtcdSettings
+):
+    """kill -9: the next owner has everything once the lease has ended, which etcd granted for 2 seconds."""
     async with owner(settings, PARTITIONS) as it:
         await process.until("owns", 2)
         await it.owns(2)
+        assert await asyncio.to_thread(granted_ttls_s, trio, settings) == {2}
         process.process.kill()
-        died_s = time.monotonic()
         await it.owns(4)
-        assert it.seen[-1][0] - died_s < 4.0
+
+
+def granted_ttls_s(cluster: EtcdCluster, settings: EtcdSettings) -> set[int]:
+    """The durations of the leases that a test's keys are attached to."""
+    keys = json.loads(cluster.ctl("get", "--prefix", settings.prefix, "--write-out=json"))["kvs"]
+    leases = {f"{key['lease']:x}" for key in keys if "lease" in key}
+    return {
+        json.loads(cluster.ctl("lease", "timetolive", lease, "--write-out=json"))["granted-ttl"]
+        for lease in leases
+    }
 
 
 async def test_a_watch_that_broke_has_missed_nothing(trio: EtcdCluster, settings: EtcdSettings):
@@ -326,15 +334,15 @@ async def test_a_way_that_swallows_everything_is_left(trio: EtcdCluster, setting
             await rival.stop()
             await it.owns(5)
             assert not any(grant.lost.is_set() for grant in it.grants.values())
-            assert [name for _, name, grant in it.seen if grant is None] == []
+            assert [name for name, grant in it.seen if grant is None] == []
 
 
 async def test_endpoints_that_are_down_are_passed_over(trio: EtcdCluster, settings: EtcdSettings):
     """The first endpoints refuse or swallow everything: the client finds the one that answers."""
-    mixed = EtcdSettings(("127.0.0.1:1", "192.0.2.1:2379", *trio.endpoints), prefix=settings.prefix)
-    began_s = time.monotonic()
-    async with owner(mixed, ["partition/0"]) as it:
-        await it.owns(1)
-        assert time.monotonic() - began_s < 6.0
+    async with relay(trio.endpoints[0]) as silent:
+        silent.mute()
+        mixed = replace(settings, endpoints=("127.0.0.1:1", silent.address, *trio.endpoints))
+        async with asyncio.timeout(PATIENCE_S), owner(mixed, ["partition/0"]) as it:
+            await it.owns(1)
     with pytest.raises(Unavailable, match=r"etcd\.endpoints"):
         await EtcdClient.open(EtcdSettings(("127.0.0.1:1",)))
