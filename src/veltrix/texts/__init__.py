@@ -1,6 +1,7 @@
 """What people read, one folder for each language. All have the same names and placeholders.
 
 A part is a file, such as `pages`, or a folder whose files belong together, such as `console`.
+Any text with a number can be a table of plural forms, in one language or in all: see `plurals`.
 """
 
 from __future__ import annotations
@@ -11,6 +12,8 @@ from collections.abc import Mapping
 from functools import cache
 from importlib.resources import files
 from typing import Any, Final
+
+from veltrix.texts.plurals import PluralText, has_plural_forms
 
 _FOLDER: Final = files("veltrix.texts")
 DEFAULT: Final = "en"
@@ -36,4 +39,14 @@ def texts(language: str, part: str) -> Mapping[str, Any]:
     for each in found:
         # French has spaces before some signs, where no line may break.
         together |= tomllib.loads(_LOOSE.sub("\u00a0", each.read_text("utf-8")))
-    return together
+    return {name: _with_plurals(value, language) for name, value in together.items()}
+
+
+def _with_plurals(value: Any, language: str) -> Any:
+    """A TOML value in which each table of plural forms is a `PluralText`."""
+    if isinstance(value, list):
+        return [_with_plurals(item, language) for item in value]
+    if isinstance(value, dict):
+        table = {name: _with_plurals(item, language) for name, item in value.items()}
+        return PluralText(language, table) if has_plural_forms(table) else table
+    return value

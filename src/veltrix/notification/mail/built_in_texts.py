@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
-from jinja2 import ChoiceLoader, PackageLoader, StrictUndefined
+from jinja2 import ChoiceLoader, PackageLoader, StrictUndefined, pass_context
 from jinja2.sandbox import ImmutableSandboxedEnvironment
 from markupsafe import Markup, escape
 
@@ -20,6 +20,7 @@ from veltrix.domain.notices import NoticeKind
 from veltrix.formatting.formats import NO_BREAK
 from veltrix.notification.mail.mime import EncodedTemplate, blank, filled
 from veltrix.texts import texts
+from veltrix.texts.plurals import plural
 
 PERSONAL: Final = ("name", "link", "deadline", "seats", "registration", "unsubscribe", "giver", "earlier")
 _SEAT: Final = ("number", "attendee", "ticket", "picture", "addons")
@@ -144,6 +145,7 @@ def _environment(*, autoescape: bool) -> ImmutableSandboxedEnvironment:
     )
     environment.filters["paragraphs"] = _html_paragraphs if autoescape else _text_paragraphs
     environment.filters["first_paragraph"] = _first_paragraph
+    environment.globals["plural"] = pass_context(plural)
     return environment
 
 
