@@ -33,13 +33,12 @@ from veltrix.domain.commands import (
     Withdraw,
 )
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event, Text
+from veltrix.domain.event import Event
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import Registration
 from veltrix.observability.tracing import OFF, Tracer
-from veltrix.ports.queries import EventView
 from veltrix.ports.registration import NotificationPorts, Ports
 from veltrix.ports.system import Entropy
 from veltrix.records.actors import Actors
@@ -171,10 +170,6 @@ class Core:
         """Ports of notification, if it runs."""
         self.dates_of_series: Callable[[str], Awaitable[Mapping[str, str]]] | None = None
         """The series of an organizer's events, by event id, for lists that leave them out."""
-        self.warn_of_few: Callable[[str, str, Text, Sequence[EventView]], Awaitable[None]] | None = None
-        """Warns an organizer that few have booked these dates of a series. The console sets it."""
-        self.date_changed: Callable[[Event], Awaitable[None]] | None = None
-        """Called after somebody changed when a date of a series begins, or cancelled it."""
         self.expect_refund: Callable[[str, Registration, bool], Awaitable[None]] | None = None
         """Called before a command that may return online payments, so that no crash delays that."""
         self.only_practises: Callable[[str], Awaitable[bool]] | None = None

@@ -61,7 +61,7 @@ from veltrix.console.tickets.page import TicketPages
 from veltrix.ports.access import ApiKey
 from veltrix.ports.identity import IdentityProvider
 from veltrix.ports.members import Members
-from veltrix.web.routing import Router
+from veltrix.web.routing import InProcessRouter
 
 _ORGANIZATION: Final = (
     BrandingPages,
@@ -80,11 +80,11 @@ _MONEY: Final = (PaymentPages, BankRefundPages, BookPages, BankFilePages)
 
 def console_of(
     members: Members, provider: IdentityProvider | None = None
-) -> Callable[[Core, Callable[[], Router]], list[object]]:
+) -> Callable[[Core, InProcessRouter], tuple[list[object], SeriesWarnings]]:
     """A function that makes the console's handlers for a registration service. With an identity provider,
     members can sign in with their account there."""
 
-    def handlers(core: Core, router: Callable[[], Router]) -> list[object]:
+    def handlers(core: Core, router: InProcessRouter) -> tuple[list[object], SeriesWarnings]:
         sign_ins = SignIns(members, core.signer, core.ports.clock, core.ports.entropy)
         console = ConsolePages(core, sign_ins, router)
         core.actors.member_name = partial(_name, sign_ins)
@@ -92,7 +92,6 @@ def console_of(
         sign_ins.dates_of_series = core.dates_of_series
         core.hand_over_dates = sign_ins.hand_over_dates
         mails = SignInMails(core, sign_ins, Attempts(core), console.environment)
-        core.warn_of_few = SeriesWarnings(core, sign_ins, mails).warn
         passkeys = Passkeys(core, sign_ins)
         identities = Identities(core, sign_ins)
         openid = None if provider is None else OpenIdPages(console, identities, provider)
@@ -128,7 +127,11 @@ def console_of(
             ProgrammePages,
         )
         background = (JobPages, ImportPages, TicketEndingPages)
-        return [console, *access, *(each(console) for each in (*people, *pages, *_ORGANIZATION, *background))]
+        return [
+            console,
+            *access,
+            *(each(console) for each in (*people, *pages, *_ORGANIZATION, *background)),
+        ], SeriesWarnings(core, sign_ins, mails)
 
     return handlers
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 from dataclasses import replace
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
 import msgspec
 
@@ -125,11 +125,19 @@ def _status_operation(name: str, summary: str) -> Operation:
     )
 
 
+class OccurrenceListener(Protocol):
+    """Implemented by `series.occurrence_generator`."""
+
+    async def date_changed(self, event: Event) -> None:
+        """Called after an event was changed, opened or cancelled; it may be an occurrence of a series."""
+
+
 class Events:
     """Handlers of events."""
 
-    def __init__(self, core: Core) -> None:
+    def __init__(self, core: Core, occurrences: OccurrenceListener) -> None:
         self._core = core
+        self._occurrences = occurrences
 
     @Operation(
         "POST",
@@ -342,16 +350,16 @@ class Events:
         spec = await self._readable(entry.partition, spec)
         envelope = core.envelope(request, entry, ChangeEvent(spec, event.version), content)
         answer = await core.submit(call, request, envelope, entry.partition)
-        if kept is not None and call.series is None and core.date_changed is not None:
-            await core.date_changed(replace(event, spec=spec))
+        if kept is not None and call.series is None:
+            await self._occurrences.date_changed(replace(event, spec=spec))
         return answer
 
     @_status_operation("open", "Open or reopen registration")
     async def open(self, call: Call) -> Answer:
         """Open a draft, or reopen a closed event."""
         core, answer = self._core, await self._command(call, "open", OpenEvent())
-        if core.date_changed is not None and answer.status == 200:
-            await core.date_changed((await owned(core, call)).event)
+        if answer.status == 200:
+            await self._occurrences.date_changed((await owned(core, call)).event)
         return answer
 
     @_status_operation("close", "Close registration")
@@ -363,9 +371,9 @@ class Events:
     async def cancel(self, call: Call) -> Answer:
         """Cancel an event."""
         core, answer = self._core, await self._command(call, "cancel", CancelEvent())
-        if core.date_changed is not None and answer.status == 200:
+        if answer.status == 200:
             event = (await owned(core, call)).event
-            await core.date_changed(replace(event, status=EventStatus.CANCELLED))
+            await self._occurrences.date_changed(replace(event, status=EventStatus.CANCELLED))
         return answer
 
     @Operation(

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from typing import Any, Final
 
 import msgspec
@@ -14,7 +13,7 @@ from veltrix.observability.tracing import ENTROPY_BYTES
 from veltrix.web.authentication import call_as
 from veltrix.web.problems import Problem
 from veltrix.web.requests import Answer, Call
-from veltrix.web.routing import Router
+from veltrix.web.routing import InProcessRouter
 
 _UNDECIDED: Final = 202
 
@@ -22,7 +21,7 @@ _UNDECIDED: Final = 202
 class JobRequests:
     """Sends requests with the permissions of whoever started the job."""
 
-    def __init__(self, core: Core, jobs: Jobs, router: Callable[[], Router]) -> None:
+    def __init__(self, core: Core, jobs: Jobs, router: InProcessRouter) -> None:
         self._core = core
         self._jobs = jobs
         self._router = router
@@ -51,7 +50,7 @@ class JobRequests:
             headers["if-match"] = f'"{version}"'
         call = self.call(running, method, path, b"" if body is None else msgspec.json.encode(body), headers)
         call.series = series
-        operation = self._router().find(path)[0].operations[method]
+        operation = self._router.find(path)[0].operations[method]
         self._jobs.requests += 1
         try:
             answer = await call_as(running.key, operation, call)
@@ -77,7 +76,7 @@ class JobRequests:
             return {"type": "http.request", "body": body, "more_body": False}
 
         random = self._core.random_bytes.token(ENTROPY_BYTES).hex()
-        params = self._router().find(path)[1]
+        params = self._router.find(path)[1]
         made = Call(scope, receive, params, random[:32], f"00-{random[:32]}-{random[32:]}-00")
         made.key = running.key
         return made

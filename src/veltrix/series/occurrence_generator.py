@@ -8,10 +8,10 @@ is due: every registration process looks for such series.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, Protocol
 from zoneinfo import ZoneInfo
 
 import msgspec
@@ -32,7 +32,6 @@ from veltrix.series.occupancy import too_few
 from veltrix.series.records import KIND, Series, SeriesDate, SeriesStore, mark_of
 from veltrix.series.recurrence import LOCAL, dates_of, ends, later
 from veltrix.web.problems import Problem
-from veltrix.web.routing import Router
 
 _log = get_logger("registration")
 _READ: Final = 20
@@ -76,17 +75,39 @@ def body_at(series: Series, at: str) -> dict[str, Any]:
     return moved_event(series.template, by) | {"slug": f"{begin}-{day}"}
 
 
+class PassSync(Protocol):
+    """Implemented by `series.passes.sync`."""
+
+    async def follow(self, record: Record[Series]) -> None:
+        """Update the event that sells a series' passes, if its occurrences have changed."""
+
+
+class LowBookingAlerts(Protocol):
+    """Implemented by `console.access.low_booking_alerts`."""
+
+    async def warn(self, organizer: str, series: str, title: Text, dates: Sequence[EventView]) -> None:
+        """Warn the organizer that too few people have booked these occurrences. Idempotent."""
+
+
 class SeriesMaker:
     """Plans and makes dates."""
 
-    def __init__(self, core: Core, jobs: Jobs, router: Callable[[], Router]) -> None:
-        self.store = self._store = SeriesStore(core)
+    def __init__(
+        self,
+        core: Core,
+        jobs: Jobs,
+        store: SeriesStore,
+        requests: JobRequests,
+        pass_sync: PassSync,
+        alerts: LowBookingAlerts | None,
+    ) -> None:
+        self.store = self._store = store
         self._core = core
         self._jobs = jobs
-        self.requests = self._requests = JobRequests(core, jobs, router)
-        self.follow_with_cards: Callable[[Record[Series]], Awaitable[None]] | None = None
+        self.requests = self._requests = requests
+        self._pass_sync = pass_sync
+        self._alerts = alerts
         jobs.add_kind(KIND, self.step)
-        core.date_changed = self._changed
 
     async def run(self) -> None:
         """Look for series that need something, until cancelled."""
@@ -126,13 +147,12 @@ class SeriesMaker:
 
     async def dates_changed(self, record: Record[Series]) -> None:
         """Let the cards of a series have what is new about its dates."""
-        if self.follow_with_cards is not None:
-            await self.follow_with_cards(record)
+        await self._pass_sync.follow(record)
 
     async def _warned(self, organizer: str, series_id: str, series: Series, now_ms: int) -> Series:
         """Warn the organizer of dates that too few have booked, once of each."""
-        warn, few = self._core.warn_of_few, dict[int, EventView]()
-        if series.warn is None or warn is None:
+        few = dict[int, EventView]()
+        if series.warn is None or self._alerts is None:
             return series
         last = f"{now_there(series, now_ms) + timedelta(days=series.warn.days + 1):{LOCAL}}"
         for each in coming(series, now_ms):
@@ -142,10 +162,10 @@ class SeriesMaker:
                     few[each.number] = view
         if not few:
             return series
-        await warn(organizer, series_id, Text(**title_of(series.template)), list(few.values()))
+        await self._alerts.warn(organizer, series_id, Text(**title_of(series.template)), list(few.values()))
         return msgspec.structs.replace(series, warned=[*series.warned, *few][-limits.SERIES_DATES_MAX :])
 
-    async def _changed(self, event: Event) -> None:
+    async def date_changed(self, event: Event) -> None:
         """Remember when a date begins that somebody moved, or that it is cancelled. Cards follow, also when
         it was opened."""
         series = event.spec.series

@@ -13,7 +13,7 @@ from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.jobs.runner import Jobs
 from veltrix.organizers.bulk.job_operations import JobOut, job_out
 from veltrix.ports.access import Scope
-from veltrix.series.occurrence_generator import SeriesMaker
+from veltrix.series.records import SeriesStore
 from veltrix.series.schemas import SeriesDateOut, date_out
 from veltrix.series.updates import TOLD, SeriesChanges, What
 from veltrix.web.operations import EVENTS, Operation, Param, Shape
@@ -69,11 +69,11 @@ _WHAT: Final = Param(
 class SeriesChangeOperations:
     """Handlers of changes to many dates."""
 
-    def __init__(self, core: Core, jobs: Jobs, maker: SeriesMaker) -> None:
+    def __init__(self, core: Core, jobs: Jobs, store: SeriesStore, changes: SeriesChanges) -> None:
         self._core = core
         self._jobs = jobs
-        self.changes = SeriesChanges(core, jobs, maker)
-        self._store = maker.store
+        self.changes = changes
+        self._store = store
 
     @Operation(
         "GET",

@@ -8,12 +8,12 @@ gets one mail about all their dates.
 from __future__ import annotations
 
 import re
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import fields as fields_of
 from dataclasses import replace
 from datetime import datetime, timedelta
 from enum import StrEnum
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, Protocol
 
 import msgspec
 
@@ -84,9 +84,20 @@ class BookedDate(NamedTuple):
     refunds: bool = False
 
 
-Tell = Callable[[str, str, str, str, What, Sequence[BookedDate], str], Awaitable[None]]
-"""Mails somebody: organizer, address, name, locale, what happened to their dates, and the name of this mail,
-which nobody gets twice."""
+class SeriesChangeNotifier(Protocol):
+    """Implemented by `series.update_mails`."""
+
+    async def tell(
+        self,
+        organizer: str,
+        email: str,
+        name: str,
+        locale: str,
+        what: What,
+        dates: Sequence[BookedDate],
+        once: str,
+    ) -> None:
+        """Mail a person what happened to their occurrences. Nobody gets two mails with the same `once`."""
 
 
 def changed_fields(series: Series, date: SeriesDate, view: EventView, hashes: Any) -> dict[str, Any]:
@@ -108,13 +119,15 @@ def with_changes(body: Mapping[str, Any], names: Sequence[str], by: timedelta) -
 class SeriesChanges:
     """Finds out what a change means, and carries it out in a job."""
 
-    def __init__(self, core: Core, jobs: Jobs, maker: SeriesMaker) -> None:
+    def __init__(
+        self, core: Core, jobs: Jobs, maker: SeriesMaker, mails: SeriesChangeNotifier | None
+    ) -> None:
         self._core = core
         self._jobs = jobs
         self._maker = maker
         self._store = maker.store
         self._requests = maker.requests
-        self.tell: Tell | None = None
+        self._mails = mails
         jobs.add_kind(KIND, self.step)
 
     async def concerned(
@@ -159,8 +172,7 @@ class SeriesChanges:
         told = OfSeries(series_id, Told.CHANGE)
         await self._requests.ask(running, "PATCH", f"/v1/events/{event}", patch, once=once, series=told)
         after = (await self._core.event_cache.latest(event)).event
-        if self._core.date_changed is not None:
-            await self._core.date_changed(after)
+        await self._maker.date_changed(after)
         before, now = editable(view.event), editable(after)
         new = frozenset(name for name in now if now[name] != before.get(name))
         return FirstDate(new, view.event.spec.starts_local, "full_refund_until" not in patch)
@@ -224,8 +236,8 @@ class SeriesChanges:
         if left:
             return 0
         tells = order["what"] == What.CANCEL or order.get("tells") or TOLD & set(order["fields"])
-        if self.tell is not None and tells:
-            await self._tell(running, series, self.tell)
+        if self._mails is not None and tells:
+            await self._tell(running, series, self._mails)
         return None
 
     async def _begin(self, running: Running, series: Series) -> None:
@@ -319,7 +331,7 @@ class SeriesChanges:
             for found in page:
                 await self._core.announce(running.organizer, found, ReturnMoney(found.id), told=True)
 
-    async def _tell(self, running: Running, series: Series, tell: Tell) -> None:
+    async def _tell(self, running: Running, series: Series, mails: SeriesChangeNotifier) -> None:
         """Send each person one mail about all their dates. Whoever repeats it sends none twice."""
         people: dict[str, tuple[str, str, list[BookedDate]]] = {}
         before, what = running.job.state["before"], What(running.job.order["what"])
@@ -349,7 +361,7 @@ class SeriesChanges:
                             mine[2].append(BookedDate(view, link, before[date.event], found, guest=True))
         for email, (name, locale, dates) in people.items():
             await running.give_way()
-            await tell(running.organizer, email, name, locale, what, dates, running.id)
+            await mails.tell(running.organizer, email, name, locale, what, dates, running.id)
 
     async def _page(self, event: str, after: int) -> list[Any]:
         wanted = Filter(event, ACTIVE)

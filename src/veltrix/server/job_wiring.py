@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from functools import partial
 
 from veltrix.commands.core import Core
@@ -20,14 +19,14 @@ from veltrix.registrations.exports import Exports
 from veltrix.series.exports import SeriesExports
 from veltrix.series.revenue import SeriesMoney
 from veltrix.site.tickets.resend_tickets import ask_for_tickets
-from veltrix.web.routing import Router
+from veltrix.web.routing import InProcessRouter
 
 
 def job_handlers(
     core: Core,
     jobs: Jobs,
     files: Files,
-    router: Callable[[], Router],
+    router: InProcessRouter,
     people: PeopleSearch,
     isolation: Isolation,
     read_unsent: ReadUnsent,

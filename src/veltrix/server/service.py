@@ -27,6 +27,7 @@ from veltrix.imports.operations import Imports
 from veltrix.invoices.accounting_export import InvoiceBooks
 from veltrix.invoices.issuing import Invoices
 from veltrix.invoices.operations import InvoiceOperations
+from veltrix.jobs.api_requests import JobRequests
 from veltrix.jobs.files import Files
 from veltrix.jobs.runner import Jobs
 from veltrix.messaging.bounces import BounceHandler
@@ -106,15 +107,18 @@ from veltrix.series.bookings.coordinator import Bookings
 from veltrix.series.bookings.email_sync import AddressFollowing
 from veltrix.series.bookings.mails import BookingMails
 from veltrix.series.bookings.operations import BookingOperations
-from veltrix.series.occurrence_generator import SeriesMaker
+from veltrix.series.occurrence_generator import LowBookingAlerts, SeriesMaker
 from veltrix.series.operations import SeriesOperations
 from veltrix.series.passes.operations import CardOperations
 from veltrix.series.passes.sales import CardSales
+from veltrix.series.passes.sync import CardLikeness
 from veltrix.series.passes.visits import CardVisits
 from veltrix.series.rebooking import DateChanges
 from veltrix.series.rebooking_operations import OtherDateOperations
+from veltrix.series.records import SeriesStore
 from veltrix.series.update_mails import SeriesMails
 from veltrix.series.update_operations import SeriesChangeOperations
+from veltrix.series.updates import SeriesChanges
 from veltrix.server.asgi import App
 from veltrix.server.health import Probes
 from veltrix.server.job_wiring import job_handlers
@@ -152,11 +156,11 @@ from veltrix.site.tickets.wallet_updates import WalletUpdates
 from veltrix.web.event_streams import Hub
 from veltrix.web.meters import Meters, NoMeters
 from veltrix.web.operations import operations_of
-from veltrix.web.routing import Router
+from veltrix.web.routing import InProcessRouter
 
 _log = get_logger("registration")
 
-MoreHandlers = Callable[[Core, Callable[[], Router]], list[object]]
+MoreHandlers = Callable[[Core, InProcessRouter], tuple[list[object], LowBookingAlerts]]
 """Makes handlers beside those of this service, which may call its operations through the router."""
 
 _RESUBSCRIBE_S: Final = 1.0
@@ -195,16 +199,15 @@ class RegistrationService:
         self._middleware, self._probes = Middleware(self.core), Probes(self.core)
         self._tasks: list[asyncio.Task[None]] = []
         self._following, self._missing = dict[int, int](), dict[int, int]()
-        self.jobs, self._files, self._bookings = Jobs(self.core), Files(self.core), Bookings(self.core)
+        self.jobs, self._files = Jobs(self.core), Files(self.core)
         self.invoices, self._wallets = Invoices(self.core), WalletUpdates(self.core)
+        self._router = InProcessRouter()
+        console = self._build_series(notification_ports, more)
         self._online_payments = OnlinePayments(self.core, payment_providers or {})
         self.answer_deletion = AnswerDeletion(self.core, self.jobs, self._files.forget)
+        gateway = self.core.gateway
         self._offset_polling = OffsetPoller(
-            queries,
-            clock,
-            self.core.gateway.progress,
-            lambda: self.core.gateway.waiting,
-            self._check_position,
+            queries, clock, gateway.progress, lambda: gateway.waiting, self._check_position
         )
         decisions, registrations = Decisions(self.core), Registrations(self.core)
         self._hub = Hub(
@@ -223,14 +226,31 @@ class RegistrationService:
             handlers += _message_handlers(self.core, notification_ports, people, self.jobs)
         handlers += self._job_handlers(people, isolation)
         handlers += self._money_handlers(registrations, pages, isolation)
-        handlers += [] if more is None else more(self.core, lambda: self.app.paths)
+        handlers += console
         self._operations = [self.core.audit_log.recorded(each) for each in operations_of(*handlers)]
         self.app = App(self._operations, self._middleware, pages.explain)
+        self._router.bind(self.app.paths)
+
+    def _build_series(
+        self, notification_ports: NotificationPorts | None, more: MoreHandlers | None
+    ) -> list[object]:
+        """Build what series need. Returns the console's handlers, which alert about series."""
+        core = self.core
+        store, requests = SeriesStore(core), JobRequests(core, self.jobs, self._router)
+        console, alerts = ([], None) if more is None else more(core, self._router)
+        self._likeness = CardLikeness(core, self.jobs, store, requests)
+        self.series = SeriesMaker(core, self.jobs, store, requests, self._likeness, alerts)
+        mails = None if notification_ports is None else BookingMails(core, Letters(core, notification_ports))
+        self._bookings = Bookings(core, self.invoices.together, mails)
+        self.all_dates = AllDates(core, self.jobs, mails)
+        self.card_visits = CardVisits(core, RegisterHandler(core))
+        self.following = AddressFollowing(core, self.jobs, self.card_visits.places_of, mails)
+        return console
 
     def _job_handlers(self, people: PeopleSearch, isolation: Isolation) -> list[object]:
         """Handlers of background jobs."""
         core, unsent = self.core, self._online_payments.problems.unsent
-        return job_handlers(core, self.jobs, self._files, lambda: self.app.paths, people, isolation, unsent)
+        return job_handlers(core, self.jobs, self._files, self._router, people, isolation, unsent)
 
     def _handlers(
         self,
@@ -328,42 +348,20 @@ class RegistrationService:
             ]
         return handlers
 
-    @cached_property
-    def series(self) -> SeriesMaker:
-        """Makes the dates of events that repeat."""
-        return SeriesMaker(self.core, self.jobs, lambda: self.app.paths)
-
-    @cached_property
-    def all_dates(self) -> AllDates:
-        """Pays for dates that were booked together, or gives them back."""
-        return AllDates(self.core, self.jobs)
-
-    @cached_property
-    def card_visits(self) -> CardVisits:
-        """Follows the dates that are booked with cards."""
-        return CardVisits(self.core, RegisterHandler(self.core))
-
-    @cached_property
-    def following(self) -> AddressFollowing:
-        """Gives a corrected address to all dates of a person."""
-        return AddressFollowing(self.core, self.jobs, self.card_visits.places_of)
-
     def _event_handlers(
         self, registrations: Registrations, pages: Pages, ports: NotificationPorts | None
     ) -> list[object]:
         """Handlers of events, and of those that repeat."""
         core, own_page = self.core, self._own_page
-        self._bookings.bill = self.invoices.together.bill
-        operations = SeriesChangeOperations(core, self.jobs, self.series)
+        series_mails = None if ports is None else SeriesMails(core, Letters(core, ports))
+        operations = SeriesChangeOperations(
+            core, self.jobs, self.series.store, SeriesChanges(core, self.jobs, self.series, series_mails)
+        )
         cards = CardOperations(core, registrations, self.card_visits)
         card_pages = CardPages(core, pages, registrations, own_page, self.series.store, cards)
         if ports is not None:
             letters = card_pages.letters = Letters(core, ports)
-            operations.changes.tell = SeriesMails(core, letters).tell
             mails = BookingMails(core, letters)
-            self._bookings.tell, self.all_dates.tell = mails.tell, mails.tell_done
-            self.all_dates.tell_money = mails.tell_money
-            self.following.tell = mails.tell_address
             self._online_payments.purchases.tell = mails.tell_done
             self._online_payments.refunds.tell = PayerMails(core, letters).tell
         dates, register = (
@@ -373,7 +371,7 @@ class RegistrationService:
         changes = DateChanges(core, self.jobs, self.series, register, self.invoices.buyer)
         bookings = BookingOperations(core, register, self._bookings)
         return [
-            Events(core),
+            Events(core, self.series),
             SeriesOperations(core, self.series),
             operations,
             DatePages(core, pages, registrations, own_page, changes),
@@ -392,7 +390,7 @@ class RegistrationService:
             ),
             cards,
             card_pages,
-            CardSales(core, self.jobs, self.series),
+            CardSales(core, self.jobs, self.series.store, self.series.requests, self._likeness),
         ]
 
     def _money_handlers(
@@ -646,5 +644,9 @@ def _payment_handlers(
         bank_import,
         BankUploads(core, files, bank_import),
         PaymentQuestionOperations(core, questions, transfers),
-        RefundFileOperations(core, registrations, all_dates),
+        RefundFileOperations(
+            core,
+            registrations,
+            None if core.notification is None else BookingMails(core, Letters(core, core.notification)),
+        ),
     ]

@@ -98,3 +98,24 @@ class Router:
             segment = following
         endpoint = segment.endpoint
         return endpoint, dict(zip(endpoint.names, texts, strict=False))
+
+
+class InProcessRouter:
+    """Finds the operations that jobs and the console call without HTTP.
+
+    This is the only dependency that is bound after construction: the router is built from all handlers, and
+    some of those handlers call operations. The service binds it before it serves the first request.
+    """
+
+    def __init__(self) -> None:
+        self._router: Router | None = None
+
+    def bind(self, router: Router) -> None:
+        """Called once, when all handlers exist."""
+        assert self._router is None, "the router is bound only once"
+        self._router = router
+
+    def find(self, path: str) -> tuple[Endpoint, Mapping[str, str]]:
+        """The endpoint of a path, and its parameters by name."""
+        assert self._router is not None, "operations are called only after the service is built"
+        return self._router.find(path)

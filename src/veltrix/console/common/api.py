@@ -14,7 +14,7 @@ from veltrix.ports.members import Member, Role
 from veltrix.web.authentication import call_as, has_scope
 from veltrix.web.problems import FaultAt, Problem, invalid_body
 from veltrix.web.requests import Answer, Call, Sendable
-from veltrix.web.routing import Router
+from veltrix.web.routing import InProcessRouter
 
 SCOPES: Final[Mapping[Role, frozenset[Scope]]] = {
     Role.OWNER: frozenset({Scope.WRITE, Scope.DOOR, Scope.ADMIN}),
@@ -34,7 +34,7 @@ def key_of(member: Member) -> ApiKey:
 class MemberApi:
     """The API as one member may use it."""
 
-    def __init__(self, router: Router, member: Member, call: Call) -> None:
+    def __init__(self, router: InProcessRouter, member: Member, call: Call) -> None:
         self._router = router
         self._call = call
         self._key = key_of(member)

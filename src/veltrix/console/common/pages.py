@@ -43,7 +43,7 @@ from veltrix.web.operations import Operation, html_page
 from veltrix.web.page_files import PageFiles
 from veltrix.web.problems import Problem, ProblemBody, Sum, explain, invalid_body
 from veltrix.web.requests import Answer, Call, Sendable, require_type
-from veltrix.web.routing import Router
+from veltrix.web.routing import InProcessRouter
 from veltrix.web.url_repair import parameters
 
 HTML: Final = b"text/html; charset=utf-8"
@@ -89,7 +89,7 @@ Fields = dict[str, str]
 class Visitor:
     """A signed-in request: the member, the API as they may use it, and how to answer."""
 
-    def __init__(self, console: ConsolePages, call: Call, visit: Visit, router: Router) -> None:
+    def __init__(self, console: ConsolePages, call: Call, visit: Visit, router: InProcessRouter) -> None:
         self.console = console
         self.call = call
         self.visit = visit
@@ -201,7 +201,7 @@ def signed_in(
         visit = await console.sign_ins.visit(call)
         if visit is None:
             return await console.sign_in_first(call)
-        visitor = Visitor(console, call, visit, console.router())
+        visitor = Visitor(console, call, visit, console.router)
         visitor.check()
         call.branding = await console.core.brandings.find(visit.member.organizer)
         call.still = partial(_still_open, console, call)
@@ -215,7 +215,7 @@ async def _still_open(console: ConsolePages, call: Call) -> None:
     visit = await console.sign_ins.visit(call)
     if visit is None:
         raise Problem("unauthorized")
-    Visitor(console, call, visit, console.router()).check()
+    Visitor(console, call, visit, console.router).check()
 
 
 def console_page(method: str, path: str, name: str, scope: Scope | None) -> Operation:
@@ -232,7 +232,7 @@ def open_page(method: str, path: str, name: str, open_to: Who) -> Operation:
 class ConsolePages:
     """Renders pages, and serves their assets."""
 
-    def __init__(self, core: Core, sign_ins: SignIns, router: Callable[[], Router]) -> None:
+    def __init__(self, core: Core, sign_ins: SignIns, router: InProcessRouter) -> None:
         self.core = core
         self.sign_ins = sign_ins
         self.router = router

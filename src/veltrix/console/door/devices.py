@@ -57,7 +57,7 @@ class Devices:
             return None
         organizer, created_ms = entry.event.organizer, device.document.created_ms
         member = Member(device.id, organizer, Role.DOOR, created_ms, events=(event,))
-        api = MemberApi(self._console.router(), member, call)
+        api = MemberApi(self._console.router, member, call)
         return Helper(entry, device, secret, api, self._console.language(call))
 
     async def required(self, call: Call) -> Helper:
@@ -75,7 +75,7 @@ class Devices:
         """The API as somebody who may read this event. Its handler decides what a phone gets of it."""
         event = helper.entry.event
         member = Member(helper.device.id, event.organizer, Role.VIEWER, 0, events=(event.id,))
-        return MemberApi(self._console.router(), member, call)
+        return MemberApi(self._console.router, member, call)
 
     def cookie(self, event: str, secret: str, until_ms: int) -> tuple[bytes, bytes]:
         """A header that makes the browser a door of an event."""

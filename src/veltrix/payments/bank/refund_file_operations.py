@@ -34,7 +34,7 @@ from veltrix.schemas.payment_methods import is_iban, is_sepa
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_requests import check_line
 from veltrix.schemas.registration_responses import time_of
-from veltrix.series.bookings.booking_actions import AllDates
+from veltrix.series.bookings.mails import BookingMails
 from veltrix.web.authorization import Who
 from veltrix.web.cursors import page_size, read_cursor, write_cursor
 from veltrix.web.operations import (
@@ -128,8 +128,8 @@ _FILE: Final = {200: Shape(RefundFileOut, meaning="The file")}
 class RefundFileOperations:
     """Handlers of refunds by bank transfer."""
 
-    def __init__(self, core: Core, registrations: Registrations, all_dates: AllDates) -> None:
-        self._all = all_dates
+    def __init__(self, core: Core, registrations: Registrations, mails: BookingMails | None) -> None:
+        self._mails = mails
         self._core = core
         self._registrations = registrations
         self._files = RefundFiles(core)
@@ -389,10 +389,10 @@ class RefundFileOperations:
             settled = await decided(core, call, entry, identity, command)
             refund.refused = settled.decision.outcome is not Outcome.ACCEPTED
             dates.append(DateTogether(found, entry.event))
-        if told and self._all.tell_money is not None:
+        if told and self._mails is not None:
             dates.sort(key=lambda each: each.event.spec.starts_ms())
             sent_minor = sum(each.amount_minor for each in refunds)
-            await self._all.tell_money(organizer, f"{file} {refunds[0].listed}", dates, sent_minor)
+            await self._mails.tell_money(organizer, f"{file} {refunds[0].listed}", dates, sent_minor)
 
     async def _registration(self, registration: str) -> Registration:
         found = await self._core.ports.queries.registration(registration)

@@ -7,7 +7,7 @@ saves what each date gets, and then tells each of them. Nobody has to send the r
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
@@ -35,6 +35,7 @@ from veltrix.jobs.runner import Job, Jobs, JobStatus, Running
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.records.store import Record
 from veltrix.schemas.registration_responses import decision_ref
+from veltrix.series.bookings.mails import BookingMails
 from veltrix.web.problems import Problem
 
 KIND: Final = "all-dates"
@@ -65,17 +66,11 @@ class SharedPayment:
 class AllDates:
     """Starts these jobs, and does their steps."""
 
-    def __init__(self, core: Core, jobs: Jobs) -> None:
+    def __init__(self, core: Core, jobs: Jobs, mails: BookingMails | None) -> None:
         self._core = core
         self._jobs = jobs
         self.dates = DatesTogether(core)
-        self.tell: Callable[[str, str, Sequence[DateTogether], int, int], Awaitable[None]] | None = None
-        """Mails somebody what was done: the organizer, the job, the dates, what was paid for them (0 if
-        they were given back, and negative if it was a mistake), and what is left to pay for all that they
-        have. It may be called twice for the same."""
-        self.tell_money: Callable[[str, str, Sequence[DateTogether], int], Awaitable[None]] | None = None
-        """The same for dates that somebody has given up: the organizer, what the mail is sent once for, the
-        dates, and what was sent back for them; 0 if the organizer has decided what they get."""
+        self._mails = mails
         jobs.add_kind(KIND, self.step)
 
     async def pay(self, key: ApiKey, found: Registration, payment: SharedPayment, once: str) -> None:
@@ -151,9 +146,9 @@ class AllDates:
             after = await self._give_back(running, state["parts"])
         paid_minor = order.get("amount_minor", 0)
         refunds = paid_minor < 0 and not order["undo"]  # dates that somebody has tell of their own
-        if self.tell_money is not None and state.get("told"):
-            await self.tell_money(running.organizer, running.id, dates, -paid_minor)
-        elif self.tell is not None and len(state["parts"]) > 1 and not refunds:
+        if self._mails is not None and state.get("told"):
+            await self._mails.tell_money(running.organizer, running.id, dates, -paid_minor)
+        elif self._mails is not None and len(state["parts"]) > 1 and not refunds:
             dates = [
                 each._replace(registration=after.get(each.registration.id, each.registration))
                 for each in dates
@@ -161,7 +156,7 @@ class AllDates:
             told = [each for each in dates if each.registration.id in after]
             amounts = dict(state["parts"])  # a date that only notes the payment is not named
             told = [each for each in told if amounts[each.registration.id]] or told
-            await self.tell(running.organizer, running.id, told, paid_minor, owed_together(dates))
+            await self._mails.tell_done(running.organizer, running.id, told, paid_minor, owed_together(dates))
         return None
 
     async def _decide(self, running: Running, found: Registration) -> int | None:
@@ -179,8 +174,8 @@ class AllDates:
             await self._core.announce(running.organizer, each, command, told=told)
             each = _after(await self._tell(running, each, command, registration), each)
             after.append(DateTogether(each, (await self._core.event_cache.find(each.event)).event))
-        if self.tell_money is not None and told:
-            await self.tell_money(running.organizer, running.id, after, 0)
+        if self._mails is not None and told:
+            await self._mails.tell_money(running.organizer, running.id, after, 0)
         return None
 
     async def _pay(

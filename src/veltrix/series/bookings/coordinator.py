@@ -7,9 +7,9 @@ until all its dates are confirmed or released. Whatever is done for it may be re
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Sequence
 from copy import deepcopy
-from typing import Final
+from typing import Final, Protocol
 
 from msgspec import UNSET
 
@@ -27,6 +27,7 @@ from veltrix.ports.errors import PortError
 from veltrix.ports.queries import Filter
 from veltrix.records.bookings import BookedDate, Booking, BookingStage, booking_records
 from veltrix.records.store import Record
+from veltrix.series.bookings.mails import BookingMails
 from veltrix.web.problems import Problem
 
 _log = get_logger("registration")
@@ -46,20 +47,25 @@ _RESTS_S: Final = _LEASE_MS / 1000 + 5.0
 _RESTS_MAX_S: Final = 600.0
 
 
+class BookingInvoicer(Protocol):
+    """Implemented by `invoices.booking_invoices`."""
+
+    async def bill(self, booking: Booking, /) -> int:
+        """Issue or correct the invoice for all occurrences. Returns until when it may need corrections, or 0
+        if there is no invoice. Raises `Problem`."""
+
+
 class Bookings:
     """Takes bookings, and follows them until they are over."""
 
-    def __init__(self, core: Core) -> None:
+    def __init__(self, core: Core, invoices: BookingInvoicer, mails: BookingMails | None) -> None:
         self._core = core
         self._commands = SystemCommands(core)
         ports = core.ports
         self.records = booking_records(ports.documents, core.signer, ports.entropy)
-        self.tell: Callable[[str, str, Booking], Awaitable[None]] | None = None
-        """Mails people all dates of a booking when they are held for a payment, and when they are confirmed.
-        It may be called twice for the same."""
-        self.bill: Callable[[Booking], Awaitable[int]] | None = None
-        """Writes or corrects the invoice for all dates, and returns until when to look at it; 0 if there is
-        none. Raises `Problem`."""
+        self._invoices = invoices
+        self._mails = mails
+        self.sends_mail = mails is not None
         self._changed = dict[tuple[str, str], None]()
         """The bookings of which a fact told something, each with its organizer, in that order."""
         self._cancelled = dict[tuple[str, str], int]()
@@ -138,10 +144,8 @@ class Bookings:
     async def _billed(self, value: Booking, now_ms: int) -> int:
         """Let the invoice say what all dates cost. Returns when to look again, until some months after the
         last date: facts tell of most changes, but not if a process dies."""
-        if self.bill is None:
-            return 0
         try:
-            until_ms = await self.bill(value)
+            until_ms = await self._invoices.bill(value)
         except Problem as problem:
             _log.warning("invoice_not_decided", reason=problem.code)
             return now_ms + _SOON_MS
@@ -159,8 +163,8 @@ class Bookings:
             value.stage in (BookingStage.HELD, BookingStage.CONFIRMED)
             and value.stage is not record.value.stage
         )
-        if told and self.tell is not None:  # before the booking is over, so that no crash loses the mail
-            await self.tell(record.document.organizer, record.id, value)
+        if told and self._mails is not None:  # before the booking is over, so that no crash loses the mail
+            await self._mails.tell(record.document.organizer, record.id, value)
         changed = await self.records.change(record, value, due_ms=due_ms)
         return changed or await self.records.get(record.document.organizer, record.id) or record
 

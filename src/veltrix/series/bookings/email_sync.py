@@ -7,7 +7,7 @@ date has followed, its link leads to none that has (`is_same_person`).
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from typing import Final
 
@@ -31,6 +31,7 @@ from veltrix.jobs.runner import Jobs, Running
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.schemas.personal_data import decrypt_payloads
 from veltrix.schemas.registration_responses import decision_ref, unknown_friends
+from veltrix.series.bookings.mails import BookingMails
 from veltrix.web.problems import Problem
 
 KIND: Final = "address"
@@ -46,14 +47,12 @@ FindPlaces = Callable[[str, str], Awaitable[list[str]]]
 class AddressFollowing:
     """Starts these jobs, and does their steps."""
 
-    def __init__(self, core: Core, jobs: Jobs, places_of: FindPlaces) -> None:
+    def __init__(self, core: Core, jobs: Jobs, places_of: FindPlaces, mails: BookingMails | None) -> None:
         self._core = core
         self._jobs = jobs
         self._places_of = places_of
         self._dates = DatesTogether(core)
-        self.tell: Callable[[str, str, Sequence[DateTogether]], Awaitable[None]] | None = None
-        """Mails somebody their new links: the organizer, a name for the mail, and the dates. It may be called
-        twice for the same."""
+        self._mails = mails
         jobs.add_kind(KIND, self.step)
 
     async def has_others(self, found: Registration) -> bool:
@@ -117,8 +116,8 @@ class AddressFollowing:
         if (await self._found(after.id)).holder != now.holder:
             return False
         dates = [DateTogether(each, (await core.event_cache.latest(each.event)).event) for each in theirs]
-        if self.tell is not None and len(dates) > 1:
-            await self.tell(running.organizer, f"{source.id} address {source.holder}", dates)
+        if self._mails is not None and len(dates) > 1:
+            await self._mails.tell_address(running.organizer, f"{source.id} address {source.holder}", dates)
         return True
 
     async def _others(self, organizer: str, found: Registration) -> list[Registration]:
@@ -149,7 +148,7 @@ class AddressFollowing:
         if found.status is RegistrationStatus.CONFIRMED:
             # One mail has the links to all. Only a confirmation of its own brings an invoice along.
             is_over = has_passed(entry.event, core.ports.clock.now_ms())
-            after.listed = is_over or (self.tell is not None and open_invoice(found) is None)
+            after.listed = is_over or (self._mails is not None and open_invoice(found) is None)
         key_id, key = core.reserve.take_now() or await core.reserve.take()
         nonce, identity = core.random_bytes.token(NONCE_BYTES), core.command_id(request, entry)
         box = seal(after, key, nonce, found.event, identity, key_id, found.box.form_version)

@@ -236,7 +236,7 @@ class BookingOperations:
         locale = body.contact.locale or preferred_locale(call.headers.get(b"accept-language"), spec.title)
         source = Source.PUBLIC if call.key is None else Source.ORGANIZER
         of_date = replace(request, key=f"{request.key}/{entry.event.id}")
-        listed = len(body.dates) > 1 and self._bookings.tell is not None
+        listed = len(body.dates) > 1 and self._bookings.sends_mail
         envelope = await self._register.envelope(
             of_date, entry, single, source, locale, quiet=index > 0, listed=listed, dates=len(body.dates)
         )

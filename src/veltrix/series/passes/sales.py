@@ -14,16 +14,17 @@ from veltrix.domain import limits
 from veltrix.domain.event import Event, EventStatus, OfSeries
 from veltrix.domain.passes import cards_of, state_of, valid_until_ms, visits_left, visits_of
 from veltrix.domain.registration import RegistrationStatus
+from veltrix.jobs.api_requests import JobRequests
 from veltrix.jobs.runner import Jobs, JobStatus, Running
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Filter
 from veltrix.records.brandings import StoredBranding
 from veltrix.schemas.prices import PriceIn
 from veltrix.schemas.registration_responses import Price
-from veltrix.series.occurrence_generator import SeriesMaker, key_of, now_there
+from veltrix.series.occurrence_generator import key_of, now_there
 from veltrix.series.passes.labels import in_all_languages, summary_of_card
 from veltrix.series.passes.sync import CardLikeness, fields_of_sale, tax_of_card
-from veltrix.series.records import CardModel, Series
+from veltrix.series.records import CardModel, Series, SeriesStore
 from veltrix.series.recurrence import LOCAL
 from veltrix.web.operations import EVENTS, Operation, Shape
 from veltrix.web.problems import FaultAt, Problem, invalid_body
@@ -77,12 +78,14 @@ _decoder = msgspec.json.Decoder(CardOffer)
 class CardSales:
     """Handlers of these offers, and the job that makes the event."""
 
-    def __init__(self, core: Core, jobs: Jobs, maker: SeriesMaker) -> None:
+    def __init__(
+        self, core: Core, jobs: Jobs, store: SeriesStore, requests: JobRequests, likeness: CardLikeness
+    ) -> None:
         self._core = core
         self._jobs = jobs
-        self._store = maker.store
-        self._requests = maker.requests
-        self._likeness = CardLikeness(core, jobs, maker)
+        self._store = store
+        self._requests = requests
+        self._likeness = likeness
         jobs.add_kind(KIND, self.step)
 
     @Operation(

@@ -13,13 +13,14 @@ import msgspec
 
 from veltrix.commands.core import Core
 from veltrix.domain.event import Event, EventStatus, OfSeries, QuestionKind, Text, Told
+from veltrix.jobs.api_requests import JobRequests
 from veltrix.jobs.runner import Jobs, Running
 from veltrix.records.store import Record
 from veltrix.schemas.events import EventIn, editable, spec_of
-from veltrix.series.occurrence_generator import SeriesMaker, going_on, key_of, title_of
+from veltrix.series.occurrence_generator import going_on, key_of, title_of
 from veltrix.series.passes.labels import in_all_languages, title_of_sale
 from veltrix.series.passes.operations import BEGIN
-from veltrix.series.records import CardModel, Series
+from veltrix.series.records import CardModel, Series, SeriesStore
 from veltrix.series.recurrence import LOCAL, ends
 from veltrix.web.problems import Problem
 
@@ -33,13 +34,12 @@ _TAX: Final = ("price", "tax_percent", "tax_parts")
 class CardLikeness:
     """Finds out what the dates are like, and changes the event in a job when that changes."""
 
-    def __init__(self, core: Core, jobs: Jobs, maker: SeriesMaker) -> None:
+    def __init__(self, core: Core, jobs: Jobs, store: SeriesStore, requests: JobRequests) -> None:
         self._core = core
         self._jobs = jobs
-        self._store = maker.store
-        self._requests = maker.requests
+        self._store = store
+        self._requests = requests
         jobs.add_kind(KIND, self.step)
-        maker.follow_with_cards = self.follow
 
     async def model(self, series: Series) -> CardModel:
         """What cards take from the dates now. While those are opened one by one, that is the next open one:
