@@ -25,9 +25,9 @@ from veltrix.imports.report import RowReport
 from veltrix.imports.run import ImportRun, Options
 from veltrix.jobs.api_requests import JobRequests
 from veltrix.jobs.files import Files, StoredFile, files_of
-from veltrix.jobs.runner import PREVIEWED, Jobs, Running
+from veltrix.jobs.runner import PREVIEWED, JobContext, JobKind, Jobs
 from veltrix.organizers.bulk.job_operations import JobOut, job_out
-from veltrix.organizers.bulk.job_reports import JobReports, Result
+from veltrix.organizers.bulk.job_reports import JobReports, ReportProgress, Result
 from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
 from veltrix.records.store import Records
@@ -39,7 +39,6 @@ from veltrix.web.operations import ORGANIZER, Operation, Shape
 from veltrix.web.problems import FaultAt, Problem, invalid_body
 from veltrix.web.requests import Answer, Call, json_answer, require_type
 
-KIND: Final = "import"
 UPLOAD: Final = "upl_"
 _BODY_TIMEOUT_S: Final = 600.0
 _AGAIN_MAX: Final = 4
@@ -82,11 +81,17 @@ class ImportBody(msgspec.Struct, forbid_unknown_fields=True):
     incomplete: bool | UnsetType = UNSET
 
 
-class _Order(ImportBody, kw_only=True):
+class ImportParams(ImportBody, kw_only=True):
     """What a job imports. `quiet`: without a mail to anybody."""
 
     upload: str
-    quiet: bool = False
+    quiet: bool | UnsetType = UNSET
+
+
+class ImportProgress(ReportProgress):
+    """`mails` is the number of mails that the import sends."""
+
+    mails: int | UnsetType = UNSET
 
 
 class _Upload(msgspec.Struct):
@@ -96,6 +101,7 @@ class _Upload(msgspec.Struct):
     seen: Overview
 
 
+_Context = JobContext[ImportParams, ImportProgress]
 _decoder = msgspec.json.Decoder(ImportBody)
 _row = msgspec.json.Decoder(RowReport)
 
@@ -120,7 +126,7 @@ class ImportJobs:
         self._isolation = isolation
         self._register = RegisterHandler(core)
         self._uploads = Records(core.ports.documents, core.signer, core.ports.entropy, "upload", _Upload)
-        jobs.add_kind(KIND, self.step)
+        self.job_kind = JobKind("import", ImportParams, ImportProgress, self.step)
 
     @Operation(
         "POST",
@@ -195,25 +201,29 @@ class ImportJobs:
         found = await self._find(event.organizer, event.id, upload)
         if faults := list(_faults(body, event, found.seen)):
             raise invalid_body(*faults)
+        params = ImportParams(**msgspec.structs.asdict(body), upload=upload)
         started = await self._jobs.start(
-            call.organizer_key, KIND, {"upload": upload, **msgspec.to_builtins(body)},
+            call.organizer_key, self.job_kind, params,
             event=event.id, total=found.seen.rows, once=call.idempotency_key() or "", language=call.language,
         )  # fmt: skip
         job = await self._jobs.rested(started, limits.JOB_PREVIEW_WAIT_S)
         return json_answer(job_out(job, call.language), 201, [(b"location", f"/v1/jobs/{job.id}".encode())])
 
-    async def step(self, running: Running) -> int | None:
+    async def step(self, context: _Context) -> int | None:
         """Check all rows, or import them."""
-        core, job, reports = self._core, running.job, self._reports
-        order = msgspec.convert(job.order, _Order)
-        reports.begin_again(running)
-        found = await self._list(running, order)
+        core, job, reports = self._core, context.job, self._reports
+        params = context.params
+        reports.begin_again(context)
+        found = await self._list(context)
         job.total = len(found.rows)
-        entry, path = await core.event_cache.latest(running.event), f"/v1/events/{running.event}/imports"
-        call = self._requests.call(running, "POST", path, b"", {"accept-language": job.language})
-        request = Request(ROUTE, job.by, running.id, False, Actor.ORGANIZER)
+        entry, path = await core.event_cache.latest(context.event), f"/v1/events/{context.event}/imports"
+        call = self._requests.call(context, "POST", path, b"", {"accept-language": job.language})
+        request = Request(ROUTE, job.by, context.id, False, Actor.ORGANIZER)
         options = Options(
-            not job.begun, again=order.again, incomplete=order.incomplete is True, quiet=order.quiet
+            not job.begun,
+            again=params.again,
+            incomplete=params.incomplete is True,
+            quiet=params.quiet is True,
         )
         importing = ImportRun(core, self._register, call, entry, request, found, options)
         self._jobs.requests += core.settings.import_in_flight
@@ -221,29 +231,30 @@ class ImportJobs:
         try:
             async with aclosing(importing.report()) as lines:
                 async for line in lines:
-                    if running.stopping:
+                    if context.stopping:
                         return 0
                     if len(rows) == limits.JOB_CHUNK:
-                        await reports.add(running, rows)
-                        await running.give_way()
+                        await reports.add(context, rows)
+                        await context.give_way()
                         rows = []
                     if not line.startswith(_SUMMARY):
                         rows.append(_result(_row.decode(line)))
         finally:
             self._jobs.requests -= core.settings.import_in_flight
-            await reports.add(running, rows)
-        job.state["mails"] = importing.mails
+            await reports.add(context, rows)
+        context.progress.mails = importing.mails
         if any(each in job.counts for each in _UNSETTLED) and job.attempts <= _AGAIN_MAX:
             raise Problem("overloaded")  # rows that are decided keep their result when the step is repeated
         return None if job.begun else PREVIEWED
 
-    async def _list(self, running: Running, order: _Order) -> ImportList:
+    async def _list(self, context: _Context) -> ImportList:
         """The rows of the list. Raises `Problem`."""
-        upload = await self._find(running.organizer, running.event, order.upload)
-        raw = b"".join([part async for part in self._files.read(running.organizer, upload.file)])
-        entry = await self._core.event_cache.latest(running.event)
+        params = context.params
+        upload = await self._find(context.organizer, context.event, params.upload)
+        raw = b"".join([part async for part in self._files.read(context.organizer, upload.file)])
+        entry = await self._core.event_cache.latest(context.event)
         reading = read_order(entry.event.spec, self._core.settings.import_max_rows)
-        reading.columns, reading.category, reading.dates = order.columns, order.category, order.dates or ""
+        reading.columns, reading.category, reading.dates = params.columns, params.category, params.dates or ""
         return await read_spreadsheet(self._isolation, raw, reading)
 
     async def _find(self, organizer: str, event: str, upload: str) -> _Upload:

@@ -28,8 +28,8 @@ from veltrix.invoices.operations import InvoiceOperations
 from veltrix.invoices.pdf import Drawing, draw
 from veltrix.invoices.uninvoiced_sales import needs_history
 from veltrix.jobs.files import Files
-from veltrix.jobs.runner import Jobs, Running
-from veltrix.organizers.bulk.job_operations import JobOut, job_out
+from veltrix.jobs.runner import JobContext, JobKind, Jobs
+from veltrix.organizers.bulk.job_operations import AccountingProgress, JobOut, job_out
 from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
 from veltrix.ports.queries import Filter
@@ -40,7 +40,6 @@ from veltrix.spreadsheets import xlsx_export
 from veltrix.web.operations import ORGANIZER, Operation, Shape
 from veltrix.web.requests import Answer, Call, json_answer
 
-KIND: Final = "invoice_books"
 _ZIP: Final = "application/zip"
 
 
@@ -51,6 +50,7 @@ class BooksBody(msgspec.Struct, forbid_unknown_fields=True):
     files: bool = True
 
 
+_Context = JobContext[BooksBody, AccountingProgress]
 _decoder = msgspec.json.Decoder(BooksBody)
 
 
@@ -66,7 +66,7 @@ class InvoiceBooks:
         self._isolation = isolation
         self._operations = operations
         self._taken = taken_dates(core.ports.documents, core.signer, core.ports.entropy)
-        jobs.add_kind(KIND, self.step)
+        self.job_kind = JobKind("invoice_books", BooksBody, AccountingProgress, self.step)
 
     @Operation(
         "POST",
@@ -86,47 +86,43 @@ class InvoiceBooks:
         body = await call.json(_decoder, self._core.settings.body_max_bytes)
         started = await self._jobs.start(
             call.organizer_key,
-            KIND,
-            msgspec.to_builtins(body),
+            self.job_kind,
+            body,
             once=call.idempotency_key() or "",
             language=call.language,
         )
         job = await self._jobs.rested(started, limits.JOB_PREVIEW_WAIT_S)
         return json_answer(job_out(job, call.language), 201, [(b"location", f"/v1/jobs/{job.id}".encode())])
 
-    async def step(self, running: Running) -> int | None:
+    async def step(self, context: _Context) -> int | None:
         """Write the whole file. If the process dies, another begins again."""
-        order = msgspec.convert(running.job.order, BooksBody)
-        month = await self.read(running.organizer, order.month, running)
-        running.job.done, running.job.total = 0, len(month.documents)
-        taxes, unpaid = month.taxes(), month.open(language_of(running.job.language))
-        running.job.state |= {
-            "taxes": msgspec.to_builtins(taxes.invoiced),
-            "taxes_uninvoiced": msgspec.to_builtins(taxes.uninvoiced),
-            "taxes_together": msgspec.to_builtins(taxes.together),
-            "open": msgspec.to_builtins(unpaid[: limits.OPEN_INVOICES_LISTED]),
-        }
+        params, progress = context.params, context.progress
+        month = await self.read(context.organizer, params.month, context)
+        context.job.done, context.job.total = 0, len(month.documents)
+        taxes, unpaid = month.taxes(), month.open(language_of(context.job.language))
+        progress.taxes, progress.taxes_uninvoiced = taxes.invoiced, taxes.uninvoiced
+        progress.taxes_together = taxes.together
+        progress.open_invoices = unpaid[: limits.OPEN_INVOICES_LISTED]
         workbook = await xlsx_export.write_workbook(
-            self._isolation, *sheets_of(month, language_of(running.job.language))
+            self._isolation, *sheets_of(month, language_of(context.job.language))
         )
         with workbook:
-            if order.files:
-                name, content_type = f"{order.month}.zip", _ZIP
-                content: AsyncIterator[bytes] = self._archive(running, order.month, month, workbook.read())
+            if params.files:
+                name, content_type = f"{params.month}.zip", _ZIP
+                content: AsyncIterator[bytes] = self._archive(context, params.month, month, workbook.read())
             else:
-                name, content_type = f"{order.month}.xlsx", xlsx_export.XLSX
+                name, content_type = f"{params.month}.xlsx", xlsx_export.XLSX
                 content = xlsx_export.chunks(workbook)
-            file = await self._files.write(running.organizer, "", name, content_type, content)
-        running.job.state["file"] = msgspec.to_builtins(file)
+            progress.file = await self._files.write(context.organizer, "", name, content_type, content)
         return None
 
-    async def read(self, organizer: str, month: str, running: Running) -> Month:
+    async def read(self, organizer: str, month: str, context: _Context) -> Month:
         """All documents and movements of a month, by event and number."""
         queries, found = self._core.ports.queries, Month(month)
         after = ""
         while views := await queries.events(organizer, after, limits.PAGE_MAX_ROWS):
             for view in views:
-                if not running.key.sees(view.event.id):
+                if not context.key.sees(view.event.id):
                     continue
                 arrival = -1
                 while page := await queries.registrations(
@@ -134,7 +130,7 @@ class InvoiceBooks:
                 ):
                     arrival = page[-1].arrival
                     await self._add(found, view.event, page)
-                    await running.give_way()
+                    await context.give_way()
             after = views[-1].event.id
         found.sort()
         payers = list({each.registration.id: each.registration for each in found.movements}.values())
@@ -143,7 +139,7 @@ class InvoiceBooks:
             opened = await decrypt_registrations(self._core.ports.vault, some)
             for each, data in zip(some, opened, strict=True):
                 found.names[each.id] = "" if data.person is None else data.person.name
-            await running.give_way()
+            await context.give_way()
         return found
 
     async def _add(self, found: Month, event: Event, page: Sequence[Registration]) -> None:
@@ -161,14 +157,14 @@ class InvoiceBooks:
                     found.add_change(event, each, taken.value.registration, taken.document.created_ms)
 
     async def _archive(
-        self, running: Running, name: str, month: Month, workbook: bytes
+        self, context: _Context, name: str, month: Month, workbook: bytes
     ) -> AsyncIterator[bytes]:
         """The workbook, and the files of all documents. Two processes draw at the same time."""
         sink = _Sink()
         with zipfile.ZipFile(sink, "w") as archive:
             archive.writestr(f"{name}.xlsx", workbook)
             for some in _portions(month.documents):
-                await running.give_way()
+                await context.give_way()
                 drawings = [await _sheets(part) for part in some]
                 looks = await self._operations.looks(some[0][0].event, chain(*drawings))
                 drawn = await asyncio.gather(
@@ -177,7 +173,7 @@ class InvoiceBooks:
                 for part, sheets, pdfs in zip(some, drawings, drawn, strict=True):
                     kept = [each.invoice for each in part if each.texts is not None]
                     await _add_files(archive, kept, sheets, pdfs)
-                    running.job.done += len(part)
+                    context.job.done += len(part)
                 yield sink.taken()
         yield sink.taken()
 

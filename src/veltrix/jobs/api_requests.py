@@ -8,7 +8,7 @@ import msgspec
 
 from veltrix.commands.core import Core
 from veltrix.domain.event import OfSeries
-from veltrix.jobs.runner import Jobs, Running
+from veltrix.jobs.runner import AnyJobContext, Jobs
 from veltrix.observability.tracing import ENTROPY_BYTES
 from veltrix.web.authentication import call_as
 from veltrix.web.problems import Problem
@@ -28,7 +28,7 @@ class JobRequests:
 
     async def ask(
         self,
-        running: Running,
+        context: AnyJobContext,
         method: str,
         path: str,
         body: object = None,
@@ -43,17 +43,17 @@ class JobRequests:
 
         Raises `Problem`; overloaded if there is no decision yet, after which the step is repeated.
         """
-        headers = {"accept-language": running.job.language, "content-type": "application/json"}
+        headers = {"accept-language": context.job.language, "content-type": "application/json"}
         if key or once:
-            headers["idempotency-key"] = once or f"{running.id}-{key}"
+            headers["idempotency-key"] = once or f"{context.id}-{key}"
         if version is not None:
             headers["if-match"] = f'"{version}"'
-        call = self.call(running, method, path, b"" if body is None else msgspec.json.encode(body), headers)
+        call = self.call(context, method, path, b"" if body is None else msgspec.json.encode(body), headers)
         call.series = series
         operation = self._router.find(path)[0].operations[method]
         self._jobs.requests += 1
         try:
-            answer = await call_as(running.key, operation, call)
+            answer = await call_as(context.key, operation, call)
         finally:
             self._jobs.requests -= 1
         assert isinstance(answer, Answer), "jobs call no operation that streams"
@@ -61,7 +61,9 @@ class JobRequests:
             raise Problem("overloaded")
         return msgspec.json.decode(answer.body) if answer.body else None
 
-    def call(self, running: Running, method: str, path: str, body: bytes, headers: dict[str, str]) -> Call:
+    def call(
+        self, context: AnyJobContext, method: str, path: str, body: bytes, headers: dict[str, str]
+    ) -> Call:
         """A request as its operation sees it."""
         scope = {
             "type": "http",
@@ -78,5 +80,5 @@ class JobRequests:
         random = self._core.random_bytes.token(ENTROPY_BYTES).hex()
         params = self._router.find(path)[1]
         made = Call(scope, receive, params, random[:32], f"00-{random[:32]}-{random[32:]}-00")
-        made.key = running.key
+        made.key = context.key
         return made

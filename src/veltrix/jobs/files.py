@@ -34,6 +34,12 @@ class StoredFile(msgspec.Struct):
     expires_ms: int
 
 
+class FileProgress(msgspec.Struct, omit_defaults=True):
+    """The progress of a job that writes a file for download."""
+
+    file: StoredFile | None = None
+
+
 class Files:
     """The files of all events."""
 
@@ -123,10 +129,8 @@ class FileHandlers:
         """The file of an export."""
         organizer = call.organizer_key.organizer
         record = await self._jobs.find(call.organizer_key, call.params["job"])
-        if "file" not in record.value.state:
-            raise Problem("unknown_file")
-        file = msgspec.convert(record.value.state["file"], StoredFile)
-        if not await self._files.exists(organizer, file):
+        file = msgspec.convert(record.value.state, FileProgress).file
+        if file is None or not await self._files.exists(organizer, file):
             raise Problem("unknown_file")
         headers = [
             (b"content-disposition", f'attachment; filename="{file.name}"'.encode()),

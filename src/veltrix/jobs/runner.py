@@ -3,18 +3,22 @@
 A job is a record that any registration process claims for a while and works on in steps. Its progress is
 saved after each step. If the process dies, another repeats the step that was not saved, so a step must be
 safe to repeat: send requests with an Idempotency-Key made of the job's id and the item.
+
+Each `JobKind` has a struct for its params and one for its progress. Both are stored as JSON, which other
+releases read: keep the stored names of fields, and give new fields a default.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from copy import deepcopy
 from dataclasses import dataclass
 from enum import StrEnum
 from hashlib import blake2b
-from typing import Any, Final
+from types import UnionType
+from typing import Any, Final, Generic, TypeAlias, TypeVar
 
 import msgspec
 
@@ -56,7 +60,7 @@ ENDED: Final = frozenset({JobStatus.DONE, JobStatus.STOPPED, JobStatus.FAILED})
 
 
 class Job(msgspec.Struct):
-    """A job as it is stored. `order` says what to do, and `asked` is its hash; `state` is for the steps.
+    """A job as it is stored. `order` has its params, `asked` their hash, and `state` its progress.
 
     `done` and `total` count items, and `counts` their results; `ahead` are those of the step in progress,
     which may be repeated. The job acts as the key `by`, with its `name`, `scopes` and `events`. `begun`:
@@ -87,11 +91,20 @@ class Job(msgspec.Struct):
 
 
 GiveWay = Callable[[], Awaitable[None]]
+_Params = TypeVar("_Params", bound=msgspec.Struct)
+_Progress = TypeVar("_Progress", bound=msgspec.Struct)
+_Params_co = TypeVar("_Params_co", covariant=True)
+_Progress_co = TypeVar("_Progress_co", covariant=True)
+
+
+class NoProgress(msgspec.Struct):
+    """The progress of a job that saves nothing between steps."""
 
 
 @dataclass(slots=True)
-class Running:
-    """A job as its steps see it. A step changes `job`, which is saved when the step ends.
+class JobContext(Generic[_Params_co, _Progress_co]):
+    """A job as its steps see it. Changes to `progress` and to the counters of `job` are saved when the step
+    ends. Changes to `params` are not.
 
     `give_way` waits while many requests are open; call it between items. A long step should end soon when
     `stopping` is true.
@@ -101,6 +114,8 @@ class Running:
     id: str
     event: str
     job: Job
+    params: _Params_co
+    progress: _Progress_co
     give_way: GiveWay
     stopping: bool = False
 
@@ -116,17 +131,46 @@ class Running:
         self.job.counts[result] = self.job.counts.get(result, 0) + number
 
 
-Step = Callable[[Running], Awaitable[int | None]]
-"""One step of a job. Returns the time in ms from which to go on, 0 for at once, or None if all is done; or
-`PREVIEWED`.
-
-Raising a `Problem` below 500 ends the job with it. After other errors the step is repeated later."""
+AnyJobContext: TypeAlias = JobContext[object, object]
 
 
-def forget_search(running: Running) -> None:
+@dataclass(frozen=True)
+class JobKind(Generic[_Params, _Progress]):
+    """A kind of job. `params_type` is a struct or a union of tagged structs. A job begins with the defaults
+    of `progress_type`.
+
+    `step` returns the time in ms from which to go on, 0 for at once, None if all is done, or `PREVIEWED`.
+    Raising a `Problem` below 500 ends the job with it. After other errors the step is repeated later.
+    """
+
+    name: str
+    params_type: type[_Params] | UnionType
+    progress_type: type[_Progress]
+    step: Callable[[JobContext[_Params, _Progress]], Awaitable[int | None]]
+
+    def params_of(self, job: Job) -> _Params:
+        """Raises `msgspec.ValidationError`."""
+        params: _Params = msgspec.convert(job.order, self.params_type)
+        return params
+
+    def progress_of(self, job: Job) -> _Progress:
+        """Raises `msgspec.ValidationError`."""
+        return msgspec.convert(job.state, self.progress_type)
+
+    async def run_step(self, context: JobContext[_Params, _Progress]) -> int | None:
+        """Do one step, and put its progress into `context.job`. Fields that a newer release stored stay."""
+        try:
+            return await self.step(context)
+        finally:
+            known = self.progress_type.__struct_encode_fields__
+            unknown = {name: value for name, value in context.job.state.items() if name not in known}
+            context.job.state = unknown | msgspec.to_builtins(context.progress)
+
+
+def forget_search(context: AnyJobContext) -> None:
     """Remove what somebody searched for from a finished job, because it may be a name."""
-    people = running.job.order.get("people", {})
-    running.job.order["people"] = {name: text for name, text in people.items() if name not in _PERSONAL}
+    people = context.job.order.get("people", {})
+    context.job.order["people"] = {name: text for name, text in people.items() if name not in _PERSONAL}
 
 
 class Jobs:
@@ -137,22 +181,22 @@ class Jobs:
         self.records = Records(core.ports.documents, core.signer, core.ports.entropy, KIND, Job)
         self.requests = 0
         """Open requests of jobs, which do not count as a crowd."""
-        self._steps: dict[str, Step] = {}
+        self.kinds: dict[str, JobKind[Any, Any]] = {}
         self._wake = asyncio.Event()
         self._working: dict[str, asyncio.Task[None]] = {}
         self._claimed: dict[str, Record[Job]] = {}
         self._expired_s = 0.0
         self._closing = False
 
-    def add_kind(self, kind: str, step: Step) -> None:
-        """Say how to do the jobs of this kind. Processes that do not know a kind leave its jobs to others."""
-        self._steps[kind] = step
+    def register(self, *kinds: JobKind[Any, Any]) -> None:
+        """Work on jobs of these kinds. A process leaves jobs of other kinds to other processes."""
+        self.kinds |= {kind.name: kind for kind in kinds}
 
     async def start(
         self,
         key: ApiKey,
-        kind: str,
-        order: dict[str, Any],
+        kind: JobKind[_Params, Any],
+        params: _Params,
         *,
         event: str = "",
         total: int = 0,
@@ -162,11 +206,12 @@ class Jobs:
     ) -> Record[Job]:
         """Start a job, from `due_ms` on if given. Repeating `once`, an Idempotency-Key, gives the same job.
 
-        Raises `Problem` key_reused for another order under the same key.
+        Raises `Problem` key_reused for other params under the same key.
         """
         now_ms = self._core.ports.clock.now_ms()
         job_id = self.id_of(key, kind, event, once or self._core.ports.entropy.token(16).hex())
-        job = Job(kind, order, key.id, sorted(key.scopes), key.label, language, total=total)
+        order = msgspec.to_builtins(params)
+        job = Job(kind.name, order, key.id, sorted(key.scopes), key.label, language, total=total)
         job.events, job.asked = sorted(key.events), blake2b(canonical(order), digest_size=16).hexdigest()
         record = self.records.new(key.organizer, job_id, job, now_ms, event=event, due_ms=due_ms or now_ms)
         (added,) = await self.records.add(record)
@@ -179,14 +224,15 @@ class Jobs:
         return record
 
     @staticmethod
-    def id_of(key: ApiKey, kind: str, event: str, once: str) -> str:
+    def id_of(key: ApiKey, kind: JobKind[Any, Any], event: str, once: str) -> str:
         """The id of the job that was started with these."""
-        return JOB + command_id((key.organizer, KIND, kind, event, key.id, once)).partition("_")[2]
+        return JOB + command_id((key.organizer, KIND, kind.name, event, key.id, once)).partition("_")[2]
 
-    async def begin(self, organizer: str, job_id: str, choices: Mapping[str, Any]) -> Record[Job]:
-        """Begin a job after its preview, with these choices in its order. Raises `Problem` unknown_job.
+    async def begin(self, organizer: str, job_id: str, *, quiet: bool) -> Record[Job]:
+        """Begin a job after its preview. Raises `Problem` unknown_job.
 
-        Nothing happens if it has begun or ended.
+        `quiet` is added to its params, so those of every kind with a preview need that field. Nothing happens
+        if it has begun or ended.
         """
         while True:
             record = await self.records.get(organizer, job_id)
@@ -196,7 +242,8 @@ class Jobs:
                 return record
             job, now_ms = deepcopy(record.value), self._core.ports.clock.now_ms()
             job.begun, job.status = True, JobStatus.WAITING
-            job.order |= choices
+            if quiet:
+                job.order["quiet"] = True
             begun = await self.records.change(record, job, due_ms=now_ms, expires_ms=0)
             if begun is not None:
                 self._wake.set()
@@ -269,8 +316,8 @@ class Jobs:
         self._claimed.clear()
 
     def courtesy(self) -> GiveWay:
-        """A function for `Running.give_way`. While requests are open, a job rests as long as it worked. While
-        many are, it waits, but only for some time, so that it ends under a steady load."""
+        """A function for `JobContext.give_way`. While requests are open, a job rests as long as it worked.
+        While many are, it waits, but only for some time, so that it ends under a steady load."""
         gateway, now_s = self._core.gateway, self._core.ports.clock.monotonic_s
         began_s = now_s()
 
@@ -297,7 +344,7 @@ class Jobs:
         for record in await self.records.due(self._core.ports.clock.now_ms(), _DUE_READ):
             if len(self._working) >= limits.JOBS_AT_ONCE:
                 return
-            if record.value.kind not in self._steps:
+            if record.value.kind not in self.kinds:
                 continue
             job = deepcopy(record.value)
             if job.attempts >= limits.JOB_ATTEMPTS_MAX or job.stopping:
@@ -330,25 +377,31 @@ class Jobs:
 
     async def _step(self, record: Record[Job], give_way: GiveWay, *, last: bool) -> Record[Job] | None:
         """Do one step and save it. Returns None if this process has nothing more to do for the job."""
-        document = record.document
+        document, job, kind = record.document, deepcopy(record.value), self.kinds[record.value.kind]
         await give_way()
-        running = Running(document.organizer, record.id, document.event, deepcopy(record.value), give_way)
-        task = asyncio.ensure_future(self._steps[record.value.kind](running))
+        try:
+            params, progress = kind.params_of(job), kind.progress_of(job)
+        except msgspec.ValidationError as error:  # a process of a newer release may be able to read it
+            _log.exception("job_failed", job=record.id, kind=kind.name)
+            await self._again(record, "internal", type(error).__name__)
+            return None
+        context = JobContext(document.organizer, record.id, document.event, job, params, progress, give_way)
+        task = asyncio.ensure_future(kind.run_step(context))
         try:
             while not (await asyncio.wait([task], timeout=limits.JOB_RENEW_S))[0]:
-                if running.stopping:
+                if context.stopping:
                     return await self._save(record, deepcopy(record.value), JobStatus.STOPPED)
-                kept = await self._renewed(record, running)
+                kept = await self._renewed(record, context)
                 if kept is None:
                     return None
                 record = kept
-            return await self._stepped(record, running, task.result(), last=last)
+            return await self._stepped(record, context, task.result(), last=last)
         except PortError as error:
             await self._again(record, "unavailable", str(error))
         except Problem as problem:
             if problem.status < 500 and problem.status != 429:
-                running.job.problem = problem.code
-                return await self._save(record, running.job, JobStatus.FAILED)
+                context.job.problem = problem.code
+                return await self._save(record, context.job, JobStatus.FAILED)
             await self._again(record, problem.code, problem.code)
         except Exception as error:
             _log.exception("job_failed", job=record.id, kind=record.value.kind)
@@ -359,14 +412,14 @@ class Jobs:
         return None
 
     async def _stepped(
-        self, record: Record[Job], running: Running, due_ms: int | None, *, last: bool
+        self, record: Record[Job], context: AnyJobContext, due_ms: int | None, *, last: bool
     ) -> Record[Job] | None:
         """Save a step that succeeded."""
-        job = running.job
+        job = context.job
         job.attempts, job.ahead, job.problem = 0, 0, ""
         if due_ms is None:
             return await self._save(record, job, JobStatus.DONE)
-        if running.stopping:
+        if context.stopping:
             return await self._save(record, job, JobStatus.STOPPED)
         if due_ms == PREVIEWED:
             return await self._save(record, job, JobStatus.PREVIEW)
@@ -374,13 +427,13 @@ class Jobs:
             return await self._save(record, job, JobStatus.WAITING, due_ms=due_ms)
         return await self._save(record, job, JobStatus.RUNNING)
 
-    async def _renewed(self, record: Record[Job], running: Running) -> Record[Job] | None:
+    async def _renewed(self, record: Record[Job], context: AnyJobContext) -> Record[Job] | None:
         """Keep the claim during a long step, and show how far it is. None if another process has the job."""
         value = deepcopy(record.value)
-        value.ahead, value.total = running.job.done - value.done, running.job.total
+        value.ahead, value.total = context.job.done - value.done, context.job.total
         kept = await self.records.change(record, value, due_ms=self._lease_ms())
         if kept is None:
-            running.stopping = True
+            context.stopping = True
             return await self._still_ours(record)
         self._claimed[value.claim] = kept
         return kept

@@ -12,6 +12,7 @@ from contextlib import suppress
 from typing import Any, Final
 
 import msgspec
+from msgspec import UNSET, UnsetType
 
 from veltrix.commands.core import Core
 from veltrix.domain import limits
@@ -19,7 +20,7 @@ from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.notices import NoticeKind, everyone
 from veltrix.domain.registration import Registration
 from veltrix.encoding.encryption import NONCE_BYTES, open_secret, seal_secret
-from veltrix.jobs.runner import Jobs, JobStatus, Running
+from veltrix.jobs.runner import JobContext, JobKind, Jobs, JobStatus
 from veltrix.messaging.message_schemas import (
     Message,
     MessageStatus,
@@ -52,6 +53,28 @@ _READ_AT_ONCE: Final = 20
 _LOOKS: Final = 60
 
 
+class MessageParams(msgspec.Struct):
+    """The id of the message, and the `Message.turn` that this job sends."""
+
+    message: str
+    turn: int
+
+
+class MessageProgress(msgspec.Struct, omit_defaults=True):
+    """`polls` counts the waits for the message to be saved. `portion` is the size of the next portion,
+    `last_arrival` the arrival number of the last recipient, and `last_action` the number under which
+    notification got the last portion. `event_index` counts the earlier events that are finished."""
+
+    polls: int = msgspec.field(default=0, name="looks")
+    portion: int = 0
+    last_arrival: int | UnsetType = msgspec.field(default=UNSET, name="after")
+    last_action: int = msgspec.field(default=0, name="action")
+    event_index: int = msgspec.field(default=0, name="place")
+
+
+_Context = JobContext[MessageParams, MessageProgress]
+
+
 class MessageSender:
     """Begins, sends and stops messages. `records` has them."""
 
@@ -62,16 +85,16 @@ class MessageSender:
         self._jobs = jobs
         self.earlier = EarlierPeople(core, ports, people)
         self.records = Records(core.ports.documents, core.signer, core.ports.entropy, KIND, Message)
-        jobs.add_kind(KIND, self.step)
+        self.job_kind = JobKind(KIND, MessageParams, MessageProgress, self.step)
 
     async def scheduled(self, key: ApiKey, message_id: str, message: Message, event: Event) -> Message:
         """The message with the job that will send it, if it has a time. The job waits until it is saved."""
         if message.body.send is None:
             return message
-        order = {"message": message_id, "turn": message.turn}
+        params = MessageParams(message_id, message.turn)
         due_ms = self._look_ms(due_of(message.body.send, event))
         started = await self._jobs.start(
-            key, KIND, order, event=event.id, once=f"{message_id} {message.turn}", due_ms=due_ms
+            key, self.job_kind, params, event=event.id, once=f"{message_id} {message.turn}", due_ms=due_ms
         )
         return msgspec.structs.replace(message, job=started.id)
 
@@ -101,28 +124,28 @@ class MessageSender:
         changed = await self.records.change(record, ended)
         return changed or await self.records.get(organizer, record.id) or record
 
-    async def step(self, running: Running) -> int | None:
+    async def step(self, context: _Context) -> int | None:
         """One step of a message's job: wait for its time, begin, or send it to the next people."""
-        order = running.job.order
-        record = await self.records.get(running.organizer, order["message"])
-        if record is None or record.value.turn < order["turn"]:
-            return self._until_saved(running)
-        if record.value.turn > order["turn"]:
+        params = context.params
+        record = await self.records.get(context.organizer, params.message)
+        if record is None or record.value.turn < params.turn:
+            return self._until_saved(context)
+        if record.value.turn > params.turn:
             return None
-        event = (await self._core.event_cache.find(running.event)).event
+        event = (await self._core.event_cache.find(context.event)).event
         if record.value.status is MessageStatus.SCHEDULED:
             return await self._begin(record, event)
         if record.value.status is not MessageStatus.SENDING:
             return None
-        if await self._others_wait(running):
+        if await self._others_wait(context):
             return self._core.ports.clock.now_ms() + _PAUSE_MS
         send = self._earlier_portion if record.value.body.earlier else self._portion
-        return await send(running, record, event)
+        return await send(context, record, event)
 
-    def _until_saved(self, running: Running) -> int | None:
+    def _until_saved(self, context: _Context) -> int | None:
         """Wait for a message that is just being saved. If its process died, there never will be one."""
-        running.job.state["looks"] = running.job.state.get("looks", 0) + 1
-        return self._core.ports.clock.now_ms() + _PAUSE_MS if running.job.state["looks"] < _LOOKS else None
+        context.progress.polls += 1
+        return self._core.ports.clock.now_ms() + _PAUSE_MS if context.progress.polls < _LOOKS else None
 
     async def _begin(self, record: Record[Message], event: Event) -> int | None:
         """Give the text to notification when the message is due, unless it is not wanted any more."""
@@ -165,19 +188,19 @@ class MessageSender:
         request = f"{record.id} {record.document.version}"
         return await self._give(event, Wanted(event=event.id), payload=payload, request=request)
 
-    async def _portion(self, running: Running, record: Record[Message], event: Event) -> int | None:
+    async def _portion(self, context: _Context, record: Record[Message], event: Event) -> int | None:
         """Send the message to the next people, in order of arrival."""
-        state, message = running.job.state, record.value
+        progress, message = context.progress, record.value
         ids = await selected(self._people, self._core.signer, event, group_of(message.body))
-        most = state.get("portion", limits.MESSAGE_PORTION_MIN)
-        start = await self._first_after(ids, state.get("after", -1))
-        running.job.total = running.job.done + len(ids) - start
+        most = progress.portion or limits.MESSAGE_PORTION_MIN
+        start = await self._first_after(ids, progress.last_arrival)
+        context.job.total = context.job.done + len(ids) - start
         if start == len(ids):
-            return await self._end(running, record)
+            return await self._end(context, record)
         registrations, people = list[str](), list[str]()
         for place, each in enumerate(ids[start : start + most]):
             if place % _READ_AT_ONCE == 0:
-                await running.give_way()
+                await context.give_way()
             registration = await self._core.ports.queries.registration(each)
             if registration is None:
                 continue
@@ -186,44 +209,45 @@ class MessageSender:
                 break
             people += theirs
             registrations += [each] * len(theirs)
-            state["after"] = registration.arrival
-            running.count("sent")
+            progress.last_arrival = registration.arrival
+            context.count("sent")
         wanted = Wanted(event=event.id, ids=tuple(registrations))
-        state["action"] = await self._give(event, wanted, str(message.number), tuple(people))
-        state["portion"] = min(2 * most, limits.MESSAGE_PORTION_MAX)
+        progress.last_action = await self._give(event, wanted, str(message.number), tuple(people))
+        progress.portion = min(2 * most, limits.MESSAGE_PORTION_MAX)
         return self._core.ports.clock.now_ms() + _PAUSE_MS
 
-    async def _earlier_portion(self, running: Running, record: Record[Message], event: Event) -> int | None:
+    async def _earlier_portion(self, context: _Context, record: Record[Message], event: Event) -> int | None:
         """Send the message to the next people of earlier events, one event after the other."""
-        state, message, queries = running.job.state, record.value, self._core.ports.queries
-        earlier = await self.earlier.events(running.key, event, message.body.earlier or ())
-        place = state.get("place", 0)
+        progress, message, queries = context.progress, record.value, self._core.ports.queries
+        earlier = await self.earlier.events(context.key, event, message.body.earlier or ())
+        place = progress.event_index
         if place == len(earlier):
-            return await self._end(running, record)
+            return await self._end(context, record)
         ids = await self.earlier.ids(earlier[place])
-        start = await self._first_after(ids, state.get("after", -1))
-        some = ids[start : start + state.get("portion", limits.MESSAGE_PORTION_MIN)]
+        start = await self._first_after(ids, progress.last_arrival)
+        some = ids[start : start + (progress.portion or limits.MESSAGE_PORTION_MIN)]
         if not some:
-            state["place"], state["after"] = place + 1, -1
+            progress.event_index, progress.last_arrival = place + 1, -1
             return 0
         entry = await self._core.event_cache.find(event.id)
         found = list[Agreed]()
         for begin in range(0, len(some), limits.EARLIER_READ_AT_ONCE):
-            await running.give_way()
+            await context.give_way()
             part = some[begin : begin + limits.EARLIER_READ_AT_ONCE]
             found += await self.earlier.agreed(entry, earlier, place, part)
         last = await queries.registration(some[-1])
-        state["after"] = last.arrival if last else state.get("after", -1)
-        running.count("sent", len(found))
+        if last is not None:
+            progress.last_arrival = last.arrival
+        context.count("sent", len(found))
         if found:
             registrations = [each.registration for each in found]
             wanted = Wanted(event=earlier[place].event.id, ids=tuple(each.id for each in registrations))
             people = tuple(each.person for each in registrations)
-            state["action"] = await self._give(event, wanted, str(message.number), people)
-        state["portion"] = min(2 * len(some), limits.MESSAGE_PORTION_MAX)
+            progress.last_action = await self._give(event, wanted, str(message.number), people)
+        progress.portion = min(2 * len(some), limits.MESSAGE_PORTION_MAX)
         return self._core.ports.clock.now_ms() + _PAUSE_MS
 
-    async def _end(self, running: Running, record: Record[Message]) -> int | None:
+    async def _end(self, context: _Context, record: Record[Message]) -> int | None:
         """Everybody was handed to notification: count them."""
         message, now_ms = record.value, self._core.ports.clock.now_ms()
         counted = await self._ports.deliveries.statuses(MESSAGE_PARTITION, message.number)
@@ -232,25 +256,26 @@ class MessageSender:
         )
         return None if await self.records.change(record, sent) else now_ms
 
-    async def _others_wait(self, running: Running) -> bool:
+    async def _others_wait(self, context: _Context) -> bool:
         """Whether the last portion is not planned yet, or any mail has waited for long."""
-        state, carried_out = running.job.state, self._ports.carried_out
+        progress, carried_out = context.progress, self._ports.carried_out
         assert carried_out is not None, "messages are only offered with it"
-        last: int = state.get("action", 0)
-        waits = (await carried_out.progress()).seq < last
+        waits = (await carried_out.progress()).seq < progress.last_action
         if not waits:
             since_ms = self._core.ports.clock.now_ms() - _PATIENCE_MS
             waits = any(
                 each.channel != WEBHOOK and each.oldest_due_ms is not None and each.oldest_due_ms < since_ms
                 for each in await self._ports.deliveries.backlog()
             )
-        if waits and "portion" in state:  # a slow mail server gets fewer at once
-            state["portion"] = max(state["portion"] // 2, limits.MESSAGE_PORTION_MIN)
+        if waits and progress.portion:  # a slow mail server gets fewer at once
+            progress.portion = max(progress.portion // 2, limits.MESSAGE_PORTION_MIN)
         return waits
 
-    async def _first_after(self, ids: Sequence[str], arrival: int) -> int:
+    async def _first_after(self, ids: Sequence[str], arrival: int | UnsetType) -> int:
         """The place of the first registration that arrived later. They are in order of arrival."""
-        low, high = 0, len(ids) if arrival >= 0 else 0
+        if arrival is UNSET or arrival < 0:
+            return 0
+        low, high = 0, len(ids)
         while low < high:
             middle = (low + high) // 2
             registration = await self._core.ports.queries.registration(ids[middle])

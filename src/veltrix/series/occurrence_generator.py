@@ -21,7 +21,7 @@ from veltrix.domain import limits
 from veltrix.domain.event import Event, EventStatus, OfSeries, Text, instant_ms
 from veltrix.events.copies import moved_event, mover, planned_messages
 from veltrix.jobs.api_requests import JobRequests
-from veltrix.jobs.runner import Jobs, Running
+from veltrix.jobs.runner import JobContext, JobKind, Jobs
 from veltrix.observability.logging import get_logger
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.errors import PortError
@@ -37,6 +37,22 @@ _log = get_logger("registration")
 _READ: Final = 20
 _SLUGS_TRIED: Final = 20
 _TAKEN: Final = ("slug_taken", "key_reused")
+
+
+class GenerationParams(msgspec.Struct):
+    """The series whose occurrences to create. `prune`: also remove those that left its calendar."""
+
+    series: str
+    prune: bool = msgspec.field(default=False, name="tidy")
+
+
+class GenerationProgress(msgspec.Struct, omit_defaults=True):
+    """The numbers of the occurrences that were created or refused."""
+
+    tried: list[int] = []
+
+
+_Context = JobContext[GenerationParams, GenerationProgress]
 
 
 def key_of(organizer: str, series: str) -> ApiKey:
@@ -107,7 +123,7 @@ class SeriesMaker:
         self.requests = self._requests = requests
         self._pass_sync = pass_sync
         self._alerts = alerts
-        jobs.add_kind(KIND, self.step)
+        self.job_kind = JobKind(KIND, GenerationParams, GenerationProgress, self.step)
 
     async def run(self) -> None:
         """Look for series that need something, until cancelled."""
@@ -139,9 +155,9 @@ class SeriesMaker:
         if changed is None and tidy:  # whoever was faster does not tidy
             await self.tend(await self._store.find(organizer, record.id), tidy=True)
         elif changed is not None and (left or tidy):
-            order = {"series": record.id, "tidy": tidy}
+            params = GenerationParams(record.id, prune=tidy)
             once = f"{record.id} {changed.document.version}"
-            await self._jobs.start(key_of(organizer, record.id), KIND, order, once=once)
+            await self._jobs.start(key_of(organizer, record.id), self.job_kind, params, once=once)
         if changed is not None:
             await self.dates_changed(changed)
 
@@ -189,78 +205,78 @@ class SeriesMaker:
 
         await self._store.change(organizer, series_id, changed, self._core.ports.clock.now_ms())
 
-    async def step(self, running: Running) -> int | None:
+    async def step(self, context: _Context) -> int | None:
         """Make the next dates, and save them."""
-        series_id, job = running.job.order["series"], running.job
+        series_id, job = context.params.series, context.job
         try:
-            series = (await self._store.find(running.organizer, series_id)).value
+            series = (await self._store.find(context.organizer, series_id)).value
         except Problem:  # it was deleted
             return None
-        tried = set(job.state.get("tried", ()))
+        tried = set(context.progress.tried)
         now_ms = self._core.ports.clock.now_ms()
         left = [each for each in unmade(series, now_ms) if each.number not in tried]
         job.total = job.done + len(left)
-        await running.give_way()
+        await context.give_way()
         some = left[: min(limits.SERIES_CHUNK, self._jobs.requests_at_once)]
-        made = await asyncio.gather(*(self._make(running, series_id, series, each) for each in some))
+        made = await asyncio.gather(*(self._make(context, series_id, series, each) for each in some))
         for each in made:
-            running.count("refused" if each.problem else "done")
+            context.count("refused" if each.problem else "done")
         if made:
-            await self._save(running.organizer, series_id, made, last=len(made) == len(left))
-            job.state["tried"] = sorted(tried | {each.number for each in made})
+            await self._save(context.organizer, series_id, made, last=len(made) == len(left))
+            context.progress.tried = sorted(tried | {each.number for each in made})
             return 0
-        if job.order.get("tidy"):
-            await self._tidy(running, series_id, series)
+        if context.params.prune:
+            await self._tidy(context, series_id, series)
         return None
 
-    async def _tidy(self, running: Running, series_id: str, series: Series) -> None:
+    async def _tidy(self, context: _Context, series_id: str, series: Series) -> None:
         """Remove the dates that are in the calendar no more. Those that somebody has registered for are only
         closed, until they are in it again."""
         now_ms, gone = self._core.ports.clock.now_ms(), set[int]()
         left_out = {each.number for each in extra(series, now_ms)}
         for each in coming(series, now_ms):
             if each.number in left_out:
-                await running.give_way()
-                if not each.event or await self._removed(running, each.event):
+                await context.give_way()
+                if not each.event or await self._removed(context, each.event):
                     gone.add(each.number)
                 else:
-                    await self._leave_out(running, series_id, each)
+                    await self._leave_out(context, series_id, each)
             elif each.left_out:
-                await self._take_back(running, series_id, each)
+                await self._take_back(context, series_id, each)
 
         def change(now: Series) -> Series:
             return msgspec.structs.replace(now, dates=[each for each in now.dates if each.number not in gone])
 
         if gone:
-            await self._store.change(running.organizer, series_id, change)
+            await self._store.change(context.organizer, series_id, change)
 
-    async def _leave_out(self, running: Running, series_id: str, date: SeriesDate) -> None:
+    async def _leave_out(self, context: _Context, series_id: str, date: SeriesDate) -> None:
         """Stop selling a date. Its status is saved first, so that a crash does not lose it."""
         view = await self._core.ports.queries.event(date.event)
         if view is None:
             return
         if not date.left_out:
             marked = partial(msgspec.structs.replace, left_out=view.event.status.value)
-            await self.change_date(running.organizer, series_id, date.number, marked)
+            await self.change_date(context.organizer, series_id, date.number, marked)
         if view.event.status is EventStatus.OPEN:
-            await self._done(running, "close", date.event)
+            await self._done(context, "close", date.event)
 
-    async def _take_back(self, running: Running, series_id: str, date: SeriesDate) -> None:
+    async def _take_back(self, context: _Context, series_id: str, date: SeriesDate) -> None:
         """Sell a date again, if it was sold before."""
         if date.left_out == EventStatus.OPEN:
-            await self._done(running, "open", date.event)
+            await self._done(context, "open", date.event)
         unmarked = partial(msgspec.structs.replace, left_out="")
-        await self.change_date(running.organizer, series_id, date.number, unmarked)
+        await self.change_date(context.organizer, series_id, date.number, unmarked)
 
-    async def _done(self, running: Running, action: str, event: str) -> None:
+    async def _done(self, context: _Context, action: str, event: str) -> None:
         """Open or close an event, unless that is refused, as when it was cancelled meanwhile."""
         try:
-            await self._requests.ask(running, "POST", f"/v1/events/{event}/{action}", key=f"{action}-{event}")
+            await self._requests.ask(context, "POST", f"/v1/events/{event}/{action}", key=f"{action}-{event}")
         except Problem as problem:
             if problem.may_pass:
                 raise
 
-    async def _removed(self, running: Running, event: str) -> bool:
+    async def _removed(self, context: _Context, event: str) -> bool:
         """Whether an event is gone. One that somebody has registered for stays."""
         queries, path = self._core.ports.queries, f"/v1/events/{event}"
         view = await queries.event(event)
@@ -270,8 +286,8 @@ class SeriesMaker:
             return False
         try:
             if view.event.status in (EventStatus.OPEN, EventStatus.CLOSED):
-                await self._requests.ask(running, "POST", f"{path}/cancel", key=f"cancel-{event}")
-            await self._requests.ask(running, "DELETE", path, key=f"delete-{event}")
+                await self._requests.ask(context, "POST", f"{path}/cancel", key=f"cancel-{event}")
+            await self._requests.ask(context, "DELETE", path, key=f"delete-{event}")
         except Problem as problem:
             if problem.may_pass:
                 raise
@@ -291,12 +307,12 @@ class SeriesMaker:
         due_ms = self._core.ports.clock.now_ms() if is_whole else None
         await self._store.change(organizer, series, change, due_ms)
 
-    async def _make(self, running: Running, series_id: str, series: Series, date: SeriesDate) -> SeriesDate:
+    async def _make(self, context: _Context, series_id: str, series: Series, date: SeriesDate) -> SeriesDate:
         """The date with its event."""
         try:
-            event = date.event or await self._created(running, series_id, series, date)
+            event = date.event or await self._created(context, series_id, series, date)
             if date.event:
-                await self._join(running, series_id, date)
+                await self._join(context, series_id, date)
             view = await self._core.ports.queries.event(event)
             if view is None:
                 return SeriesDate(date.number, date.at, event, "-", moved=date.moved)
@@ -307,12 +323,12 @@ class SeriesMaker:
                 raise  # the step is repeated
             return msgspec.structs.replace(date, problem=problem.code)
 
-    async def _join(self, running: Running, series_id: str, date: SeriesDate) -> None:
+    async def _join(self, context: _Context, series_id: str, date: SeriesDate) -> None:
         """Let an event that was there before belong to the series."""
         path, once = f"/v1/events/{date.event}", f"{series_id}-{date.number}-join"
-        await self._requests.ask(running, "PATCH", path, {}, once=once, series=OfSeries(series_id))
+        await self._requests.ask(context, "PATCH", path, {}, once=once, series=OfSeries(series_id))
 
-    async def _created(self, running: Running, series_id: str, series: Series, date: SeriesDate) -> str:
+    async def _created(self, context: _Context, series_id: str, series: Series, date: SeriesDate) -> str:
         """A new event. Its address has the day, and a number if that is taken."""
         body, name = body_at(series, date.at), f"{series_id}-{date.number}"
         slug = body["slug"]
@@ -320,36 +336,36 @@ class SeriesMaker:
             wanted = slug if not turn else f"{slug}-{turn + 1}"
             try:
                 made = await self._requests.ask(
-                    running, "POST", "/v1/events", body | {"slug": wanted}, once=f"{name}-{turn}",
+                    context, "POST", "/v1/events", body | {"slug": wanted}, once=f"{name}-{turn}",
                     series=OfSeries(series_id),
                 )  # fmt: skip
                 event: str = made["id"]
             except Problem as problem:
                 if problem.code not in _TAKEN:
                     raise
-                found = await self._made_before(running.organizer, wanted, series_id, series)
+                found = await self._made_before(context.organizer, wanted, series_id, series)
                 if found is None:
                     continue
                 event = found
             look = StoredBranding(same_as=series_id)
-            await self._core.brandings.save(running.organizer, event, look)
-            await self._copy_messages(running, series, date, event)
+            await self._core.brandings.save(context.organizer, event, look)
+            await self._copy_messages(context, series, date, event)
             if series.open:
-                await self._requests.ask(running, "POST", f"/v1/events/{event}/open", once=f"{name}-open")
+                await self._requests.ask(context, "POST", f"/v1/events/{event}/open", once=f"{name}-open")
             return event
         raise Problem("slug_taken")
 
-    async def _copy_messages(self, running: Running, series: Series, date: SeriesDate, event: str) -> None:
+    async def _copy_messages(self, context: _Context, series: Series, date: SeriesDate, event: str) -> None:
         """Plan the messages of the date before for this one too."""
         earlier = [each for each in series.dates if each.event and each.at != date.at]
         if self._core.notification is None or not earlier:
             return
         like = max(earlier, key=lambda each: (each.at < date.at, each.at))
-        listed = await self._requests.ask(running, "GET", f"/v1/events/{like.event}/messages")
+        listed = await self._requests.ask(context, "GET", f"/v1/events/{like.event}/messages")
         move = mover(series.zone, datetime.fromisoformat(date.at) - datetime.fromisoformat(like.at))
         for number, message in enumerate(planned_messages(listed["items"], move)):
             path, once = f"/v1/events/{event}/messages", f"{event}-message-{number}"
-            await self._requests.ask(running, "POST", path, message, once=once)
+            await self._requests.ask(context, "POST", path, message, once=once)
 
     async def _made_before(self, organizer: str, slug: str, series_id: str, series: Series) -> str | None:
         """The event with this address, if a process made it for this date, and died before it was saved."""

@@ -13,7 +13,7 @@ from http import HTTPStatus
 from typing import Any, Final
 
 import msgspec
-from msgspec import UNSET
+from msgspec import UNSET, UnsetType
 
 from veltrix.commands.core import Core, Request
 from veltrix.commands.gateway import Settled
@@ -38,7 +38,7 @@ from veltrix.domain.rules.version_10 import VERSION_10
 from veltrix.encoding.encryption import DateBefore, EntryBefore, Person
 from veltrix.formatting.email_addresses import canonical_email
 from veltrix.formatting.formats import local_day
-from veltrix.jobs.runner import Job, Jobs, JobStatus, Running
+from veltrix.jobs.runner import Job, JobContext, JobKind, Jobs, JobStatus
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.ports.queries import EventView, Filter
 from veltrix.records.bookings import (
@@ -59,7 +59,6 @@ from veltrix.series.occurrence_generator import SeriesMaker, coming, key_of
 from veltrix.series.records import Series
 from veltrix.web.problems import Problem
 
-KIND: Final = "series-date"
 _LOOKED_AT: Final = 60
 _OFFERED: Final = 20
 _TRIED: Final = 20
@@ -69,6 +68,28 @@ _ROUTE: Final = "another date"
 
 FindBuyer = Callable[[Registration], Awaitable[Buyer | None]]
 """Finds whom the invoice of a registration names, if it has one or was asked for one."""
+
+
+class RebookingParams(msgspec.Struct):
+    """The registration to rebook, and the event of the new occurrence."""
+
+    registration: str
+    to: str
+
+
+class RebookingProgress(msgspec.Struct, omit_defaults=True):
+    """The first step saves the `new_registration`, and whether it is to be `confirmed`. The second saves the
+    `payments` to move as source, amount and reference, their `days`, and the indexes of those that a previous
+    holder made."""
+
+    confirmed: bool | UnsetType = UNSET
+    new_registration: str = msgspec.field(default="", name="made")
+    payments: list[tuple[MoneySource, int, str]] | UnsetType = msgspec.field(default=UNSET, name="money")
+    of_previous_holder: list[int] | UnsetType = msgspec.field(default=UNSET, name="of_giver")
+    days: list[str] | UnsetType = UNSET
+
+
+_Context = JobContext[RebookingParams, RebookingProgress]
 
 
 class DateChanges:
@@ -87,7 +108,7 @@ class DateChanges:
         self._taken = taken_dates(ports.documents, core.signer, ports.entropy)
         """Nobody takes two dates instead of one."""
         self._bookings = booking_records(ports.documents, core.signer, ports.entropy)
-        jobs.add_kind(KIND, self.step)
+        self.job_kind = JobKind("series-date", RebookingParams, RebookingProgress, self.step)
 
     async def allowed(self, found: Registration, event: Event) -> Series | None:
         """The series, if people with such a registration can change to other dates now. Those of a course
@@ -155,85 +176,85 @@ class DateChanges:
         if offered is None or to not in [each.event.id for each in offered]:
             raise Problem("date_taken")
         assert event.spec.series is not None, "dates were offered"
-        series, order = event.spec.series.id, {"registration": found.id, "to": to}
+        series, params = event.spec.series.id, RebookingParams(found.id, to)
         key, once = key_of(event.organizer, series), f"{found.id} {to}"
-        job = await self._jobs.start(key, KIND, order, event=event.id, once=once)
+        job = await self._jobs.start(key, self.job_kind, params, event=event.id, once=once)
         for turn in range(1, _TRIED):
             if job.value.status is not JobStatus.FAILED:
                 break  # else there was no room, and now there is
-            job = await self._jobs.start(key, KIND, order, event=event.id, once=f"{once} {turn}")
+            job = await self._jobs.start(key, self.job_kind, params, event=event.id, once=f"{once} {turn}")
         job = await self._jobs.rested(job, limits.WAIT_MAX_S)
         return _made(job)
 
-    async def step(self, running: Running) -> int | None:
+    async def step(self, context: _Context) -> int | None:
         """Take the new date, and then give up the old one. Each part is saved, and safe to repeat."""
-        order, state = running.job.order, running.job.state
-        found = await self._core.ports.queries.registration(order["registration"])
+        params, progress = context.params, context.progress
+        found = await self._core.ports.queries.registration(params.registration)
         if found is None:
             raise Problem("unknown_registration")
-        if "made" not in state:
-            state["confirmed"] = found.status is RegistrationStatus.CONFIRMED and not due_again_minor(found)
-            state["made"] = await self._taken_once(running, found)
+        if not progress.new_registration:
+            progress.confirmed = found.status is RegistrationStatus.CONFIRMED and not due_again_minor(found)
+            progress.new_registration = await self._taken_once(context, found)
             return 0
-        if "money" not in state:
-            state["money"] = [(each.source, each.amount_minor, each.reference) for each in money_of(found)]
-            state["of_giver"] = await self._of_giver(found, order["to"])
-            state["days"] = await self._days(found, order["to"])
+        if progress.payments is UNSET:
+            progress.payments = [(each.source, each.amount_minor, each.reference) for each in money_of(found)]
+            progress.of_previous_holder = await self._of_giver(found, params.to)
+            progress.days = await self._days(found, params.to)
             return 0
-        await self._carry(running, found, state["money"])
-        new = await self._new(running)
-        await self._core.refund_accounts.carry(running.organizer, found, new, self._core.ports.clock.now_ms())
-        if state["confirmed"] and new.status is RegistrationStatus.HELD:
-            await self._tell(running, new, ConfirmHold(new.id), "confirm")
+        await self._carry(context, found, progress.payments)
+        new = await self._new(context)
+        await self._core.refund_accounts.carry(context.organizer, found, new, self._core.ports.clock.now_ms())
+        if progress.confirmed and new.status is RegistrationStatus.HELD:
+            await self._tell(context, new, ConfirmHold(new.id), "confirm")
         if (wish := new.invoice_wish) is not UNSET and wish.together:
             await self._tell(
-                running, new, IssueInvoice(new.id, wish.prefix, wish.language, wish.box), "invoice"
+                context, new, IssueInvoice(new.id, wish.prefix, wish.language, wish.box), "invoice"
             )
-        event = await self._core.event_cache.latest(running.event)
+        event = await self._core.event_cache.latest(context.event)
         if event.event.status is not EventStatus.CANCELLED and found.status in ACTIVE:
-            await self._tell(running, found, Cancel(found.id, moved=True), "cancel")
+            await self._tell(context, found, Cancel(found.id, moved=True), "cancel")
         return None
 
-    async def _taken_once(self, running: Running, found: Registration) -> str:
+    async def _taken_once(self, context: _Context, found: Registration) -> str:
         """The same as `_take`, unless they take yet another date. Raises `Problem`."""
-        order, now_ms = running.job.order["to"], self._core.ports.clock.now_ms()
-        record = self._taken.new(running.organizer, found.id, TakenDate(order), now_ms, event=found.event)
+        order, now_ms = context.params.to, self._core.ports.clock.now_ms()
+        record = self._taken.new(context.organizer, found.id, TakenDate(order), now_ms, event=found.event)
         (added,) = await self._taken.add(record)
         if not added:
-            record = await self._taken.get(running.organizer, found.id) or record
+            record = await self._taken.get(context.organizer, found.id) or record
             if record.value.to != order:
                 raise Problem("date_taken")
         try:
-            made = await self._take(running, found)
+            made = await self._take(context, found)
         except Problem as problem:
             if problem.status < HTTPStatus.INTERNAL_SERVER_ERROR:  # else the step is repeated
-                await self._taken.remove(running.organizer, found.id)
+                await self._taken.remove(context.organizer, found.id)
             raise
         await self._taken.change(record, TakenDate(order, made))
-        if found.booking is not UNSET and running.job.state["confirmed"]:
-            before = await self._bookings.get(running.organizer, found.booking)
+        if found.booking is not UNSET and context.progress.confirmed:
+            before = await self._bookings.get(context.organizer, found.booking)
             root = found.booking if before is None else before.value.instead_of or found.booking
             value = Booking([BookedDate(order, "", made)], BookingStage.CONFIRMED, root)
             await self._bookings.add(
-                self._bookings.new(running.organizer, booking_of(running.id), value, now_ms)
+                self._bookings.new(context.organizer, booking_of(context.id), value, now_ms)
             )
         return made
 
-    async def _take(self, running: Running, found: Registration) -> str:
+    async def _take(self, context: _Context, found: Registration) -> str:
         """Hold the same tickets there for the same people; the id of the registration. Whoever has not paid
         yet learns how to. Raises `Problem`."""
         core, cache = self._core, self._core.event_cache
         (opened,) = await decrypt_registrations(core.ports.vault, [found])
         if opened.person is None:
             raise Problem("person_erased")
-        entry = await cache.find(running.job.order["to"])
-        before = (await cache.latest(running.event)).event
+        entry = await cache.find(context.params.to)
+        before = (await cache.latest(context.event)).event
         body = body_of(found, opened, opened.person, before.spec)
         if (buyer := await self._buyer(found)) is not None:
             body["invoice"] = msgspec.to_builtins(buyer)
         booked = opened.person.booked_with_others(found)
         request = Request(
-            _ROUTE, running.job.by, f"{running.id}-register", made_key=False, actor=Actor.ORGANIZER
+            _ROUTE, context.job.by, f"{context.id}-register", made_key=False, actor=Actor.ORGANIZER
         )
         envelope = await self._register.envelope(
             request, entry, msgspec.convert(body, RegisterBody), Source.ORGANIZER, opened.person.locale,
@@ -246,8 +267,8 @@ class DateChanges:
         if from_ms is not None and from_ms < starts_ms:
             await core.rules.require(entry.partition, VERSION_8)
             envelope.body.lead_ms = starts_ms - from_ms
-        if running.job.state["confirmed"]:
-            envelope.body.booking = booking_of(running.id)
+        if context.progress.confirmed:
+            envelope.body.booking = booking_of(context.id)
             _invoice_after_money(envelope.body, found)
         outcome = await core.gateway.append_and_wait(envelope, entry.partition, limits.WAIT_DEFAULT_S, "")
         if not isinstance(outcome, Settled):
@@ -256,7 +277,7 @@ class DateChanges:
         if after is None or outcome.decision.outcome is not Outcome.ACCEPTED:
             raise Problem("date_taken")
         if after.status is RegistrationStatus.WAITLISTED:
-            await self._tell(running, after, Cancel(after.id), "leave")
+            await self._tell(context, after, Cancel(after.id), "leave")
             raise Problem("date_taken")
         return after.id
 
@@ -287,32 +308,30 @@ class DateChanges:
         return [number for number, each in enumerate(money_of(found)) if each.of_giver]
 
     async def _carry(
-        self, running: Running, found: Registration, money: Sequence[tuple[MoneySource, int, str]]
+        self, context: _Context, found: Registration, money: Sequence[tuple[MoneySource, int, str]]
     ) -> None:
         """Let what was paid belong to the new date. What goes back at this moment does not come along."""
-        new, days = await self._new(running), running.job.state.get("days") or [""] * len(money)
+        new, days = await self._new(context), context.progress.days or [""] * len(money)
         for number, (source, amount_minor, reference) in enumerate(money):
-            given = RecordPayment(
-                found.id, found.person, -amount_minor, reference, MoneySource(source), moved=True
-            )
+            given = RecordPayment(found.id, found.person, -amount_minor, reference, source, moved=True)
             taken = replace(given, registration=new.id, person=new.person, amount_minor=amount_minor)
-            of_giver = number in running.job.state.get("of_giver", ())
+            of_giver = number in (context.progress.of_previous_holder or ())
             taken = replace(taken, day=days[number] or UNSET, of_giver=of_giver or UNSET)
-            if await self._tell(running, found, given, f"money-{number}"):
-                await self._tell(running, new, taken, f"money-{number}")
+            if await self._tell(context, found, given, f"money-{number}"):
+                await self._tell(context, new, taken, f"money-{number}")
 
-    async def _new(self, running: Running) -> Registration:
+    async def _new(self, context: _Context) -> Registration:
         """The registration of the new date. Raises `Problem` if this process does not see it yet."""
-        found = await self._core.ports.queries.registration(running.job.state["made"])
+        found = await self._core.ports.queries.registration(context.progress.new_registration)
         if found is None:
             raise Problem("overloaded")
         return found
 
-    async def _tell(self, running: Running, about: Registration, command: Command, name: str) -> bool:
+    async def _tell(self, context: _Context, about: Registration, command: Command, name: str) -> bool:
         """Send a command of the platform; whether it was accepted. Raises `Problem` if that is not decided
         yet, after which the step is repeated."""
         entry = await self._core.event_cache.latest(about.event)
-        settled = await self._commands.settled(entry, command, "another date", f"{running.id}/{name}")
+        settled = await self._commands.settled(entry, command, "another date", f"{context.id}/{name}")
         if settled is None:
             raise Problem("overloaded")
         return settled.decision.outcome is Outcome.ACCEPTED
@@ -432,7 +451,7 @@ def _made(job: Record[Job]) -> str:
     """The new registration of a job that has ended. Raises `Problem`."""
     value = job.value
     if value.status is JobStatus.DONE:
-        return str(value.state["made"])
+        return msgspec.convert(value.state, RebookingProgress).new_registration
     if value.status in (JobStatus.FAILED, JobStatus.STOPPED):
         raise Problem(value.problem or "date_taken")
     raise Problem("overloaded").retry_after(5)

@@ -16,6 +16,7 @@ from enum import StrEnum
 from typing import Any, Final, NamedTuple, Protocol
 
 import msgspec
+from msgspec import UNSET, UnsetType
 
 from veltrix.commands.core import Core
 from veltrix.domain import limits
@@ -24,7 +25,7 @@ from veltrix.domain.event import EventSpec, EventStatus, OfSeries, Told
 from veltrix.domain.registration import ACTIVE, Registration
 from veltrix.domain.rules.version_9 import VERSION_9
 from veltrix.events.copies import moved_event
-from veltrix.jobs.runner import Job, Jobs, Running
+from veltrix.jobs.runner import Job, JobContext, JobKind, Jobs
 from veltrix.ports.access import ApiKey
 from veltrix.ports.queries import EventView, Filter
 from veltrix.schemas.events import EventIn, editable, spec_of
@@ -36,7 +37,6 @@ from veltrix.series.recurrence import Calendar
 from veltrix.series.schemas import is_by_hand
 from veltrix.web.problems import FaultAt, Problem, invalid_body
 
-KIND: Final = "series-change"
 _NAMES: Final = {"starts_local": "starts_at", "ends_local": "ends_at"}
 _OWN: Final = ("slug", "series", "full_refund", "archived", "codes_by_category", "metadata")
 """What each date has for itself."""
@@ -53,6 +53,38 @@ class What(StrEnum):
     CHANGE = "change"
     CANCEL = "cancel"
     OPEN = "open"
+
+
+class SeriesUpdateParams(msgspec.Struct):
+    """What to do with the `occurrences` (their numbers), and which `fields` of `event` they get.
+
+    The last four are set if the same request changed `event` itself: when it began before, whether to notify
+    its attendees, whether it also differs in other fields, and whether a move offers a full refund.
+    """
+
+    series: str
+    event: str
+    what: What
+    fields: list[str]
+    occurrences: list[int] = msgspec.field(name="dates")
+    refund: bool
+    previous_starts: dict[str, str] | UnsetType = msgspec.field(default=UNSET, name="before")
+    notify: bool | UnsetType = msgspec.field(default=UNSET, name="tells")
+    by_hand: bool | UnsetType = UNSET
+    full_refund: bool | UnsetType = UNSET
+
+
+class SeriesUpdateProgress(msgspec.Struct, omit_defaults=True):
+    """The first step saves the fields of the event that the others follow, and its time in the calendar.
+    `previous_starts` has, by event, when each changed occurrence began before."""
+
+    begun: bool = False
+    source_fields: dict[str, Any] = msgspec.field(default_factory=dict, name="body")
+    source_at: str = msgspec.field(default="", name="at")
+    previous_starts: dict[str, str] | UnsetType = msgspec.field(default=UNSET, name="before")
+
+
+_Context = JobContext[SeriesUpdateParams, SeriesUpdateProgress]
 
 
 class Concerned(NamedTuple):
@@ -128,7 +160,7 @@ class SeriesChanges:
         self._store = maker.store
         self._requests = maker.requests
         self._mails = mails
-        jobs.add_kind(KIND, self.step)
+        self.job_kind = JobKind("series-change", SeriesUpdateParams, SeriesUpdateProgress, self.step)
 
     async def concerned(
         self, organizer: str, series_id: str, event: str, what: What
@@ -156,7 +188,7 @@ class SeriesChanges:
 
     async def known(self, organizer: str, series_id: str, once: str) -> str:
         """The id of the job that was begun with this; empty if there is none."""
-        job = self._jobs.id_of(key_of(organizer, series_id), KIND, "", once)
+        job = self._jobs.id_of(key_of(organizer, series_id), self.job_kind, "", once)
         return job if await self._jobs.records.get(organizer, job) is not None else ""
 
     async def change_first(
@@ -167,10 +199,12 @@ class SeriesChanges:
         view = await self._core.ports.queries.event(event)
         if view is None or series.of_event(event) is None:
             raise invalid_body(FaultAt("/event", "no_date"))
-        job = Job(KIND, {}, key.id, sorted(key.scopes), key.label, language, events=sorted(key.events))
-        running = Running(key.organizer, once, event, job, self._jobs.courtesy())
+        job = Job(
+            self.job_kind.name, {}, key.id, sorted(key.scopes), key.label, language, events=sorted(key.events)
+        )
+        context = JobContext(key.organizer, once, event, job, None, None, self._jobs.courtesy())
         told = OfSeries(series_id, Told.CHANGE)
-        await self._requests.ask(running, "PATCH", f"/v1/events/{event}", patch, once=once, series=told)
+        await self._requests.ask(context, "PATCH", f"/v1/events/{event}", patch, once=once, series=told)
         after = (await self._core.event_cache.latest(event)).event
         await self._maker.date_changed(after)
         before, now = editable(view.event), editable(after)
@@ -200,75 +234,68 @@ class SeriesChanges:
         dates = [
             each.date.number for each in found if not (keeps and each.by_hand) or each.date.event in also
         ]
-        order: dict[str, Any] = {
-            "series": series_id,
-            "event": event,
-            "what": what.value,
-            "fields": list(names),
-            "dates": dates,
-            "refund": refund,
-        }
+        params = SeriesUpdateParams(series_id, event, what, list(names), dates, refund)
         if first is not None:
-            order |= {
-                "before": {event: first.began},
-                "tells": bool(TOLD & first.fields),
-                "by_hand": bool(others),
-                "full_refund": first.refunds,
-            }
-        job = await self._jobs.start(key_of(organizer, series_id), KIND, order, total=len(dates), once=once)
+            params.previous_starts = {event: first.began}
+            params.notify = bool(TOLD & first.fields)
+            params.by_hand = bool(others)
+            params.full_refund = first.refunds
+        job = await self._jobs.start(
+            key_of(organizer, series_id), self.job_kind, params, total=len(dates), once=once
+        )
         return job.id
 
-    async def step(self, running: Running) -> int | None:
+    async def step(self, context: _Context) -> int | None:
         """Change the next dates; at last tell people."""
-        order, job = running.job.order, running.job
-        series = (await self._store.find(running.organizer, order["series"])).value
-        if not job.state.get("begun"):
-            await self._begin(running, series)
-            job.state |= {"begun": True, "before": dict(order.get("before", {}))}
+        params, progress, job = context.params, context.progress, context.job
+        series = (await self._store.find(context.organizer, params.series)).value
+        if not progress.begun:
+            await self._begin(context, series)
+            progress.begun, progress.previous_starts = True, dict(params.previous_starts or {})
             return 0
-        left = order["dates"][job.done :]
+        left = params.occurrences[job.done :]
         for number in left[: limits.SERIES_CHUNK]:
-            await running.give_way()
+            await context.give_way()
             date = next((each for each in series.dates if each.number == number), None)
-            running.count(
-                "done" if date is not None and await self._one(running, series, date) else "changed"
+            context.count(
+                "done" if date is not None and await self._one(context, series, date) else "changed"
             )
         if left:
             return 0
-        tells = order["what"] == What.CANCEL or order.get("tells") or TOLD & set(order["fields"])
+        tells = params.what is What.CANCEL or params.notify or TOLD & set(params.fields)
         if self._mails is not None and tells:
-            await self._tell(running, series, self._mails)
+            await self._tell(context, series, self._mails)
         return None
 
-    async def _begin(self, running: Running, series: Series) -> None:
+    async def _begin(self, context: _Context, series: Series) -> None:
         """Let new dates be as the changed one, and open, or let the series end before it."""
-        order = running.job.order
-        date, view = series.of_event(order["event"]), await self._core.ports.queries.event(order["event"])
+        params, progress = context.params, context.progress
+        date, view = series.of_event(params.event), await self._core.ports.queries.event(params.event)
         if date is None or view is None:
             raise Problem("unknown_event")
-        running.job.state["body"] = editable(view.event)
-        running.job.state["at"] = date.at
+        progress.source_fields = editable(view.event)
+        progress.source_at = date.at
 
         def change(now: Series) -> Series:
-            if order["what"] == What.CANCEL:
+            if params.what is What.CANCEL:
                 return msgspec.structs.replace(now, calendar=_ended(now.calendar, date.at))
             by = datetime.fromisoformat(now.model) - datetime.fromisoformat(date.at)
-            template = now.template | with_changes(editable(view.event), order["fields"], by)
+            template = now.template | with_changes(editable(view.event), params.fields, by)
             dates = [
                 msgspec.structs.replace(each, made=mark_of(view.event.spec))
-                if each.number == date.number and not order.get("by_hand")
+                if each.number == date.number and not params.by_hand
                 else each
                 for each in now.dates
             ]
-            opens = now.open or order["what"] == What.OPEN
+            opens = now.open or params.what is What.OPEN
             return msgspec.structs.replace(now, template=template, dates=dates, open=opens)
 
-        await self._maker.dates_changed(await self._store.change(running.organizer, order["series"], change))
+        await self._maker.dates_changed(await self._store.change(context.organizer, params.series, change))
 
-    async def _one(self, running: Running, series: Series, date: SeriesDate) -> bool:
+    async def _one(self, context: _Context, series: Series, date: SeriesDate) -> bool:
         """Change, open or cancel one date; False if that is not possible any more."""
-        order, state, path = running.job.order, running.job.state, f"/v1/events/{date.event}"
-        cancels = order["what"] == What.CANCEL
+        params, progress, path = context.params, context.progress, f"/v1/events/{date.event}"
+        cancels = params.what is What.CANCEL
         view = await self._core.ports.queries.event(date.event)
         if view is None:
             return False
@@ -276,21 +303,22 @@ class SeriesChanges:
         cancelled = cancels and _cancelled_by_series(view)
         if view.event.status not in _CHANGES and not cancelled:
             return False
-        state["before"].setdefault(date.event, view.event.spec.starts_local)
-        told = OfSeries(order["series"], await self._told(date.event, order) if cancels else Told.CHANGE)
-        by = datetime.fromisoformat(date.at) - datetime.fromisoformat(state["at"])
-        patch = {} if cancels else with_changes(state["body"], order["fields"], by)
-        if not order.get("full_refund", True):  # else the API offers it where a date moves
+        progress.previous_starts = progress.previous_starts or {}
+        progress.previous_starts.setdefault(date.event, view.event.spec.starts_local)
+        told = OfSeries(params.series, await self._told(date.event, params) if cancels else Told.CHANGE)
+        by = datetime.fromisoformat(date.at) - datetime.fromisoformat(progress.source_at)
+        patch = {} if cancels else with_changes(progress.source_fields, params.fields, by)
+        if params.full_refund is False:  # else the API offers it where a date moves
             offer = view.event.spec.full_refund
             patch["full_refund_until"] = None if offer is None else time_of(offer.until_ms)
         try:
             if not cancelled:
                 key = f"change-{date.number}"
-                await self._requests.ask(running, "PATCH", path, patch, key=key, series=told)
-            if order["what"] == What.OPEN:
-                await self._requests.ask(running, "POST", f"{path}/open", key=f"open-{date.number}")
+                await self._requests.ask(context, "PATCH", path, patch, key=key, series=told)
+            if params.what is What.OPEN:
+                await self._requests.ask(context, "POST", f"{path}/open", key=f"open-{date.number}")
             if cancels:
-                await self._cancel(running, date, cancelled=cancelled)
+                await self._cancel(context, date, cancelled=cancelled)
         except Problem as problem:
             if problem.may_pass:
                 raise
@@ -302,47 +330,47 @@ class SeriesChanges:
             def changed(now: SeriesDate) -> SeriesDate:
                 return msgspec.structs.replace(now.like(after.event), made=made)
 
-            await self._maker.change_date(running.organizer, order["series"], date.number, changed)
+            await self._maker.change_date(context.organizer, params.series, date.number, changed)
         return True
 
-    async def _told(self, event: str, order: Mapping[str, Any]) -> Told:
+    async def _told(self, event: str, params: SeriesUpdateParams) -> Told:
         """What the one mail about cancelled dates says, as far as their rules know of that."""
         partition = (await self._core.event_cache.find(event)).partition
-        refunds = order["refund"] and await self._core.rules.adopted(partition, VERSION_9)
+        refunds = params.refund and await self._core.rules.adopted(partition, VERSION_9)
         return Told.REFUNDS if refunds else Told.CANCELLATION
 
-    async def _cancel(self, running: Running, date: SeriesDate, *, cancelled: bool) -> None:
+    async def _cancel(self, context: _Context, date: SeriesDate, *, cancelled: bool) -> None:
         """Cancel a date unless it is, and give the money back if that was ordered. Raises `Problem`."""
-        path, refunds = f"/v1/events/{date.event}", running.job.order["refund"]
+        path, refunds = f"/v1/events/{date.event}", context.params.refund
         if refunds:
-            await self._announce_refunds(running, date.event)
+            await self._announce_refunds(context, date.event)
         if not cancelled:
-            await self._requests.ask(running, "POST", f"{path}/cancel", key=f"cancel-{date.number}")
+            await self._requests.ask(context, "POST", f"{path}/cancel", key=f"cancel-{date.number}")
         if refunds:
             body = {"action": "return_money", "at_once": True}
-            await self._requests.ask(running, "POST", f"{path}/actions", body, key=f"refund-{date.number}")
+            await self._requests.ask(context, "POST", f"{path}/actions", body, key=f"refund-{date.number}")
 
-    async def _announce_refunds(self, running: Running, event: str) -> None:
+    async def _announce_refunds(self, context: _Context, event: str) -> None:
         """Let no refund of an online payment for this date have a mail: the one about all dates says it."""
         after = -1
         while page := await self._page(event, after):
             after = page[-1].arrival
-            await running.give_way()
+            await context.give_way()
             for found in page:
-                await self._core.announce(running.organizer, found, ReturnMoney(found.id), told=True)
+                await self._core.announce(context.organizer, found, ReturnMoney(found.id), told=True)
 
-    async def _tell(self, running: Running, series: Series, mails: SeriesChangeNotifier) -> None:
+    async def _tell(self, context: _Context, series: Series, mails: SeriesChangeNotifier) -> None:
         """Send each person one mail about all their dates. Whoever repeats it sends none twice."""
         people: dict[str, tuple[str, str, list[BookedDate]]] = {}
-        before, what = running.job.state["before"], What(running.job.order["what"])
-        refunds = what is What.CANCEL and bool(running.job.order["refund"])
+        before, what = context.progress.previous_starts or {}, context.params.what
+        refunds = what is What.CANCEL and context.params.refund
         for date in series.dates:
             if date.event not in before:
                 continue
             view, after = await self._core.ports.queries.event(date.event), -1
             while view is not None and (page := await self._page(date.event, after)):
                 after = page[-1].arrival
-                await running.give_way()
+                await context.give_way()
                 for found, data in zip(
                     page, await decrypt_registrations(self._core.ports.vault, page), strict=True
                 ):
@@ -360,8 +388,8 @@ class SeriesChanges:
                             mine = people.setdefault(guest.email.lower(), (guest.name, guest.locale, []))
                             mine[2].append(BookedDate(view, link, before[date.event], found, guest=True))
         for email, (name, locale, dates) in people.items():
-            await running.give_way()
-            await mails.tell(running.organizer, email, name, locale, what, dates, running.id)
+            await context.give_way()
+            await mails.tell(context.organizer, email, name, locale, what, dates, context.id)
 
     async def _page(self, event: str, after: int) -> list[Any]:
         wanted = Filter(event, ACTIVE)

@@ -36,13 +36,17 @@ def job_handlers(
     exports, send = Exports(core, isolation, people), None
     if core.notification is not None:
         send = partial(ask_for_tickets, core, core.notification.notification_settings)
+    actions = BulkActions(core, jobs, reports, requests, people, send, read_unsent)
+    export_jobs = ExportJobs(core, jobs, files, exports, people)
+    imports = ImportJobs(core, jobs, files, reports, requests, isolation)
+    jobs.register(actions.job_kind, export_jobs.job_kind, imports.job_kind)
     return [
         JobHandlers(core, jobs),
         reports,
         FileHandlers(jobs, files),
-        BulkActions(core, jobs, reports, requests, people, send, read_unsent),
-        ExportJobs(core, jobs, files, exports, people),
+        actions,
+        export_jobs,
         SeriesExports(core, exports, isolation),
         SeriesMoney(core),
-        ImportJobs(core, jobs, files, reports, requests, isolation),
+        imports,
     ]

@@ -245,10 +245,14 @@ class RegistrationService:
         self.all_dates = AllDates(core, self.jobs, mails)
         self.card_visits = CardVisits(core, RegisterHandler(core))
         self.following = AddressFollowing(core, self.jobs, self.card_visits.places_of, mails)
+        self.jobs.register(
+            self._likeness.job_kind, self.series.job_kind, self.all_dates.job_kind, self.following.job_kind
+        )
         return console
 
     def _job_handlers(self, people: PeopleSearch, isolation: Isolation) -> list[object]:
         """Handlers of background jobs."""
+        self.jobs.register(self.answer_deletion.job_kind)
         core, unsent = self.core, self._online_payments.problems.unsent
         return job_handlers(core, self.jobs, self._files, self._router, people, isolation, unsent)
 
@@ -354,9 +358,8 @@ class RegistrationService:
         """Handlers of events, and of those that repeat."""
         core, own_page = self.core, self._own_page
         series_mails = None if ports is None else SeriesMails(core, Letters(core, ports))
-        operations = SeriesChangeOperations(
-            core, self.jobs, self.series.store, SeriesChanges(core, self.jobs, self.series, series_mails)
-        )
+        updates = SeriesChanges(core, self.jobs, self.series, series_mails)
+        operations = SeriesChangeOperations(core, self.jobs, self.series.store, updates)
         cards = CardOperations(core, registrations, self.card_visits)
         card_pages = CardPages(core, pages, registrations, own_page, self.series.store, cards)
         if ports is not None:
@@ -369,6 +372,8 @@ class RegistrationService:
             RegisterHandler(core, self.invoices.wish),
         )
         changes = DateChanges(core, self.jobs, self.series, register, self.invoices.buyer)
+        sales = CardSales(core, self.jobs, self.series.store, self.series.requests, self._likeness)
+        self.jobs.register(updates.job_kind, changes.job_kind, sales.job_kind)
         bookings = BookingOperations(core, register, self._bookings)
         return [
             Events(core, self.series),
@@ -390,7 +395,7 @@ class RegistrationService:
             ),
             cards,
             card_pages,
-            CardSales(core, self.jobs, self.series.store, self.series.requests, self._likeness),
+            sales,
         ]
 
     def _money_handlers(
@@ -400,6 +405,8 @@ class RegistrationService:
         core, payments, invoices = self.core, self._online_payments, self.invoices
         images, books = Images(core, isolation), Books(core, payments)
         operations = InvoiceOperations(core, registrations, invoices, images, isolation)
+        accounting = InvoiceBooks(core, self.jobs, self._files, isolation, operations)
+        self.jobs.register(accounting.job_kind)
         pay_pages = PayPages(pages, registrations, self._own_page, payments)
         GivenMoney(core, pages, self._own_page, payments.records)
         return [
@@ -414,7 +421,7 @@ class RegistrationService:
             invoices.details,
             invoices.series,
             operations,
-            InvoiceBooks(core, self.jobs, self._files, isolation, operations),
+            accounting,
             InvoicePages(pages, registrations, self._own_page, invoices),
         ]
 
@@ -599,6 +606,7 @@ def _message_handlers(core: Core, ports: NotificationPorts, people: PeopleSearch
     if ports.previews is None or ports.carried_out is None:
         return []
     sender = MessageSender(core, ports, people, jobs)
+    jobs.register(sender.job_kind)
     return [
         MessageHandlers(core, ports, ports.previews, people, sender),
         EarlierOperations(core, sender.earlier),

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from tests.support.house import a_house
 from tests.support.imports.sheets import XLSX, delimited, xlsx
 from tests.support.organizers.bulk_actions import carried_out
@@ -69,15 +71,15 @@ async def test_nobody_is_registered_twice_when_an_import_is_repeated(monkeypatch
         body = {"columns": {"A": "name", "B": "email"}, "category": "std"}
         answer = await house.organizer.post(f"/v1/events/{event}/uploads/{seen['id']}/import", json=body)
         jobs, broken = house.service.jobs, [True]
-        inner = jobs._steps["import"]
+        kind = jobs.kinds["import"]
 
-        async def dying(running):
-            await inner(running)
-            if running.job.begun and broken:
+        async def dying(context):
+            await kind.step(context)
+            if context.job.begun and broken:
                 broken.pop()
                 raise RuntimeError("the process dies before the step is saved")
 
-        jobs.add_kind("import", dying)
+        jobs.register(replace(kind, step=dying))
         found, _ = await carried_out(house, answer.json())
         assert not broken
         assert found["counts"] == {"accepted": 4, "invalid": 1}

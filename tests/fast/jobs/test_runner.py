@@ -4,16 +4,37 @@ from __future__ import annotations
 
 import asyncio
 
+import msgspec
 import pytest
 
 from tests.support.house import a_house, until
 from veltrix.domain import limits
-from veltrix.jobs.runner import Jobs, JobStatus
+from veltrix.jobs.runner import JobKind, Jobs, JobStatus
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.errors import Unavailable
 from veltrix.web.problems import Problem
 
 KEY = ApiKey("key_1", "acme", frozenset({Scope.WRITE}), "", 0)
+
+
+class Params(msgspec.Struct):
+    """The params of these tests' jobs."""
+
+    size: int = 0
+
+
+class Progress(msgspec.Struct, omit_defaults=True):
+    """The number of the next step."""
+
+    next: int = 0
+
+
+def kind_with(step):
+    """A kind of job with this step."""
+    return JobKind("test", Params, Progress, step)
+
+
+UNREGISTERED = kind_with(None)
 
 
 async def ended(jobs: Jobs, job: str):
@@ -33,23 +54,23 @@ async def test_another_process_continues_after_the_last_saved_step(monkeypatch):
     hanging = asyncio.Event()
 
     def steps(name, dies_at):
-        async def step(running):
-            number = running.job.state.get("next", 0)
+        async def step(context):
+            number = context.progress.next
             done.append((name, number))
             if number == dies_at:
                 hanging.set()
                 await asyncio.Event().wait()
-            running.job.state["next"] = number + 1
-            running.count("seen")
+            context.progress.next = number + 1
+            context.count("seen")
             return None if number == 4 else 0
 
         return step
 
     async with a_house(deciding=False) as house:
         first, second = Jobs(house.service.core), Jobs(house.service.core)
-        first.add_kind("count", steps("first", 2))
-        second.add_kind("count", steps("second", None))
-        made = await first.start(KEY, "count", {}, total=5)
+        first.register(kind := kind_with(steps("first", 2)))
+        second.register(kind_with(steps("second", None)))
+        made = await first.start(KEY, kind, Params(), total=5)
         dying = asyncio.create_task(first.run())
         await hanging.wait()
         dying.cancel()
@@ -67,23 +88,23 @@ async def test_a_job_is_stopped_between_steps_and_keeps_its_progress():
     """DELETE answers at once; the step in progress is finished and counted."""
     inside, go_on = asyncio.Event(), asyncio.Event()
 
-    async def step(running):
+    async def step(context):
         inside.set()
         await go_on.wait()
-        running.count("seen")
+        context.count("seen")
         return 0
 
     async with a_house(deciding=False) as house:
         jobs = house.service.jobs
-        jobs.add_kind("wait", step)
-        path = f"/v1/jobs/{(await jobs.start(KEY, 'wait', {}, total=9)).id}"
+        jobs.register(kind := kind_with(step))
+        path = f"/v1/jobs/{(await jobs.start(KEY, kind, Params(), total=9)).id}"
         await inside.wait()
         stopped = (await house.organizer.delete(path)).json()
         assert (stopped["status"], stopped["stopping"]) == ("running", True)
         go_on.set()
         job = await ended(jobs, path.rpartition("/")[2])
         assert (job.status, job.done) == (JobStatus.STOPPED, 1)
-        later = await jobs.start(KEY, "wait", {}, due_ms=house.clock.now_ms() + 60_000)
+        later = await jobs.start(KEY, kind, Params(), due_ms=house.clock.now_ms() + 60_000)
         assert (await house.organizer.delete(f"/v1/jobs/{later.id}")).json()["status"] == "stopped"
         other = house.client(await house.new_key("write", organizer="other"))
         assert (await other.delete(path)).status_code == 404
@@ -112,8 +133,8 @@ async def test_a_failed_step_is_repeated_and_a_refusal_ends_the_job(monkeypatch)
 
     async with a_house(deciding=False) as house:
         jobs = house.service.jobs
-        jobs.add_kind("fail", step)
-        made = await jobs.start(KEY, "fail", {})
+        jobs.register(kind := kind_with(step))
+        made = await jobs.start(KEY, kind, Params())
         await ended(jobs, made.id)
         assert not errors
         job = (await house.organizer.get(f"/v1/jobs/{made.id}", headers={"accept-language": "de"})).json()
@@ -137,22 +158,63 @@ async def test_jobs_wait_while_many_requests_are_open():
 
 
 async def test_the_same_key_starts_one_job():
-    """Repeating a request gives the same job; another order under its key is refused."""
+    """Repeating a request gives the same job; other params under its key are refused."""
     async with a_house(deciding=False) as house:
         jobs = house.service.jobs
-        made = [await jobs.start(KEY, "later", {"a": 1}, once="one") for _ in range(2)]
+        made = [await jobs.start(KEY, UNREGISTERED, Params(1), once="one") for _ in range(2)]
         assert made[0].id == made[1].id
         with pytest.raises(Problem, match="key_reused"):
-            await jobs.start(KEY, "later", {"a": 2}, once="one")
+            await jobs.start(KEY, UNREGISTERED, Params(2), once="one")
 
 
 async def test_expired_documents_are_deleted():
     """The service deletes what has expired, of every kind."""
     async with a_house(deciding=False) as house:
         records = house.service.jobs.records
-        job = (await house.service.jobs.start(KEY, "unknown", {})).value
+        job = (await house.service.jobs.start(KEY, UNREGISTERED, Params())).value
         old = records.new("acme", "old", job, 1, expires_ms=1)
         await records.add(old)
         house.service.jobs._expired_s = -1e9
         house.service.jobs._wake.set()
         await until(lambda: ("acme", "job", "old") not in house.documents._documents)
+
+
+async def stored_by_another_release(jobs: Jobs, **fields) -> str:
+    """The id of a due job with this stored `order` or `state`."""
+    record = await jobs.start(KEY, UNREGISTERED, Params())
+    await jobs.records.change(record, msgspec.structs.replace(record.value, **fields), due_ms=1)
+    return record.id
+
+
+async def test_progress_is_saved_with_a_refusal_and_keeps_unknown_fields(monkeypatch):
+    """What a newer release stored survives a step of this one. A field that is back at its default goes."""
+    monkeypatch.setattr(limits, "JOB_POLL_S", 0.01)
+
+    async def step(context):
+        context.progress.next = 0
+        raise Problem("unknown_event")
+
+    async with a_house(deciding=False) as house:
+        jobs, order = house.service.jobs, {"size": 1, "newer": True}
+        job_id = await stored_by_another_release(jobs, order=order, state={"next": 3, "newer": [1]})
+        jobs.register(kind_with(step))
+        job = await ended(jobs, job_id)
+        assert (job.status, job.order, job.state) == (JobStatus.FAILED, order, {"newer": [1]})
+
+
+async def test_a_job_with_unreadable_params_is_retried_and_then_fails(monkeypatch):
+    """Its step never runs, and it does not stay claimed."""
+    monkeypatch.setattr(limits, "JOB_RETRY_MAX_S", 0.0)
+    monkeypatch.setattr(limits, "JOB_POLL_S", 0.01)
+    steps = []
+
+    async def step(context):
+        steps.append(context)
+
+    async with a_house(deciding=False) as house:
+        jobs = house.service.jobs
+        job_id = await stored_by_another_release(jobs, order={"size": "large"})
+        jobs.register(kind_with(step))
+        job = await ended(jobs, job_id)
+        assert (job.status, job.problem, steps) == (JobStatus.FAILED, "internal", [])
+        assert job.attempts == limits.JOB_ATTEMPTS_MAX

@@ -13,7 +13,7 @@ from enum import StrEnum
 from typing import Annotated, Any, Final, Protocol
 
 import msgspec
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.commands.core import Core
 from veltrix.commands.event_cache import CachedEvent
@@ -25,13 +25,18 @@ from veltrix.domain.registration import ACTIVE, PaymentState, Registration, Regi
 from veltrix.domain.rules.version_7 import VERSION_7
 from veltrix.events.operations import owned
 from veltrix.jobs.api_requests import JobRequests
-from veltrix.jobs.runner import PREVIEWED, Jobs, Running, forget_search
+from veltrix.jobs.runner import PREVIEWED, JobContext, JobKind, Jobs, forget_search
 from veltrix.messaging.message_schemas import Texts, text_faults
 from veltrix.organizers.bulk import ticket_discontinuation
 from veltrix.organizers.bulk.job_operations import JobOut, job_out
 from veltrix.organizers.bulk.job_reports import JobReports, Result, explained
 from veltrix.organizers.bulk.tags import change_tags
-from veltrix.organizers.bulk.ticket_discontinuation import TicketEndings, give_back_minor, requests_for
+from veltrix.organizers.bulk.ticket_discontinuation import (
+    DiscontinuationProgress,
+    TicketEndings,
+    give_back_minor,
+    requests_for,
+)
 from veltrix.ports.access import Scope
 from veltrix.ports.people_search import PeopleSearch
 from veltrix.ports.queries import Filter, Queries
@@ -43,7 +48,6 @@ from veltrix.web.operations import ORGANIZER, Operation, Shape
 from veltrix.web.problems import FaultAt, Problem, invalid_body
 from veltrix.web.requests import Answer, Call, json_answer
 
-KIND: Final = "action"
 MEANT: Final = "meant"
 DONE: Final = "done"
 CHANGED: Final = "changed"
@@ -116,6 +120,25 @@ class _Planned(msgspec.Struct, array_like=True):
     problem: str = ""
 
 
+class ActionParams(ActionBody):
+    """The request, and the choice of `Jobs.begin`, which actions ignore."""
+
+    quiet: bool | UnsetType = UNSET
+
+
+class ActionProgress(DiscontinuationProgress):
+    """`selection` names the stored list of the preview's registrations, and the amounts are its sums, as in
+    `JobOut`. `started`: the preview's report was cleared. `plan` has the requests of the next step."""
+
+    selection: str = msgspec.field(default="", name="chosen")
+    refund_minor: int | UnsetType = msgspec.field(default=UNSET, name="give_back")
+    unsent_minor: int | UnsetType = msgspec.field(default=UNSET, name="unsent")
+    payments_minor: int | UnsetType = msgspec.field(default=UNSET, name="record")
+    started: bool = msgspec.field(default=False, name="planned")
+    plan: list[_Planned] | UnsetType = UNSET
+
+
+_Context = JobContext[ActionParams, ActionProgress]
 ENDINGS: Final = frozenset({Action.CANCEL_TICKETS, Action.MOVE_TICKETS})
 _RETURNS: Final = frozenset({Action.RETURN_MONEY, Action.RETURN_PART})
 _WITH_MONEY: Final = ENDINGS | _RETURNS
@@ -166,7 +189,7 @@ class BulkActions:
             ports.documents, core.signer, ports.entropy, "job-people", list[tuple[str, int]]
         )
         self._endings = TicketEndings(core, requests)
-        jobs.add_kind(KIND, self.step)
+        self.job_kind = JobKind("action", ActionParams, ActionProgress, self.step)
 
     @Operation(
         "POST",
@@ -203,7 +226,7 @@ class BulkActions:
         if body.action is Action.SEND_TICKETS:
             await self._core.rules.require_ticketing(entry.partition)
         started = await self._jobs.start(
-            key, KIND, msgspec.to_builtins(body),
+            key, self.job_kind, ActionParams(**msgspec.structs.asdict(body)),
             event=entry.event.id, once=call.idempotency_key() or "", language=call.language,
         )  # fmt: skip
         job = await self._jobs.rested(started, limits.JOB_PREVIEW_WAIT_S)
@@ -221,138 +244,139 @@ class BulkActions:
                 *(each._replace(field=each.field.replace("/texts", "/message", 1)) for each in faults)
             )
 
-    async def step(self, running: Running) -> int | None:
+    async def step(self, context: _Context) -> int | None:
         """Choose the people, then change them in chunks. Each is planned and saved before it is sent."""
-        state = running.job.state
-        if not running.job.begun:
-            chosen = await self._choose(running)
-            running.job.begun = bool(running.job.order.get("at_once"))
-            return 0 if running.job.begun else chosen
-        if "planned" not in state:
-            state["planned"] = True
-            self._reports.begin_again(running)
-        if running.job.order["action"] in ENDINGS:
-            later_ms = await self._endings.prepare(running)
+        params, progress = context.params, context.progress
+        if not context.job.begun:
+            chosen = await self._choose(context)
+            context.job.begun = params.at_once
+            return 0 if context.job.begun else chosen
+        if not progress.started:
+            progress.started = True
+            self._reports.begin_again(context)
+        if params.action in ENDINGS:
+            later_ms = await self._endings.prepare(context, params.category, params.people, params.message)
             if later_ms is not None:
                 return later_ms
-        at_once = running.job.order["action"] in _TOGETHER
+        at_once = params.action in _TOGETHER
+        planned, progress.plan = progress.plan, UNSET
         if at_once:
-            await self._reports.add(running, await self._change_together(running))
-        elif planned := msgspec.convert(state.pop("plan", []), list[_Planned]):
+            await self._reports.add(context, await self._change_together(context))
+        elif planned:
             gate = asyncio.Semaphore(self._jobs.requests_at_once)
 
             async def one(each: _Planned) -> Result:
                 async with gate:
-                    return await self._carry_out(running, each)
+                    return await self._carry_out(context, each)
 
-            await self._reports.add(running, await asyncio.gather(*map(one, planned)))
-        if running.job.done >= running.job.total:
-            forget_search(running)
+            await self._reports.add(context, await asyncio.gather(*map(one, planned)))
+        if context.job.done >= context.job.total:
+            forget_search(context)
             return None
         if not at_once:
-            state["plan"] = msgspec.to_builtins(await self._plan(running))
+            progress.plan = await self._plan(context)
         return 0
 
-    async def _change_together(self, running: Running) -> list[Result]:
+    async def _change_together(self, context: _Context) -> list[Result]:
         """Tag the next people, or send them their tickets, with one write for all. Repeating it is safe."""
-        people, order, problems = await self._next(running), running.job.order, dict[str, Problem]()
+        people, params, problems = await self._next(context), context.params, dict[str, Problem]()
         there = [found for _, _, found in people if found is not None]
-        if order["action"] == Action.SEND_TICKETS:
+        if params.action is Action.SEND_TICKETS:
             if self._send_tickets is None:
                 raise Problem("unavailable")
-            entry = await self._core.event_cache.find(running.event)
-            requests = {each.person: f"tickets {running.id} {each.person}" for each in there}
+            entry = await self._core.event_cache.find(context.event)
+            requests = {each.person: f"tickets {context.id} {each.person}" for each in there}
             await self._send_tickets(entry, requests)
         else:
-            body = msgspec.convert({_TAGS[order["action"]]: [order["tag"]]}, NoteBody)
-            problems = await change_tags(self._core, running.organizer, running.job.by, there, body)
+            body = msgspec.convert({_TAGS[params.action]: [params.tag]}, NoteBody)
+            problems = await change_tags(self._core, context.organizer, context.job.by, there, body)
         return [
-            Result(REFUSED, registration, explanation=explained(problems[registration], running.job.language))
+            Result(REFUSED, registration, explanation=explained(problems[registration], context.job.language))
             if registration in problems
             else Result(CHANGED if found is None else DONE, registration)
             for registration, _, found in people
         ]
 
-    async def _choose(self, running: Running) -> int:
+    async def _choose(self, context: _Context) -> int:
         """Store who is meant, and in which version."""
-        entry = await self._core.event_cache.latest(running.event)  # it may just have been cancelled
-        body = msgspec.convert(running.job.order, ActionBody)
-        ids = await selected(self._people, self._core.signer, entry.event, body.people)
+        entry = await self._core.event_cache.latest(context.event)  # it may just have been cancelled
+        params = context.params
+        ids = await selected(self._people, self._core.signer, entry.event, params.people)
         found: list[tuple[bool, str, int]] = []
-        state, unsent = running.job.state, await self._read_unsent(running.organizer)
-        async for page in read_registrations(self._core.ports.queries, running.event, ids):
+        progress, unsent = context.progress, await self._read_unsent(context.organizer)
+        async for page in read_registrations(self._core.ports.queries, context.event, ids):
             for each in page:
-                percent = body.percent or 0 if body.action is Action.RETURN_PART else 0
+                percent = params.percent or 0 if params.action is Action.RETURN_PART else 0
                 cancelled = entry.event.status is EventStatus.CANCELLED
                 back_minor = returnable_minor(each, cancelled=cancelled, percent=percent)
-                if bool(back_minor) if body.action in _RETURNS else _applies(body, each):
-                    last = body.action in ENDINGS and not each.waits()
+                if bool(back_minor) if params.action in _RETURNS else _applies(params, each):
+                    last = params.action in ENDINGS and not each.waits()
                     found.append((last, each.id, each.version))
-                    if body.action in ENDINGS:
-                        back_minor = give_back_minor(entry.event.spec, each, body.category, body.to)
-                    elif body.action in _RETURNS:
+                    if params.action in ENDINGS:
+                        back_minor = give_back_minor(entry.event.spec, each, params.category, params.to)
+                    elif params.action in _RETURNS:
                         unsent_minor = unsent.minor(each, cancelled=cancelled, percent=percent)
-                        state["unsent"] = state.get("unsent", 0) + unsent_minor
+                        progress.unsent_minor = (progress.unsent_minor or 0) + unsent_minor
                         back_minor -= unsent_minor
-                    if body.action in _WITH_MONEY:
-                        state["give_back"] = state.get("give_back", 0) + back_minor
-                    if body.action is Action.CONFIRM:
-                        state["record"] = state.get("record", 0) + _due_minor(each)
-            await running.give_way()
+                    if params.action in _WITH_MONEY:
+                        progress.refund_minor = (progress.refund_minor or 0) + back_minor
+                    if params.action is Action.CONFIRM:
+                        progress.payments_minor = (progress.payments_minor or 0) + _due_minor(each)
+            await context.give_way()
         chosen = [(each, version) for _, each, version in sorted(found, key=lambda one: one[0])]
-        now_ms, claim = self._core.ports.clock.now_ms(), running.job.claim
+        now_ms, claim = self._core.ports.clock.now_ms(), context.job.claim
         expires_ms = now_ms + limits.JOB_KEPT_DAYS * limits.DAY_MS
         for start in range(0, len(chosen), _PART):
             part = self._chosen.new(
-                running.organizer, f"{running.id}.{claim}.{start // _PART}", chosen[start : start + _PART],
-                now_ms, event=running.event, about=running.id, expires_ms=expires_ms,
+                context.organizer, f"{context.id}.{claim}.{start // _PART}", chosen[start : start + _PART],
+                now_ms, event=context.event, about=context.id, expires_ms=expires_ms,
             )  # fmt: skip
             await self._chosen.add(part)
-        state["chosen"] = claim
-        self._reports.begin_again(running)
+        progress.selection = claim
+        self._reports.begin_again(context)
         for start in range(0, len(chosen), limits.JOB_REPORT_ROWS):
             part_of = chosen[start : start + limits.JOB_REPORT_ROWS]
-            await self._reports.add(running, [Result(MEANT, registration) for registration, _ in part_of])
-        running.job.done, running.job.total = 0, len(chosen)
+            await self._reports.add(context, [Result(MEANT, registration) for registration, _ in part_of])
+        context.job.done, context.job.total = 0, len(chosen)
         return PREVIEWED
 
-    async def _next(self, running: Running) -> list[tuple[str, int, Registration | None]]:
+    async def _next(self, context: _Context) -> list[tuple[str, int, Registration | None]]:
         """The next people of the preview, with their versions. Those who changed since are None."""
-        done = running.job.done
-        part_of = f"{running.id}.{running.job.state.get('chosen', '')}.{done // _PART}"
-        part = await self._chosen.get(running.organizer, part_of)
+        done = context.job.done
+        part_of = f"{context.id}.{context.progress.selection}.{done // _PART}"
+        part = await self._chosen.get(context.organizer, part_of)
         if part is None:
-            if done < running.job.total:
+            if done < context.job.total:
                 raise Problem("unknown_job")  # its list was deleted
             return []
         found: list[tuple[str, int, Registration | None]] = []
         for registration, version in part.value[done % _PART :][: limits.JOB_CHUNK]:
             if len(found) % _PAGE == _PAGE - 1:
-                await running.give_way()
+                await context.give_way()
             now = await self._core.ports.queries.registration(registration)
-            meant = now is not None and (now.version == version or _in_any_version(running.job.order))
+            meant = now is not None and (now.version == version or _in_any_version(context.params))
             found.append((registration, version, now if meant else None))
         return found
 
-    async def _plan(self, running: Running) -> list[_Planned]:
+    async def _plan(self, context: _Context) -> list[_Planned]:
         """What to do with the next people."""
-        action = Action(running.job.order["action"])
         return [
             _Planned(registration, version, result=CHANGED)
             if found is None
-            else self._planned(action, found, running.job.order)
-            for registration, version, found in await self._next(running)
+            else self._planned(context.params, found)
+            for registration, version, found in await self._next(context)
         ]
 
-    def _planned(self, action: Action, found: Registration, order: Mapping[str, Any]) -> _Planned:
+    def _planned(self, params: ActionParams, found: Registration) -> _Planned:
         """The requests for an action on a registration."""
         path, made = f"/v1/registrations/{found.id}", _Planned(found.id, found.version)
+        action = params.action
         if action in ENDINGS:
-            made.requests = requests_for(found, order["category"], order["to"])
+            made.requests = requests_for(found, params.category, params.to)
         elif action is Action.RETURN_MONEY:
             made.requests = [(f"{path}/money-returns", {})]
         elif action is Action.RETURN_PART:
-            made.requests = [(f"{path}/money-returns", {"percent": order["percent"]})]
+            made.requests = [(f"{path}/money-returns", {"percent": params.percent})]
         elif action is Action.CANCEL:
             made.requests = [(f"{path}/cancel", {})]
         elif action is Action.CONFIRM and found.payment_state() is PaymentState.DUE:
@@ -367,42 +391,41 @@ class BulkActions:
                     {"ticket": ticket(found.event, seat.number, seat.holder)},
                 )
                 for seat in found.tickets()
-                if seat.checked_in_ms is None and seat.passed_on is msgspec.UNSET
+                if seat.checked_in_ms is None and seat.passed_on is UNSET
             ]
         return made
 
-    async def _carry_out(self, running: Running, planned: _Planned) -> Result:
+    async def _carry_out(self, context: _Context, planned: _Planned) -> Result:
         """Send the requests for one registration; repeating them changes nothing."""
         result = Result(planned.result or DONE, planned.registration)
-        action = running.job.order["action"]
         try:
             for number, (path, body) in enumerate(planned.requests):
-                if action == Action.CHECK_IN:
-                    scan = {**body, "scan_id": f"{running.id}-{planned.registration}-{number}"}
-                    await self._requests.ask(running, "POST", path, scan)
+                if context.params.action is Action.CHECK_IN:
+                    scan = {**body, "scan_id": f"{context.id}-{planned.registration}-{number}"}
+                    await self._requests.ask(context, "POST", path, scan)
                 else:
                     first = not number  # which then changes the version
                     key = planned.registration if first else f"{planned.registration}-{number}"
-                    version = planned.version if first and not _in_any_version(running.job.order) else None
-                    await self._requests.ask(running, "POST", path, body, key=key, version=version)
+                    version = planned.version if first and not _in_any_version(context.params) else None
+                    await self._requests.ask(context, "POST", path, body, key=key, version=version)
         except Problem as problem:
             if problem.may_pass:
                 raise  # the chunk is repeated
             result.result = CHANGED if problem.code in _SINCE_CHANGED else REFUSED
             if result.result == REFUSED:
-                result.explanation = explained(problem, running.job.language)
+                result.explanation = explained(problem, context.job.language)
         return result
 
 
-def _in_any_version(order: Mapping[str, Any]) -> bool:
+def _in_any_version(params: ActionParams) -> bool:
     """Whether it is also for those who change meanwhile. Money is returned at once when an event is
     cancelled, which is just when invoices are corrected and reservations end."""
-    return order["action"] == Action.RETURN_MONEY and bool(order.get("at_once"))
+    return params.action is Action.RETURN_MONEY and params.at_once
 
 
 def _due_minor(found: Registration) -> int:
     """What is still to be paid for a registration."""
-    if found.payment is msgspec.UNSET or found.payment_state() is not PaymentState.DUE:
+    if found.payment is UNSET or found.payment_state() is not PaymentState.DUE:
         return 0
     return found.total_minor() - found.payment.paid_minor
 

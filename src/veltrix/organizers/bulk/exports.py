@@ -13,8 +13,8 @@ from veltrix.commands.core import Core
 from veltrix.domain import limits
 from veltrix.domain.registration import Registration
 from veltrix.events.operations import owned
-from veltrix.jobs.files import Files
-from veltrix.jobs.runner import Jobs, Running, forget_search
+from veltrix.jobs.files import FileProgress, Files
+from veltrix.jobs.runner import JobContext, JobKind, Jobs, forget_search
 from veltrix.organizers.bulk.actions import read_registrations
 from veltrix.organizers.bulk.job_operations import JobOut, job_out
 from veltrix.ports.access import Scope
@@ -24,8 +24,6 @@ from veltrix.registrations.selections import people_query, selected
 from veltrix.spreadsheets.xlsx_export import XLSX
 from veltrix.web.operations import ORGANIZER, Operation, Shape
 from veltrix.web.requests import Answer, Call, json_answer
-
-KIND: Final = "export"
 
 
 class ExportFormat(StrEnum):
@@ -83,7 +81,7 @@ class ExportJobs:
         self._files = files
         self._exports = exports
         self._people = people
-        jobs.add_kind(KIND, self.step)
+        self.job_kind = JobKind("export", ExportBody, FileProgress, self.step)
 
     @Operation(
         "POST",
@@ -105,24 +103,24 @@ class ExportJobs:
         entry = await owned(self._core, call)
         people_query(self._core.signer, entry.event, body.people)  # refuses wrong parameters
         started = await self._jobs.start(
-            call.organizer_key, KIND, msgspec.to_builtins(body),
+            call.organizer_key, self.job_kind, body,
             event=entry.event.id, once=call.idempotency_key() or "", language=call.language,
         )  # fmt: skip
         job = await self._jobs.rested(started, limits.JOB_PREVIEW_WAIT_S)
         return json_answer(job_out(job, call.language), 201, [(b"location", f"/v1/jobs/{job.id}".encode())])
 
-    async def step(self, running: Running) -> int | None:
+    async def step(self, context: JobContext[ExportBody, FileProgress]) -> int | None:
         """Write the whole file. If the process dies, another begins again."""
-        core, body = self._core, msgspec.convert(running.job.order, ExportBody)
-        entry = await core.event_cache.latest(running.event)
+        core, body = self._core, context.params
+        entry = await core.event_cache.latest(context.event)
         ids = await selected(self._people, core.signer, entry.event, body.people)
-        running.job.done, running.job.total = 0, len(ids)
+        context.job.done, context.job.total = 0, len(ids)
 
         async def pages() -> AsyncIterator[list[Registration]]:
-            async for page in read_registrations(core.ports.queries, running.event, ids):
+            async for page in read_registrations(core.ports.queries, context.event, ids):
                 yield page
-                running.job.done += len(page)
-                await running.give_way()
+                context.job.done += len(page)
+                await context.give_way()
 
         kept = body.metadata or []
         if body.metadata is UNSET:
@@ -130,13 +128,12 @@ class ExportJobs:
         suffix = {ExportFormat.EXCEL: "csv", ExportFormat.READABLE: "xlsx"}.get(
             body.format, body.format.value
         )
-        file = await self._files.write(
-            running.organizer,
-            running.event,
+        context.progress.file = await self._files.write(
+            context.organizer,
+            context.event,
             f"{entry.event.spec.slug}-{body.by}s.{suffix}",
             _TYPES[body.format],
-            self._exports.file(entry, pages(), body.by, body.format, kept, running.job.language),
+            self._exports.file(entry, pages(), body.by, body.format, kept, context.job.language),
         )
-        running.job.state["file"] = msgspec.to_builtins(file)
-        forget_search(running)
+        forget_search(context)
         return None

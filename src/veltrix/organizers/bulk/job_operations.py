@@ -9,6 +9,7 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from veltrix.commands.core import Core
+from veltrix.jobs.files import FileProgress
 from veltrix.jobs.runner import Job, Jobs, JobStatus
 from veltrix.ports.access import Scope
 from veltrix.records.store import Record
@@ -109,13 +110,30 @@ class JobPage(msgspec.Struct):
 _begin = msgspec.json.Decoder(BeginBody)
 
 
-def _taxes(job: Job, name: str) -> list[TaxSum] | UnsetType:
-    return msgspec.convert(job.state[name], list[TaxSum]) if name in job.state else UNSET
+class AccountingProgress(FileProgress):
+    """The progress of an accounting export: the sums of its month."""
+
+    taxes: list[TaxSum] | UnsetType = UNSET
+    taxes_uninvoiced: list[TaxSum] | UnsetType = UNSET
+    taxes_together: list[TaxSum] | UnsetType = UNSET
+    open_invoices: list[OpenInvoice] | UnsetType = msgspec.field(default=UNSET, name="open")
+
+
+class _PublicProgress(AccountingProgress):
+    """What the API shows of the progress of any kind of job. It adds fields of `ImportProgress` and
+    `ActionProgress`."""
+
+    mails: int | UnsetType = UNSET
+    refund_minor: int | UnsetType = msgspec.field(default=UNSET, name="give_back")
+    unsent_minor: int | UnsetType = msgspec.field(default=UNSET, name="unsent")
+    payments_minor: int | UnsetType = msgspec.field(default=UNSET, name="record")
 
 
 def job_out(record: Record[Job], language: str) -> JobOut:
     """A job as the API shows it."""
-    job, document, file = record.value, record.document, record.value.state.get("file")
+    job, document = record.value, record.document
+    progress = msgspec.convert(job.state, _PublicProgress)
+    file = progress.file
     return JobOut(
         record.id,
         job.kind,
@@ -129,16 +147,16 @@ def job_out(record: Record[Job], language: str) -> JobOut:
         job.done + job.ahead,
         job.total,
         job.counts,
-        None if file is None else JobFile(file["name"], file["size"], time_of(file["expires_ms"])),
+        None if file is None else JobFile(file.name, file.size, time_of(file.expires_ms)),
         problem_words(job.problem, language).title if job.problem else None,
-        job.state.get("mails", UNSET) if job.status is JobStatus.PREVIEW else UNSET,
-        job.state.get("give_back", UNSET),
-        job.state.get("unsent") or UNSET,
-        job.state.get("record", UNSET),
-        _taxes(job, "taxes"),
-        _taxes(job, "taxes_uninvoiced"),
-        _taxes(job, "taxes_together"),
-        msgspec.convert(job.state["open"], list[OpenInvoice]) if "open" in job.state else UNSET,
+        progress.mails if job.status is JobStatus.PREVIEW else UNSET,
+        progress.refund_minor,
+        progress.unsent_minor or UNSET,
+        progress.payments_minor,
+        progress.taxes,
+        progress.taxes_uninvoiced,
+        progress.taxes_together,
+        progress.open_invoices,
     )
 
 
@@ -215,8 +233,7 @@ class JobHandlers:
         """Begin a job whose preview somebody has seen."""
         body = await call.json(_begin, self._core.settings.body_max_bytes, b"{}")
         found = await self._jobs.find(call.organizer_key, call.params["job"])
-        quiet = {} if body.mail else {"quiet": True}
-        begun = await self._jobs.begin(found.document.organizer, found.id, quiet)
+        begun = await self._jobs.begin(found.document.organizer, found.id, quiet=not body.mail)
         return json_answer(job_out(begun, call.language))
 
     @Operation(

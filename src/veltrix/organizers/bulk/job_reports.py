@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Iterable, Mapping
+from collections.abc import AsyncGenerator, Iterable
 from typing import Any, Final
 
 import msgspec
@@ -10,7 +10,7 @@ from msgspec import UNSET, UnsetType
 
 from veltrix.commands.core import Core
 from veltrix.domain import limits
-from veltrix.jobs.runner import Job, Jobs, Running
+from veltrix.jobs.runner import Job, JobContext, Jobs
 from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
 from veltrix.records.store import Record, Records
@@ -36,6 +36,15 @@ class Result(msgspec.Struct, array_like=True):
     registration: str = ""
     row: int = 0
     explanation: str = ""
+
+
+class ReportProgress(msgspec.Struct, omit_defaults=True):
+    """The progress of a job with a report: its last rows, and the number and name of the parts that have the
+    earlier rows."""
+
+    report_rows: list[Result] | UnsetType = msgspec.field(default=UNSET, name="report")
+    report_parts: int | UnsetType = UNSET
+    report_name: str = ""
 
 
 class ReportRow(msgspec.Struct):
@@ -77,40 +86,40 @@ class JobReports:
         ports = core.ports
         self._parts = Records(ports.documents, core.signer, ports.entropy, "job-report", list[Result])
 
-    async def add(self, running: Running, results: Iterable[Result]) -> None:
+    async def add(self, context: JobContext[object, ReportProgress], results: Iterable[Result]) -> None:
         """Add results, and count them. Saved with the step."""
-        state, found = running.job.state, list(results)
+        progress, found = context.progress, list(results)
         for each in found:
-            running.count(each.result)
-        rows = [*state.get("report", []), *msgspec.to_builtins(found)]
+            context.count(each.result)
+        rows = [*(progress.report_rows or ()), *found]
         if len(rows) >= limits.JOB_REPORT_ROWS:
-            number, now_ms = state.get("report_parts", 0), self._core.ports.clock.now_ms()
-            name, content = _part(running.id, state, number), msgspec.convert(rows, list[Result])
+            number, now_ms = progress.report_parts or 0, self._core.ports.clock.now_ms()
             part = self._parts.new(
-                running.organizer, name, content, now_ms,
-                event=running.event, about=running.id,
+                context.organizer, _part(context.id, progress, number), rows, now_ms,
+                event=context.event, about=context.id,
                 expires_ms=now_ms + limits.JOB_KEPT_DAYS * limits.DAY_MS,
             )  # fmt: skip
             await self._parts.add(part)  # a repeated step has the same rows
-            state["report_parts"], rows = number + 1, []
-        state["report"] = rows
+            progress.report_parts, rows = number + 1, []
+        progress.report_rows = rows
 
     @staticmethod
-    def begin_again(running: Running) -> None:
+    def begin_again(context: JobContext[object, ReportProgress]) -> None:
         """Forget the report, for jobs whose step does everything."""
-        running.job.done, running.job.counts = 0, {}
-        running.job.state |= {"report": [], "report_parts": 0, "report_name": running.job.claim}
+        context.job.done, context.job.counts = 0, {}
+        progress = context.progress
+        progress.report_rows, progress.report_parts, progress.report_name = [], 0, context.job.claim
 
     async def results(self, record: Record[Job], first: int = 0) -> AsyncGenerator[tuple[int, Result], None]:
         """Results with their numbers, from `first` on."""
-        state, number = record.value.state, 0
-        for index in range(state.get("report_parts", 0)):
-            part = await self._parts.get(record.document.organizer, _part(record.id, state, index))
+        progress, number = msgspec.convert(record.value.state, ReportProgress), 0
+        for index in range(progress.report_parts or 0):
+            part = await self._parts.get(record.document.organizer, _part(record.id, progress, index))
             for each in [] if part is None else part.value:
                 if number >= first:
                     yield number, each
                 number += 1
-        for each in msgspec.convert(state.get("report", []), list[Result]):
+        for each in progress.report_rows or ():
             if number >= first:
                 yield number, each
             number += 1
@@ -215,6 +224,6 @@ class JobReports:
         return rows
 
 
-def _part(job: str, state: Mapping[str, Any], number: int) -> str:
+def _part(job: str, progress: ReportProgress, number: int) -> str:
     """The id of a part of a report."""
-    return f"{job}.{state.get('report_name', '')}.{number}"
+    return f"{job}.{progress.report_name}.{number}"

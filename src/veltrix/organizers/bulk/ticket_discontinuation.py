@@ -7,16 +7,19 @@ one.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
+import msgspec
 from msgspec import UNSET
 
 from veltrix.commands.core import Core
 from veltrix.domain.event import EventSpec
 from veltrix.domain.registration import ACTIVE, Registration, Seat
 from veltrix.jobs.api_requests import JobRequests
-from veltrix.jobs.runner import Running
+from veltrix.jobs.runner import AnyJobContext, JobContext
+from veltrix.messaging.message_schemas import Texts
+from veltrix.organizers.bulk.job_reports import ReportProgress
 from veltrix.schemas.registration_responses import time_of
 from veltrix.web.problems import FaultAt, Problem, invalid_body
 
@@ -71,6 +74,13 @@ def give_back_minor(spec: EventSpec, found: Registration, category: str, to: str
     return max(0, paid_minor - then_minor) - max(0, paid_minor - now_minor)
 
 
+class DiscontinuationProgress(ReportProgress):
+    """Which parts of `TicketEndings.prepare` are done."""
+
+    off_sale: bool = msgspec.field(default=False, name="closed")
+    message_sent: bool = msgspec.field(default=False, name="told")
+
+
 class TicketEndings:
     """What is done before the first ticket ends. Each part is safe to repeat."""
 
@@ -78,28 +88,34 @@ class TicketEndings:
         self._core = core
         self._requests = requests
 
-    async def prepare(self, running: Running) -> int | None:
+    async def prepare(
+        self,
+        context: JobContext[object, DiscontinuationProgress],
+        category: str,
+        people: Mapping[str, str],
+        texts: Texts | None,
+    ) -> int | None:
         """Take it off sale, and write to people. Returns when to look again; None if tickets can end now."""
-        order, state = running.job.order, running.job.state
-        if not state.get("closed"):
-            await self._take_off_sale(running, order["category"])
-            state["closed"] = True
-        if not order.get("message") or state.get("told"):
+        progress = context.progress
+        if not progress.off_sale:
+            await self._take_off_sale(context, category)
+            progress.off_sale = True
+        if not texts or progress.message_sent:
             return None
-        path = f"/v1/events/{running.event}/messages"
-        message = {"to": order["people"], "texts": order["message"], "send": {"when": "now"}}
-        made = await self._requests.ask(running, "POST", path, message, key="message")
-        view = await self._requests.ask(running, "GET", f"{path}/{made['message']['id']}")
+        path = f"/v1/events/{context.event}/messages"
+        message = {"to": people, "texts": texts, "send": {"when": "now"}}
+        made = await self._requests.ask(context, "POST", path, message, key="message")
+        view = await self._requests.ask(context, "GET", f"{path}/{made['message']['id']}")
         if view["message"]["status"] not in _SENT:  # it chooses people while it is sent
             return self._core.ports.clock.now_ms() + _LOOK_MS
-        state["told"] = True
+        progress.message_sent = True
         return None
 
-    async def _take_off_sale(self, running: Running, category: str) -> None:
+    async def _take_off_sale(self, context: AnyJobContext, category: str) -> None:
         """End the sale of this kind, if it goes on."""
-        path, now_ms = f"/v1/events/{running.event}", self._core.ports.clock.now_ms()
+        path, now_ms = f"/v1/events/{context.event}", self._core.ports.clock.now_ms()
         for turn in range(_TRIES):
-            event = await self._requests.ask(running, "GET", path)
+            event = await self._requests.ask(context, "GET", path)
             kinds = event["categories"]
             (kind,) = (each for each in kinds if each["key"] == category)
             if kind.get("closes_at") and kind["closes_at"] <= time_of(now_ms):
@@ -110,7 +126,7 @@ class TicketEndings:
             version, key = event["version"], f"off-sale-{turn}-{event['version']}"
             body = {"categories": kinds}
             try:
-                await self._requests.ask(running, "PATCH", path, body, key=key, version=version)
+                await self._requests.ask(context, "PATCH", path, body, key=key, version=version)
             except Problem as problem:
                 if problem.status not in (409, 412):  # somebody else changed the event
                     raise

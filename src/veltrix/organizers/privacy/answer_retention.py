@@ -33,7 +33,7 @@ from veltrix.domain.registration import EncryptedPayload, Registration
 from veltrix.domain.rules.version_7 import VERSION_7
 from veltrix.encoding.encryption import NONCE_BYTES, Person, seal
 from veltrix.encoding.wire import WireError, decode_command
-from veltrix.jobs.runner import Jobs, Running
+from veltrix.jobs.runner import JobContext, JobKind, Jobs
 from veltrix.jobs.system_commands import SystemCommands, identity_of
 from veltrix.observability.logging import get_logger
 from veltrix.ports.access import ApiKey, Scope
@@ -49,6 +49,19 @@ _ORGANIZERS_MAX: Final = 100_000
 _AGREED: Final = frozenset({QuestionKind.CONSENT, QuestionKind.PERMISSION})
 _KEYS_AT_ONCE: Final = 12
 """The keys that one command names."""
+
+
+class AnswerDeletionParams(msgspec.Struct):
+    """Empty: the job's event says everything."""
+
+
+class AnswerDeletionProgress(msgspec.Struct, omit_defaults=True):
+    """The arrival number of the last registration whose answers are deleted."""
+
+    last_arrival: int = msgspec.field(default=-1, name="after")
+
+
+_Context = JobContext[AnswerDeletionParams, AnswerDeletionProgress]
 
 
 def deleted_from_ms(event: Event) -> int | None:
@@ -84,7 +97,7 @@ class AnswerDeletion:
         self._commands = SystemCommands(core)
         ports = core.ports
         self._done = Records(ports.documents, core.signer, ports.entropy, "answers-deleted", int)
-        jobs.add_kind(KIND, self.step)
+        self.job_kind = JobKind(KIND, AnswerDeletionParams, AnswerDeletionProgress, self.step)
 
     async def run(self) -> None:
         """Look for events that are due, until cancelled."""
@@ -104,7 +117,7 @@ class AnswerDeletion:
                 continue
             key = ApiKey(KIND, event.organizer, frozenset({Scope.WRITE}), "", now_ms)
             day = f"{event.id} {now_ms // limits.DAY_MS}"
-            await self._jobs.start(key, KIND, {}, event=event.id, once=day)
+            await self._jobs.start(key, self.job_kind, AnswerDeletionParams(), event=event.id, once=day)
 
     async def _events(self) -> AsyncIterator[Event]:
         queries = self._core.ports.queries
@@ -115,28 +128,28 @@ class AnswerDeletion:
                     yield view.event
                 after = page[-1].event.id
 
-    async def step(self, running: Running) -> int | None:
+    async def step(self, context: _Context) -> int | None:
         """Encrypt the next people's data again, without answers; at last destroy all older keys."""
-        entry, state = await self._core.event_cache.find(running.event), running.job.state
+        entry, progress = await self._core.event_cache.find(context.event), context.progress
         due_ms = deleted_from_ms(entry.event)
         if due_ms is None or due_ms > self._core.ports.clock.now_ms():
             return None  # the organizer has changed the event meanwhile
         await self._core.rules.require(entry.partition, VERSION_7)
         queries = self._core.ports.queries
-        page = await queries.registrations(Filter(running.event), state.get("after", -1), limits.JOB_CHUNK)
+        page = await queries.registrations(Filter(context.event), progress.last_arrival, limits.JOB_CHUNK)
         if page:
             opened = await decrypt_registrations(self._core.ports.vault, page)
             for registration, data in zip(page, opened, strict=True):
-                await running.give_way()
+                await context.give_way()
                 if not await self._clean(entry, registration, data.person, data.seats):
                     raise Problem("overloaded")  # somebody changed it meanwhile; the step is repeated
-                running.count("done")
-            state["after"] = page[-1].arrival
+                context.count("done")
+            progress.last_arrival = page[-1].arrival
             return 0
-        await self._destroy_keys(entry, running)
-        organizer, now_ms = running.organizer, self._core.ports.clock.now_ms()
-        await self._forget_files(organizer, running.event)
-        await self._done.add(self._done.new(organizer, running.event, now_ms, now_ms, event=running.event))
+        await self._destroy_keys(entry, context)
+        organizer, now_ms = context.organizer, self._core.ports.clock.now_ms()
+        await self._forget_files(organizer, context.event)
+        await self._done.add(self._done.new(organizer, context.event, now_ms, now_ms, event=context.event))
         return None
 
     async def _clean(
@@ -171,7 +184,7 @@ class AnswerDeletion:
         sealed = seal(data, key, nonce, entry.event.id, command, key_id, box.form_version)
         return RemoveAttendee(found.id, person, sealed, UNSET if seat is None else seat)
 
-    async def _destroy_keys(self, entry: CachedEvent, running: Running) -> None:
+    async def _destroy_keys(self, entry: CachedEvent, context: _Context) -> None:
         """Destroy all keys of the event that no registration uses any more."""
         log = self._core.ports.log
         offset, end = await log.bounds(entry.partition)
@@ -189,9 +202,9 @@ class AnswerDeletion:
             for record in records:
                 if marker in record.value:
                     keys |= dict.fromkeys(each.key_id for each in _boxes_in(record.value, entry.event.id))
-            await running.give_way()
+            await context.give_way()
             if len(keys) >= limits.KEYS_DESTROYED_AT_ONCE or offset >= end:
-                await self._destroy(entry, [each for each in keys if each not in used], running, number)
+                await self._destroy(entry, [each for each in keys if each not in used], context, number)
                 keys, number = {}, number + 1
 
     async def _used_keys(self, entry: CachedEvent) -> set[str]:
@@ -205,13 +218,13 @@ class AnswerDeletion:
             after = page[-1].arrival
         return used
 
-    async def _destroy(self, entry: CachedEvent, keys: list[str], running: Running, number: int) -> None:
+    async def _destroy(self, entry: CachedEvent, keys: list[str], context: _Context, number: int) -> None:
         """Have these keys destroyed, as far as they exist: they get an owner, who is then erased."""
         there = await self._core.ports.vault.existing(keys) if keys else set()
         left = [each for each in keys if each in there]
         if not left:
             return
-        nobody = entry.hashes.person(f"answers {running.id} {number}")  # no e-mail address has a space
+        nobody = entry.hashes.person(f"answers {context.id} {number}")  # no e-mail address has a space
         named = [
             KEY_SEPARATOR.join(left[at : at + _KEYS_AT_ONCE]) for at in range(0, len(left), _KEYS_AT_ONCE)
         ]

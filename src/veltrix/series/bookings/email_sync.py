@@ -27,14 +27,13 @@ from veltrix.domain.registration import Registration, RegistrationStatus
 from veltrix.domain.rules.version_9 import VERSION_9, has_passed
 from veltrix.encoding.encryption import NONCE_BYTES, Person, seal
 from veltrix.formatting.email_addresses import canonical_email, same_email
-from veltrix.jobs.runner import Jobs, Running
+from veltrix.jobs.runner import JobContext, JobKind, Jobs
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.schemas.personal_data import decrypt_payloads
 from veltrix.schemas.registration_responses import decision_ref, unknown_friends
 from veltrix.series.bookings.mails import BookingMails
 from veltrix.web.problems import Problem
 
-KIND: Final = "address"
 _ROUTE: Final = "address of all dates"
 _LOOK_MS: Final = 30_000
 """How often the job looks whether the correction is decided, if no request tells it."""
@@ -42,6 +41,22 @@ _LOOKS: Final = limits.DAY_MS // _LOOK_MS
 
 FindPlaces = Callable[[str, str], Awaitable[list[str]]]
 """Finds the ids of all registrations that were made with a card, by its organizer and its id."""
+
+
+class EmailSyncParams(msgspec.Struct):
+    """The id of the command that corrects an address, and whether the holder sent it."""
+
+    command: str
+    by_registrant: bool
+
+
+class EmailSyncProgress(msgspec.Struct, omit_defaults=True):
+    """How often the command was not decided yet."""
+
+    polls: int = msgspec.field(default=0, name="looks")
+
+
+_Context = JobContext[EmailSyncParams, EmailSyncProgress]
 
 
 class AddressFollowing:
@@ -53,7 +68,7 @@ class AddressFollowing:
         self._places_of = places_of
         self._dates = DatesTogether(core)
         self._mails = mails
-        jobs.add_kind(KIND, self.step)
+        self.job_kind = JobKind("address", EmailSyncParams, EmailSyncProgress, self.step)
 
     async def has_others(self, found: Registration) -> bool:
         """Whether a correction of this registration's address holds for others, too."""
@@ -68,31 +83,31 @@ class AddressFollowing:
         if not isinstance(command, Transfer) or not await self.has_others(found):
             yield
             return
-        order = {"command": command.box.command, "by_registrant": key is None}
+        params = EmailSyncParams(command.box.command, by_registrant=key is None)
         if key is None:
             organizer = (await self._core.event_cache.find(found.event)).event.organizer
             key = ApiKey(found.id, organizer, frozenset({Scope.WRITE}), "", 0)
         due_ms = self._core.ports.clock.now_ms() + _LOOK_MS
         job = await self._jobs.start(
-            key, KIND, order, event=found.event, once=command.box.command, due_ms=due_ms
+            key, self.job_kind, params, event=found.event, once=command.box.command, due_ms=due_ms
         )
         yield
         if await self._core.ports.queries.decision(command.box.command) is not None:
             await self._jobs.hurry(job, self._core.settings.wait_default_s)
 
-    async def step(self, running: Running) -> int | None:
+    async def step(self, context: _Context) -> int | None:
         """Once the correction is decided, give its address to all that still have the former one."""
-        core, state = self._core, running.job.state
+        core, progress = self._core, context.progress
         await core.ports.queries.barrier()
-        decided = await core.ports.queries.decision(running.job.order["command"])
+        decided = await core.ports.queries.decision(context.params.command)
         if decided is None:
-            state["looks"] = state.get("looks", 0) + 1
-            return core.ports.clock.now_ms() + _LOOK_MS if state["looks"] < _LOOKS else None
+            progress.polls += 1
+            return core.ports.clock.now_ms() + _LOOK_MS if progress.polls < _LOOKS else None
         if decided[1] is None or decided[1].fact.reason != ADDRESS_CORRECTED:
             return None
-        return None if await self._spread(running, decided[1].fact) else 0
+        return None if await self._spread(context, decided[1].fact) else 0
 
-    async def _spread(self, running: Running, fact: Fact) -> bool:
+    async def _spread(self, context: _Context, fact: Fact) -> bool:
         """Correct the others, and tell of it. False if the address was corrected again meanwhile."""
         core, before, after = self._core, fact.previous, fact.registration
         assert before is not None and after is not None, "it had another address"
@@ -104,20 +119,20 @@ class AddressFollowing:
         if right is None:
             return True
         theirs = [now] if source is now else []
-        for other in await self._others(running.organizer, after):
-            person = await contact_of(core, other) if running.key.sees(other.event) else None
+        for other in await self._others(context.organizer, after):
+            person = await contact_of(core, other) if context.key.sees(other.event) else None
             if person is None:
                 continue
             if same_email(person.email, right.email):
                 theirs.append(other)
             elif any(each is not None and same_email(person.email, each.email) for each in former):
-                await running.give_way()
-                theirs.append(await self._correct(running, other, person, right.email))
+                await context.give_way()
+                theirs.append(await self._correct(context, other, person, right.email))
         if (await self._found(after.id)).holder != now.holder:
             return False
         dates = [DateTogether(each, (await core.event_cache.latest(each.event)).event) for each in theirs]
         if self._mails is not None and len(dates) > 1:
-            await self._mails.tell_address(running.organizer, f"{source.id} address {source.holder}", dates)
+            await self._mails.tell_address(context.organizer, f"{source.id} address {source.holder}", dates)
         return True
 
     async def _others(self, organizer: str, found: Registration) -> list[Registration]:
@@ -135,15 +150,15 @@ class AddressFollowing:
         return [each for each in others if each is not None and each.status is not RegistrationStatus.DELETED]
 
     async def _correct(
-        self, running: Running, found: Registration, person: Person, email: str
+        self, context: _Context, found: Registration, person: Person, email: str
     ) -> Registration:
         """Give a registration the address in the name of whoever asked; the registration after that. Raises
         `Problem` if it has changed meanwhile or is not decided yet, after which the step is repeated."""
         core, entry = self._core, await self._core.event_cache.latest(found.event)
         await core.rules.require(entry.partition, VERSION_9)
-        by_registrant, name = running.job.order["by_registrant"], f"{running.id}/{found.id}/{found.version}"
+        by_registrant, name = context.params.by_registrant, f"{context.id}/{found.id}/{found.version}"
         actor = Actor.REGISTRANT if by_registrant else Actor.ORGANIZER
-        request = Request(_ROUTE, running.job.by, name, made_key=False, actor=actor)
+        request = Request(_ROUTE, context.job.by, name, made_key=False, actor=actor)
         after = msgspec.structs.replace(person, email=email)
         if found.status is RegistrationStatus.CONFIRMED:
             # One mail has the links to all. Only a confirmation of its own brings an invoice along.
@@ -167,7 +182,7 @@ class AddressFollowing:
             raise Problem("overloaded")
         if not by_registrant and not settled.replayed:
             decided = msgspec.json.encode({"decision": decision_ref(settled.decision)})
-            core.audit_log.add("changeRegistration", running.key, found.id, found.event, decided)
+            core.audit_log.add("changeRegistration", context.key, found.id, found.event, decided)
         assert settled.own is not None and settled.own.fact.registration is not None, "it has changed"
         return settled.own.fact.registration
 

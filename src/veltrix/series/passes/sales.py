@@ -3,7 +3,6 @@ any ticket. It belongs to the series, and is none of its dates."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import Annotated, Any, Final
 
 import msgspec
@@ -15,7 +14,7 @@ from veltrix.domain.event import Event, EventStatus, OfSeries
 from veltrix.domain.passes import cards_of, state_of, valid_until_ms, visits_left, visits_of
 from veltrix.domain.registration import RegistrationStatus
 from veltrix.jobs.api_requests import JobRequests
-from veltrix.jobs.runner import Jobs, JobStatus, Running
+from veltrix.jobs.runner import JobContext, JobKind, Jobs, JobStatus, NoProgress
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Filter
 from veltrix.records.brandings import StoredBranding
@@ -30,7 +29,6 @@ from veltrix.web.operations import EVENTS, Operation, Shape
 from veltrix.web.problems import FaultAt, Problem, invalid_body
 from veltrix.web.requests import Answer, Call, json_answer
 
-KIND: Final = "series-card"
 _POOL: Final = "cards"
 _CARDS_MAX: Final = 100_000
 _SLUGS_TRIED: Final = 20
@@ -72,6 +70,19 @@ class CardSaleOut(msgspec.Struct):
     open: bool = False
 
 
+class PassOfferParams(msgspec.Struct):
+    """A `CardOffer` for a series, with the VAT of its ticket as in a category of the API."""
+
+    series: str
+    ticket: str
+    visits: int
+    months: int
+    price: PriceIn
+    tax_percent: float
+    tax_parts: list[dict[str, Any]] = []
+
+
+_Context = JobContext[PassOfferParams, NoProgress]
 _decoder = msgspec.json.Decoder(CardOffer)
 
 
@@ -86,7 +97,7 @@ class CardSales:
         self._store = store
         self._requests = requests
         self._likeness = likeness
-        jobs.add_kind(KIND, self.step)
+        self.job_kind = JobKind("series-card", PassOfferParams, NoProgress, self.step)
 
     @Operation(
         "GET",
@@ -135,12 +146,10 @@ class CardSales:
         if sale is not None and (currency := sale.spec.categories[0].currency) != body.price.currency:
             raise invalid_body(FaultAt("/price/currency", "other_currency", {"currency": currency}))
         tax = tax_of_card(tickets[ticket], body.price.amount_minor)
-        order = {"series": series_id, "ticket": ticket, **tax} | {
-            name: msgspec.to_builtins(getattr(body, name)) for name in ("visits", "months", "price")
-        }
+        params = PassOfferParams(series_id, ticket, body.visits, body.months, body.price, **tax)
         once = call.idempotency_key() or self._core.random_bytes.token(16).hex()
         job = await self._jobs.start(
-            key_of(organizer, series_id), KIND, order, once=f"{call.organizer_key.id} {once}"
+            key_of(organizer, series_id), self.job_kind, params, once=f"{call.organizer_key.id} {once}"
         )
         job = await self._jobs.rested(job, limits.WAIT_MAX_S)
         if job.value.status is not JobStatus.DONE:
@@ -181,28 +190,26 @@ class CardSales:
                     made.left += visits_left(spec, each) if now_ms < valid_until_ms(spec, each) else 0
         return made
 
-    async def step(self, running: Running) -> int | None:
+    async def step(self, context: _Context) -> int | None:
         """Make the event, or add a category to it."""
-        order, organizer = running.job.order, running.organizer
-        series = (await self._store.find(organizer, order["series"])).value
+        params, organizer = context.params, context.organizer
+        series = (await self._store.find(organizer, params.series)).value
         sale = await self._going_on(series)
         if sale is None:
             model = await self._likeness.model(series)
-            event = await self._created(running, order["series"], series, model)
+            event = await self._created(context, params.series, series, model)
 
             def change(now: Series) -> Series:
                 return msgspec.structs.replace(now, card=event, card_model=model)
 
-            await self._likeness.follow(await self._store.change(organizer, order["series"], change))
+            await self._likeness.follow(await self._store.change(organizer, params.series, change))
             return None
-        category = _category(series, order, f"visits-{order['visits']}-{running.id[-6:]}")
+        category = _category(series, params, f"visits-{params.visits}-{context.id[-6:]}")
         if sale.spec.category(category["key"]) is None:
             path = f"/v1/events/{sale.id}"
-            known = (await self._requests.ask(running, "GET", path))["categories"]
+            known = (await self._requests.ask(context, "GET", path))["categories"]
             body = {"categories": [*known, category]}
-            await self._requests.ask(
-                running, "PATCH", path, body, key="add", series=OfSeries(order["series"])
-            )
+            await self._requests.ask(context, "PATCH", path, body, key="add", series=OfSeries(params.series))
         return None
 
     async def _going_on(self, series: Series) -> Event | None:
@@ -211,15 +218,15 @@ class CardSales:
         is_over = view is not None and view.event.status in (EventStatus.CANCELLED, EventStatus.ENDED)
         return None if view is None or is_over else view.event
 
-    async def _created(self, running: Running, series_id: str, series: Series, model: CardModel) -> str:
+    async def _created(self, context: _Context, series_id: str, series: Series, model: CardModel) -> str:
         """A new event that sells the first card."""
-        body = self._body(series, model, running.job.order)
+        body = self._body(series, model, context.params)
         slug = f"{body['slug'][: limits.SLUG_MAX_CHARS - len('-card-00')]}-card"
         for turn in range(_SLUGS_TRIED):
             wanted = slug if not turn else f"{slug}-{turn + 1}"
             try:
                 made = await self._requests.ask(
-                    running, "POST", "/v1/events", body | {"slug": wanted}, key=f"make-{turn}",
+                    context, "POST", "/v1/events", body | {"slug": wanted}, key=f"make-{turn}",
                     series=OfSeries(series_id),
                 )  # fmt: skip
             except Problem as problem:
@@ -228,13 +235,13 @@ class CardSales:
                 continue
             event: str = made["id"]
             look = StoredBranding(same_as=series_id)
-            await self._core.brandings.save(running.organizer, event, look)
+            await self._core.brandings.save(context.organizer, event, look)
             if model.on_sale:
-                await self._requests.ask(running, "POST", f"/v1/events/{event}/open", key="open")
+                await self._requests.ask(context, "POST", f"/v1/events/{event}/open", key="open")
             return event
         raise Problem("slug_taken")
 
-    def _body(self, series: Series, model: CardModel, order: Mapping[str, Any]) -> dict[str, Any]:
+    def _body(self, series: Series, model: CardModel, params: PassOfferParams) -> dict[str, Any]:
         """The request for the event."""
         now = f"{now_there(series, self._core.ports.clock.now_ms()):{LOCAL}}"
         return fields_of_sale(model, now) | {
@@ -243,7 +250,7 @@ class CardSales:
             "time_zone": series.zone,
             "starts_at": now,
             "pools": [{"key": _POOL, "capacity": _CARDS_MAX}],
-            "categories": [_category(series, order, f"visits-{order['visits']}")],
+            "categories": [_category(series, params, f"visits-{params.visits}")],
             "seats_per_registration": 1,
             "passing_on": False,
             "returning": False,
@@ -251,15 +258,15 @@ class CardSales:
         }
 
 
-def _category(series: Series, order: Mapping[str, Any], key: str) -> dict[str, Any]:
+def _category(series: Series, params: PassOfferParams, key: str) -> dict[str, Any]:
     """The category that a card is sold as."""
     return {
         "key": key,
-        "title": in_all_languages("kind", visits=order["visits"]),
-        "summary": summary_of_card(order["months"], series.ticket_name(order["ticket"])),
-        "price": order["price"],
-        "tax_percent": order["tax_percent"],
-        "tax_parts": order.get("tax_parts", []),
+        "title": in_all_languages("kind", visits=params.visits),
+        "summary": summary_of_card(params.months, series.ticket_name(params.ticket)),
+        "price": params.price,
+        "tax_percent": params.tax_percent,
+        "tax_parts": params.tax_parts,
         "pools": [_POOL],
-        "card": {name: order[name] for name in ("visits", "months", "ticket")},
+        "card": {"visits": params.visits, "months": params.months, "ticket": params.ticket},
     }

@@ -14,7 +14,7 @@ import msgspec
 from veltrix.commands.core import Core
 from veltrix.domain.event import Event, EventStatus, OfSeries, QuestionKind, Text, Told
 from veltrix.jobs.api_requests import JobRequests
-from veltrix.jobs.runner import Jobs, Running
+from veltrix.jobs.runner import JobContext, JobKind, Jobs, NoProgress
 from veltrix.records.store import Record
 from veltrix.schemas.events import EventIn, editable, spec_of
 from veltrix.series.occurrence_generator import going_on, key_of, title_of
@@ -24,11 +24,19 @@ from veltrix.series.records import CardModel, Series, SeriesStore
 from veltrix.series.recurrence import LOCAL, ends
 from veltrix.web.problems import Problem
 
-KIND: Final = "series-card-likeness"
 _YEARS: Final = timedelta(days=5 * 365)
 """How long cards for a series without an end are sold."""
 _PUBLIC: Final = (EventStatus.OPEN, EventStatus.CLOSED)
 _TAX: Final = ("price", "tax_percent", "tax_parts")
+
+
+class PassSyncParams(msgspec.Struct):
+    """The series whose pass sale is to be updated."""
+
+    series: str
+
+
+_Context = JobContext[PassSyncParams, NoProgress]
 
 
 class CardLikeness:
@@ -39,7 +47,7 @@ class CardLikeness:
         self._jobs = jobs
         self._store = store
         self._requests = requests
-        jobs.add_kind(KIND, self.step)
+        self.job_kind = JobKind("series-card-likeness", PassSyncParams, NoProgress, self.step)
 
     async def model(self, series: Series) -> CardModel:
         """What cards take from the dates now. While those are opened one by one, that is the next open one:
@@ -71,26 +79,26 @@ class CardLikeness:
             return
         mark = blake2b(msgspec.json.encode(model), digest_size=8).hexdigest()
         key, once = key_of(record.document.organizer, record.id), f"{series.card_changes} {mark}"
-        await self._jobs.start(key, KIND, {"series": record.id}, once=once)
+        await self._jobs.start(key, self.job_kind, PassSyncParams(record.id), once=once)
 
-    async def step(self, running: Running) -> int | None:
+    async def step(self, context: _Context) -> int | None:
         """Give the event what is new. It is saved last, so that a crash leaves nothing out."""
-        series_id = running.job.order["series"]
-        series = (await self._store.find(running.organizer, series_id)).value
+        series_id = context.params.series
+        series = (await self._store.find(context.organizer, series_id)).value
         before, now = series.card_model, await self.model(series)
         view = await self._core.ports.queries.event(series.card)
         if view is not None and before is not None:
             patch = await self._patch(view.event, before, now)
             path, told = f"/v1/events/{series.card}", OfSeries(series_id, Told.CHANGE)
             for name, value in patch.items():  # one that is refused does not hold up the others
-                await self._ask(running, "PATCH", path, {name: value, "full_refund_until": None}, told)
+                await self._ask(context, "PATCH", path, {name: value, "full_refund_until": None}, told)
             if now.on_sale != before.on_sale:
-                await self._ask(running, "POST", f"{path}/{'open' if now.on_sale else 'close'}")
+                await self._ask(context, "POST", f"{path}/{'open' if now.on_sale else 'close'}")
 
         def change(found: Series) -> Series:
             return msgspec.structs.replace(found, card_model=now, card_changes=found.card_changes + 1)
 
-        await self.follow(await self._store.change(running.organizer, series_id, change))
+        await self.follow(await self._store.change(context.organizer, series_id, change))
         return None
 
     async def _patch(self, sale: Event, before: CardModel, now: CardModel) -> dict[str, Any]:
@@ -107,11 +115,11 @@ class CardLikeness:
         return patch if categories == list(has["categories"]) else patch | {"categories": categories}
 
     async def _ask(
-        self, running: Running, method: str, path: str, body: object = None, series: OfSeries | None = None
+        self, context: _Context, method: str, path: str, body: object = None, series: OfSeries | None = None
     ) -> None:
         """Send a request that may be refused, as when the event is over."""
         try:
-            await self._requests.ask(running, method, path, body, series=series)
+            await self._requests.ask(context, method, path, body, series=series)
         except Problem as problem:
             if problem.may_pass:
                 raise

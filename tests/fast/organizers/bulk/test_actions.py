@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+from dataclasses import replace
 
 from python_calamine import CalamineWorkbook
 
@@ -118,16 +119,16 @@ async def test_nobody_is_changed_twice_when_a_process_dies(monkeypatch):
         ids = await registered(house, event, "Ada", "Bob", "Cleo")
         job = await previewed(house, event, "confirm")
         jobs, broken = house.service.jobs, [True, True]
-        inner = jobs._steps["action"]
+        kind = jobs.kinds["action"]
 
-        async def dying(running):
-            following = await inner(running)
-            if running.job.done and broken:
+        async def dying(context):
+            following = await kind.step(context)
+            if context.job.done and broken:
                 broken.pop()
                 raise RuntimeError("the process dies before the step is saved")
             return following
 
-        jobs.add_kind("action", dying)
+        jobs.register(replace(kind, step=dying))
         found, report = await carried_out(house, job)
         assert not broken
         assert (found["done"], found["counts"], len(report)) == (3, {"done": 3}, 3)

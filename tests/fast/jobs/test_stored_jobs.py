@@ -1,0 +1,145 @@
+"""Every kind of job reads what releases stored, and stores what they read."""
+
+from __future__ import annotations
+
+import msgspec
+
+from tests.support.house import a_house
+from veltrix.commands.core import canonical
+from veltrix.jobs.runner import Job
+from veltrix.ports.access import ApiKey, Scope
+
+KEY = ApiKey("key_1", "acme", frozenset({Scope.WRITE}), "", 0)
+FILE = {
+    "id": "f1", "event": "evt_1", "name": "a.csv", "content_type": "text/csv", "parts": 1, "size": 9,
+    "expires_ms": 5,
+}  # fmt: skip
+TAX = {"currency": "EUR", "tax_percent": 19.0, "net_minor": 100, "tax_minor": 19, "total_minor": 119}
+OPEN_INVOICE = {
+    "event": "evt_1", "event_title": "Fair", "registration": "reg_1", "number": "7", "date": "2031-03-01",
+    "due": None, "open_minor": 119, "currency": "EUR", "lacks_address": False,
+}  # fmt: skip
+ACTION = {
+    "action": "cancel", "tag": "", "percent": None, "people": {}, "category": "", "to": "", "message": None,
+    "at_once": False,
+}  # fmt: skip
+PAYMENT = {
+    "do": "pay", "registration": "reg_1", "operation": "recordPayment", "amount_minor": 900, "reference": "",
+    "source": "by_hand", "accept_less": False, "undo": False,
+}  # fmt: skip
+OFFER = {
+    "series": "ser_1", "ticket": "std", "visits": 10, "months": 12,
+    "price": {"amount_minor": 9000, "currency": "EUR"},
+}  # fmt: skip
+UPDATE = {
+    "series": "ser_1", "event": "evt_1", "what": "change", "fields": ["venue"], "dates": [2, 3],
+    "refund": False,
+}  # fmt: skip
+IMPORT = {"upload": "upl_1", "columns": {"A": "name", "B": "email"}, "category": "", "again": False}
+EMPTY_REPORT = {"report": [], "report_parts": 0, "report_name": "c1"}
+
+STORED = {
+    "action": [
+        (ACTION, EMPTY_REPORT | {"chosen": "c1", "give_back": 0, "unsent": 0, "record": 0, "plan": []}),
+        (
+            ACTION | {
+                "action": "move_tickets", "people": {"category": "go"}, "category": "go", "to": "rust",
+                "message": {"en": {"subject": "Moved", "text": "Sorry"}}, "quiet": True,
+            },
+            {
+                "chosen": "c1", "planned": True, "closed": True, "told": True, "give_back": 500,
+                "report": [["done", "reg_1", 0, ""]], "report_parts": 2, "report_name": "c2",
+                "plan": [["reg_2", 3, [["/v1/registrations/reg_2/move", {"seat": 1}]], "", ""]],
+            },
+        ),
+    ],
+    "address": [({"command": "cmd_1", "by_registrant": False}, {"looks": 2})],
+    "all-dates": [
+        (PAYMENT | {"day": "", "identity": ""}, {"parts": [["reg_1", 900]], "told": False}),
+        ({"do": "give_back", "registration": "reg_1"}, {"parts": [], "fees": {}}),
+        (
+            {"do": "give_back", "registration": "reg_1", "by": "registrant"},
+            {"parts": [["reg_1", 0]], "fees": {"reg_1": 250}},
+        ),
+        ({"do": "decide", "registration": "reg_1", "keep": False, "operation": "returnMoney"}, {"dates": []}),
+    ],
+    "answers": [({}, {"after": 0})],
+    "export": [
+        ({"people": {}, "format": "xlsx", "by": "registration"}, {}),
+        ({"people": {"q": "ada"}, "format": "csv", "by": "seat", "metadata": []}, {"file": FILE}),
+    ],
+    "import": [
+        (IMPORT, EMPTY_REPORT | {"mails": 0}),
+        (IMPORT | {"dates": "day_first", "incomplete": False, "quiet": True}, {}),
+    ],
+    "invoice_books": [
+        (
+            {"month": "2031-03", "files": True},
+            {"taxes": [TAX], "taxes_uninvoiced": [], "taxes_together": [TAX], "open": [OPEN_INVOICE]}
+            | {"file": FILE},
+        )
+    ],
+    "message": [
+        ({"message": "msg_1", "turn": 0}, {"looks": 1, "after": 0, "action": 4, "portion": 50}),
+        ({"message": "msg_1", "turn": 2}, {"place": 1, "after": -1}),
+    ],
+    "series": [({"series": "ser_1", "tidy": False}, {"tried": [1, 2]})],
+    "series-card": [(OFFER | {"tax_percent": 19.0, "tax_parts": []}, {})],
+    "series-card-likeness": [({"series": "ser_1"}, {})],
+    "series-change": [
+        (UPDATE, {"begun": True, "before": {}, "body": {"venue": None}, "at": "2031-03-04T19:00"}),
+        (
+            UPDATE | {"before": {"evt_1": "2031-03-04T19:00"}}
+            | {"tells": False, "by_hand": False, "full_refund": True},
+            {},
+        ),
+    ],
+    "series-date": [
+        (
+            {"registration": "reg_1", "to": "evt_2"},
+            {"confirmed": False, "made": "reg_2", "money": [["by_hand", 900, ""]]}
+            | {"of_giver": [], "days": []},
+        )
+    ],
+}  # fmt: skip
+"""The `order` and `state` of jobs as 0.7.0 stores them, by kind."""
+
+OLDER = [
+    ("action", {"action": "cancel", "tag": "", "people": {}}, {"chosen": "c1"}),  # 0.3.0
+    ("invoice_books", {"month": "2031-03", "files": True}, {"taxes": [TAX], "file": FILE}),  # 0.4.0
+    ("series-date", {"registration": "reg_1", "to": "evt_2"}, {"confirmed": True, "made": "reg_2"}),
+    ("all-dates", PAYMENT, {"parts": [["reg_1", 900]]}),  # 0.5.0
+    ("series-card", OFFER | {"tax_percent": 0}, {}),  # 0.6.0
+]  # fmt: skip
+"""Jobs of releases that lacked some fields."""
+
+
+def stored(struct: msgspec.Struct) -> bytes:
+    """The JSON of params or progress, with sorted keys."""
+    return canonical(msgspec.to_builtins(struct))
+
+
+async def test_every_kind_reads_and_stores_the_json_of_releases():
+    """Params and progress keep their JSON, also where it has empty values, and so the params' hash."""
+    async with a_house(deciding=False) as house:
+        kinds = house.service.jobs.kinds
+        assert kinds.keys() == STORED.keys()
+        for name, kind in kinds.items():
+            for order, state in STORED[name]:
+                job = Job(name, order, KEY.id, [], state=state)
+                assert stored(kind.params_of(job)) == canonical(order), name
+                assert stored(kind.progress_of(job)) == canonical(state), name
+            assert stored(kind.progress_type()) == b"{}", name
+        for name, order, state in OLDER:
+            job = Job(name, order, KEY.id, [], state=state)
+            assert msgspec.to_builtins(kinds[name].params_of(job)).items() >= order.items(), name
+            assert stored(kinds[name].progress_of(job)) == canonical(state), name
+
+
+async def test_params_have_the_hash_that_releases_gave_them():
+    """So a request that is repeated after an update finds its job."""
+    async with a_house(deciding=False) as house:
+        jobs = house.service.jobs
+        kind = jobs.kinds["import"]
+        record = await jobs.start(KEY, kind, kind.params_type(**IMPORT), due_ms=house.clock.now_ms() + 60_000)
+        assert record.value.asked == "6d1ae7cc2aa40a54d289b6c78d597976"
