@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Final
 from urllib.parse import urlencode
 
 from veltrix.console.common.pages import ConsolePages, Visitor, console_page, signed_in
+from veltrix.organizers.audit_log import AuditPage
 from veltrix.ports.access import Scope
+from veltrix.schemas.events import EventPage
 from veltrix.web.problems import Problem
 from veltrix.web.requests import Answer
 from veltrix.web.url_repair import parameters
@@ -29,19 +31,19 @@ class AuditPages:
         given = parameters(visitor.call.scope)
         chosen = {name: given[name] for name in _FILTERS if given.get(name)}
         problem: Problem | None = None
-        found: dict[str, Any] = {"items": [], "next_cursor": None}
+        page = AuditPage([], None)
         try:
-            found = await visitor.api.get(
-                "/v1/audit-log", **chosen, limit=_PAGE, cursor=given.get("cursor", "")
+            page = await visitor.api.read(
+                AuditPage, "/v1/audit-log", **chosen, limit=_PAGE, cursor=given.get("cursor", "")
             )
         except Problem as refused:
             problem = refused
-        events = (await visitor.api.get("/v1/events", limit=_EVENTS))["items"]
+        events = await visitor.api.read(EventPage, "/v1/events", limit=_EVENTS)
         return visitor.page(
             "changes.html",
             problem,
-            found=found["items"],
+            found=page.items,
             chosen=chosen,
-            events={each["id"]: each for each in events},
-            more=urlencode(chosen | {"cursor": found["next_cursor"]}) if found["next_cursor"] else "",
+            events={event.id: event for event in events.items},
+            more=urlencode(chosen | {"cursor": page.next_cursor}) if page.next_cursor else "",
         )

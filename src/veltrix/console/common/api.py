@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 from urllib.parse import urlencode
 
 import msgspec
@@ -23,6 +23,7 @@ SCOPES: Final[Mapping[Role, frozenset[Scope]]] = {
     Role.DOOR: frozenset({Scope.DOOR}),
 }
 """What each role may do through the API."""
+_Response = TypeVar("_Response")
 
 
 def key_of(member: Member) -> ApiKey:
@@ -32,7 +33,10 @@ def key_of(member: Member) -> ApiKey:
 
 
 class MemberApi:
-    """The API as one member may use it."""
+    """The API as one member may use it.
+
+    `read` and `call` return the operation's response type. Prefer them to the methods that return plain JSON.
+    """
 
     def __init__(self, router: InProcessRouter, member: Member, call: Call) -> None:
         self._router = router
@@ -46,6 +50,23 @@ class MemberApi:
     def sees(self, event: str) -> bool:
         """Whether the member may see this event, or pages without one."""
         return not event or self._key.sees(event)
+
+    async def read(self, response_type: type[_Response], path: str, /, **query: object) -> _Response:
+        """The response to a GET request. Empty query parameters are left out. Raises `Problem`."""
+        return msgspec.convert(await self.get(path, **query), response_type)
+
+    async def call(
+        self,
+        response_type: type[_Response],
+        method: str,
+        path: str,
+        body: object = None,
+        *,
+        key: str = "",
+        headers: Mapping[str, str] | None = None,
+    ) -> _Response:
+        """The response to any other request; `key` is its Idempotency-Key. Raises `Problem`."""
+        return msgspec.convert(await self.ask(method, path, body, key=key, headers=headers), response_type)
 
     async def get(self, path: str, **query: object) -> Any:
         """The JSON of a GET request. Raises `Problem`."""

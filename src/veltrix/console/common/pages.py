@@ -10,6 +10,7 @@ from functools import partial, wraps
 from typing import Any, Final, TypeVar
 from urllib.parse import parse_qsl, quote, unquote
 
+import msgspec
 from jinja2 import Environment
 
 from veltrix.commands.core import Core
@@ -35,6 +36,7 @@ from veltrix.formatting.formats import (
 )
 from veltrix.ports.access import Scope
 from veltrix.ports.members import Member
+from veltrix.schemas.payment_methods import TextOut
 from veltrix.site.common.pages import FORM, SECURITY
 from veltrix.texts import language_names, texts
 from veltrix.web.authorization import Who
@@ -323,7 +325,7 @@ class ConsolePages:
                 "calendar_day": lambda day: calendar_day(date.fromisoformat(day), language),
                 "near": lambda time, zone: day_near(_ms(time), now_ms, zone, language),
                 "sale": lambda it: sale_of(it, now_ms),
-                "words": lambda text: Text(text["default"], text["values"]).best(language) if text else "",
+                "words": lambda text: _in_language(text, language),
                 "problem": None,
                 "member": None,
                 "event": None,
@@ -348,3 +350,11 @@ def _address(call: Call) -> str:
 
 def _ms(time: str | int) -> int:
     return time if isinstance(time, int) else round(datetime.fromisoformat(time).timestamp() * 1000)
+
+
+def _in_language(text: TextOut | dict[str, Any] | None, language: str) -> str:
+    """An organizer's text from a typed or a plain JSON response."""
+    if not text:
+        return ""
+    plain = msgspec.to_builtins(text)
+    return Text(plain["default"], plain["values"]).best(language)

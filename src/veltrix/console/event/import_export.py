@@ -11,6 +11,7 @@ from veltrix.console.common.forms import new_key
 from veltrix.console.common.pages import ConsolePages, Visitor, console_page, signed_in
 from veltrix.console.common.uploads import Upload, read_upload
 from veltrix.console.money.statement_import import ASKED
+from veltrix.organizers.bulk.job_operations import JobPage
 from veltrix.ports.access import Scope
 from veltrix.web.problems import Problem
 from veltrix.web.requests import Answer, Sendable
@@ -68,9 +69,9 @@ class FilePages:
 
     async def _page(self, visitor: Visitor, problem: Problem | None = None, **values: Any) -> Answer:
         event, nothing = await event_of(visitor), {"report": None, "missing": False}
-        jobs = await visitor.api.get("/v1/jobs", event=event["id"], limit=_JOBS_SHOWN)
+        jobs = await visitor.api.read(JobPage, "/v1/jobs", event=event["id"], limit=_JOBS_SHOWN)
         return visitor.page(
-            "files.html", problem, event=event, key=new_key(visitor), jobs=jobs["items"],
+            "files.html", problem, event=event, key=new_key(visitor), jobs=jobs.items,
             faults=[] if problem is None else list(visitor.faults(problem).items()), **(nothing | values),
         )  # fmt: skip
 

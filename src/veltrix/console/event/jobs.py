@@ -10,7 +10,8 @@ from veltrix.console.common.forms import new_key
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.formatting.number_parsing import read_whole
 from veltrix.organizers.bulk.actions import ENDINGS, Action
-from veltrix.organizers.bulk.job_reports import EXPLAINED
+from veltrix.organizers.bulk.job_operations import JobOut
+from veltrix.organizers.bulk.job_reports import EXPLAINED, ReportPage
 from veltrix.ports.access import Scope
 from veltrix.registrations.selections import SELECTION
 from veltrix.web.problems import Problem
@@ -47,10 +48,12 @@ class JobPages:
         if action == Action.RETURN_PART and fields.get("percent", "").strip():
             body["percent"] = read_whole(fields["percent"])
         try:
-            job = await visitor.api.post(f"/v1/events/{event}/actions", body, key=fields.get("key", ""))
+            job = await visitor.api.call(
+                JobOut, "POST", f"/v1/events/{event}/actions", body, key=fields.get("key", "")
+            )
         except Problem as problem:
             return await self._choose(visitor, fields, problem)
-        return visitor.go(f"/console/events/{event}/jobs/{job['id']}")
+        return visitor.go(f"/console/events/{event}/jobs/{job.id}")
 
     async def _choose(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> Answer:
         event, people = await event_of(visitor), _selection(visitor)
@@ -76,9 +79,9 @@ class JobPages:
             "format": fields.get("format") or "readable",
         }
         # Without the form's key: after a download the page stays, and the next file must be a new one.
-        job = await visitor.api.post(f"/v1/events/{event}/exports", body)
-        path = f"/console/events/{event}/jobs/{job['id']}"
-        return visitor.go(f"{path}/file" if job["file"] else path)
+        job = await visitor.api.call(JobOut, "POST", f"/v1/events/{event}/exports", body)
+        path = f"/console/events/{event}/jobs/{job.id}"
+        return visitor.go(f"{path}/file" if job.file else path)
 
     @console_page("GET", "/events/{event}/jobs/{job}", "job", Scope.READ)
     @signed_in
@@ -114,19 +117,19 @@ class JobPages:
 
     async def _job(self, visitor: Visitor) -> Answer:
         event, path = await event_of(visitor), f"/v1/jobs/{quote(visitor.call.params['job'])}"
-        job = await visitor.api.get(path)
-        if job["event"] != event["id"]:
+        job = await visitor.api.read(JobOut, path)
+        if job.event != event["id"]:
             raise Problem("unknown_job")
-        others = sorted(job["counts"].keys() - _GOOD)
-        shown: dict[str, Any] = {"items": [], "next_cursor": None}
-        if job["status"] == "preview" and job["kind"] == "action":
-            shown = await visitor.api.get(f"{path}/report", limit=_ROWS_SHOWN)
-        elif job["status"] == "preview" or (others and job["begun"] and job["status"] in _ENDED):
+        others = sorted(job.counts.keys() - _GOOD)
+        shown = ReportPage([], None)
+        if job.status == "preview" and job.kind == "action":
+            shown = await visitor.api.read(ReportPage, f"{path}/report", limit=_ROWS_SHOWN)
+        elif job.status == "preview" or (others and job.begun and job.status in _ENDED):
             wanted = ",".join([*others, EXPLAINED])
-            shown = await visitor.api.get(f"{path}/report", result=wanted, limit=_ROWS_SHOWN)
+            shown = await visitor.api.read(ReportPage, f"{path}/report", result=wanted, limit=_ROWS_SHOWN)
         return visitor.page(
-            "job.html", event=event, job=job, rows=shown["items"], more=shown["next_cursor"] is not None,
-            ended=job["status"] in _ENDED, titles=titles_of(visitor, event),
+            "job.html", event=event, job=job, rows=shown.items, more=shown.next_cursor is not None,
+            ended=job.status in _ENDED, titles=titles_of(visitor, event),
         )  # fmt: skip
 
 

@@ -7,6 +7,8 @@ from datetime import UTC, date, datetime
 from typing import Any, Final
 from urllib.parse import quote
 
+from msgspec.structs import asdict
+
 from veltrix.console.common.events import best, event_of, names_of
 from veltrix.console.common.forms import new_key
 from veltrix.console.common.invoice_details import document_words
@@ -14,6 +16,7 @@ from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_
 from veltrix.domain import limits
 from veltrix.domain.countries import WITHOUT_POSTCODES
 from veltrix.formatting.formats import calendar_day
+from veltrix.organizers.bulk.job_operations import JobPage, OpenInvoice
 from veltrix.ports.access import Scope
 from veltrix.schemas.countries import country_names
 from veltrix.web.problems import FaultAt, Problem, invalid_body
@@ -168,30 +171,30 @@ class InvoicePages:
         return {name: value for name, value in details.items() if value}
 
     @staticmethod
-    async def _with_names(visitor: Visitor, unpaid: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    async def _with_names(visitor: Visitor, unpaid: list[OpenInvoice]) -> list[dict[str, Any]]:
         """Open invoices with the people who owe them, and the day until which."""
         people: dict[str, list[str]] = {}
-        for each in unpaid:
-            people.setdefault(each["event"], []).append(each["registration"])
+        for invoice in unpaid:
+            people.setdefault(invoice.event, []).append(invoice.registration)
         names: dict[str, str | None] = {}
         for event, some in people.items():
             names |= await names_of(visitor, event, some)
         return [
-            each
+            asdict(invoice)
             | {
-                "name": names.get(each["registration"]),
-                "day": each["due"] and calendar_day(date.fromisoformat(each["due"]), visitor.language),
+                "name": names.get(invoice.registration),
+                "day": invoice.due and calendar_day(date.fromisoformat(invoice.due), visitor.language),
             }
-            for each in unpaid
+            for invoice in unpaid
         ]
 
     async def _page(
         self, visitor: Visitor, fields: Fields, problem: Problem | None = None, faults: Fields | None = None
     ) -> Answer:
         may_save = visitor.api.may(Scope.ADMIN)
-        jobs = (await visitor.api.get("/v1/jobs", limit=_JOBS))["items"] if may_save else []
-        books = next((each for each in jobs if each["kind"] == "invoice_books"), None)
-        unpaid = (books or {}).get("open_invoices", [])
+        jobs = (await visitor.api.read(JobPage, "/v1/jobs", limit=_JOBS)).items if may_save else []
+        books = next((job for job in jobs if job.kind == "invoice_books"), None)
+        unpaid = [] if books is None else books.open_invoices or []
         now = datetime.fromtimestamp(self.console.core.ports.clock.now_ms() / 1000, UTC)
         months = [divmod(now.year * 12 + now.month - 1 - back, 12) for back in range(_MONTHS)]
         receipts = "receipts" in await self._details(visitor)

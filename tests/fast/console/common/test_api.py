@@ -1,0 +1,65 @@
+"""The console gets the API's responses in their own types."""
+
+from __future__ import annotations
+
+import asyncio
+
+import msgspec
+import pytest
+
+from tests.support.console.browsing import a_console
+from veltrix.console.common.api import MemberApi
+from veltrix.console.common.sessions import Profile
+from veltrix.organizers.bulk.job_operations import JobOut, JobPage
+from veltrix.ports.members import Role
+from veltrix.schemas.events import EventOut
+from veltrix.web.problems import Problem
+from veltrix.web.requests import Call
+
+
+def api_of_owner(house, sign_ins) -> MemberApi:
+    """The API as an owner uses it."""
+    member = sign_ins.new_member("acme", Role.OWNER, Profile("Ada"))
+    call = Call({"method": "GET", "path": "/", "headers": [], "query_string": b""}, asyncio.Event().wait, {})
+    return MemberApi(house.service.app.paths, member, call)
+
+
+async def test_responses_are_decoded_into_their_types():
+    """Query, body, Idempotency-Key and headers reach the operation."""
+    async with a_console() as (house, sign_ins, _):
+        api, event, other = api_of_owner(house, sign_ins), await house.open_event(), await house.open_event()
+        path = f"/v1/events/{event}"
+        job = await api.call(JobOut, "POST", f"{path}/exports", {"format": "csv"}, key="one")
+        repeated = await api.call(JobOut, "POST", f"{path}/exports", {"format": "csv"}, key="one")
+        assert (repeated.id, job.order["format"]) == (job.id, "csv")
+        page = await api.read(JobPage, "/v1/jobs", event=event, cursor="")
+        assert [listed.id for listed in page.items] == [job.id]
+        assert await api.read(JobPage, "/v1/jobs", event=other) == JobPage([], None)
+        version = (await api.read(EventOut, path)).version
+        with pytest.raises(Problem, match="precondition_failed"):
+            await api.call(
+                EventOut, "PATCH", path, {"title": "New"}, headers={"if-match": f'"{version + 1}"'}
+            )
+
+
+async def test_a_wrong_response_type_is_an_error():
+    """A page does not go on with the fields of another operation."""
+    async with a_console() as (house, sign_ins, _):
+        with pytest.raises(msgspec.ValidationError):
+            await api_of_owner(house, sign_ins).read(JobOut, "/v1/jobs")
+
+
+async def test_every_response_type_can_be_decoded():
+    """msgspec encodes unions that it cannot decode; no operation answers with one."""
+    async with a_console() as (house, _, _):
+        shapes = [
+            shape
+            for endpoint in house.service.app.paths.endpoints
+            for operation in endpoint.operations.values()
+            for shape in operation.answers.values()
+            if shape is not None and shape.type is not None
+        ]
+        assert shapes
+        for shape in shapes:
+            for response_type in shape.type if isinstance(shape.type, tuple) else [shape.type]:
+                msgspec.json.Decoder(response_type)
