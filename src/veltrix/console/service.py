@@ -91,7 +91,7 @@ def console_of(
         core.actors.session_key = partial(_key, sign_ins)
         sign_ins.dates_of_series = core.dates_of_series
         core.hand_over_dates = sign_ins.hand_over_dates
-        mails = SignInMails(core, sign_ins, Attempts(core), console.environment)
+        mails = SignInMails(core, sign_ins, Attempts(core))
         passkeys = Passkeys(core, sign_ins)
         identities = Identities(core, sign_ins)
         openid = None if provider is None else OpenIdPages(console, identities, provider)

@@ -1,42 +1,27 @@
-"""Mails that people ask for on a page, or that tell them of a new address. No fact leads to them."""
+"""Sends direct mails: those that no fact causes. They are rendered here, and stored as encrypted admin
+actions from which notification delivers them."""
 
 from __future__ import annotations
-
-from collections.abc import Sequence
-from typing import NamedTuple
 
 import msgspec
 
 from veltrix.commands.core import Core
+from veltrix.domain.event import EventSpec
 from veltrix.encoding.encryption import NONCE_BYTES, seal_secret
 from veltrix.formatting.email_addresses import mailable_email
+from veltrix.formatting.formats import language_of
+from veltrix.messaging.direct_mail_rendering import DirectMail, render_mail
 from veltrix.messaging.suppressions import hashes_of
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind, one_off_mail_id
 from veltrix.ports.notification.notices import EMAIL, LETTER, NoticeStatus, Wanted
 from veltrix.ports.notification.previews import Letter
 from veltrix.ports.registration import NotificationPorts
-from veltrix.texts import texts
-from veltrix.web.page_files import template_environment
 
 
-class LetterLink(NamedTuple):
-    """A button in a mail, below what it is about."""
-
-    url: str
-    button: str
-    title: str = ""
-    detail: str = ""
-
-
-class LetterText(NamedTuple):
-    """What a mail says, in one language."""
-
-    language: str
-    subject: str
-    lead: str
-    note: str
-    links: Sequence[LetterLink] = ()
-    facts: Sequence[str] = ()
+def mail_language(locale: str, spec: EventSpec) -> str:
+    """The language of a mail about an event for this locale, among those that the event offers."""
+    language = language_of(locale, spec.title.default)
+    return language if not spec.languages or language in spec.languages else language_of(*spec.languages)
 
 
 class Letters:
@@ -45,10 +30,9 @@ class Letters:
     def __init__(self, core: Core, ports: NotificationPorts) -> None:
         self._core = core
         self._ports = ports
-        self._templates = template_environment("veltrix.messaging")
 
     async def send(
-        self, organizer: str, email: str, name: str, text: LetterText, once: str = ""
+        self, organizer: str, email: str, name: str, mail: DirectMail, once: str = ""
     ) -> int | None:
         """Have a mail sent in the name of an organizer, with their contact and imprint. Erasing the
         person also deletes it.
@@ -56,21 +40,33 @@ class Letters:
         The address gets no second one that is sent `once` under the same name. Returns the mail's number
         for `status`, or None if it cannot be sent.
         """
-        recipient, previews = mailable_email(email), self._ports.previews
+        if mailable_email(email) is None:
+            return None
+        letter = render_mail(mail, name, await self._core.brandings.find(organizer, ""))
+        address = hashes_of(self._core.signer, organizer, email)[0]
+        request = f"{once} {organizer} {address}" if once else ""
+        return await self.queue(organizer, email, letter, LETTER, "ltr", address, request)
+
+    async def queue(
+        self,
+        organizer: str,
+        email: str,
+        letter: Letter,
+        kind: str,
+        id_prefix: str,
+        address: str,
+        request: str,
+    ) -> int | None:
+        """Store a rendered mail for delivery, and return what `send` returns.
+
+        `kind` is that of its notice, and `id_prefix` begins its Message-ID. Erasure finds the mail by
+        `address`, a keyed hash. No second mail is stored for the same `request`, unless that is empty.
+        """
+        core, recipient, previews = self._core, mailable_email(email), self._ports.previews
         if recipient is None or previews is None:
             return None
-        core, words = self._core, texts(text.language, "pages")
-        hello = words["letter_hello"].format(name=name) if name else words["letter_hello_nobody"]
-        branding = await core.brandings.find(organizer, "")
-        about = {"hello": hello, "lang": text.language, "t": words, "branding": branding}
-        about["colon"] = texts(text.language, "formats")["colon"]
-        plain, html = (
-            self._templates.get_template(f"letter.{kind}").render(**about, **text._asdict())
-            for kind in ("txt", "html")
-        )
         now_ms = core.ports.clock.now_ms()
-        identity = f"ltr_{core.ports.entropy.token(16).hex()}"
-        letter = Letter(text.subject, plain, html, text.language)
+        identity = f"{id_prefix}_{core.ports.entropy.token(16).hex()}"
         message = previews.letter(letter, recipient, identity, now_ms)
         sealed = seal_secret(
             msgspec.msgpack.encode((recipient, message)),
@@ -79,16 +75,15 @@ class Letters:
             organizer,
             AdminActionKind.TEST_MAIL,
         )
-        addresses = tuple(hashes_of(core.signer, organizer, email)[:1])
         return await self._ports.notification_settings.add_action(
             AdminAction(
                 AdminActionKind.TEST_MAIL,
                 organizer,
                 now_ms,
-                target=LETTER,
-                addresses=addresses,
+                target=kind,
+                addresses=(address,),
                 payload=sealed,
-                request=f"{once} {organizer} {addresses[0]}" if once else "",
+                request=request,
             )
         )
 

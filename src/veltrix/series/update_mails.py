@@ -3,16 +3,57 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
 
 from msgspec import UNSET
 
 from veltrix.commands.booked_occurrences import was_paid
 from veltrix.commands.core import Core
-from veltrix.formatting.formats import day_and_time, language_of, minute, when
+from veltrix.formatting.formats import day_and_time, minute, when
 from veltrix.messaging.deliverability import MailTrouble, mail_trouble
-from veltrix.messaging.direct_mails import LetterLink, Letters, LetterText
+from veltrix.messaging.direct_mail_rendering import DirectMail
+from veltrix.messaging.direct_mails import Letters, mail_language
 from veltrix.series.updates import BookedDate, What
-from veltrix.texts import texts
+
+
+class ChangedOccurrence(NamedTuple):
+    """`moved_from` is empty if it starts as before, and `full_refund_until` if no full refund is offered.
+    `paid_by_other`: that refund would go to somebody other than the recipient."""
+
+    url: str
+    when: str
+    venue: str
+    moved_from: str
+    full_refund_until: str
+    paid_by_other: bool
+
+
+@dataclass(frozen=True)
+class SeriesChangedMail(DirectMail):
+    """Booked occurrences have a new time or venue."""
+
+    template = "series_changed"
+    title: str
+    occurrences: Sequence[ChangedOccurrence]
+
+
+class CancelledOccurrence(NamedTuple):
+    """`booked_with_pass`: the visit returns to the recipient's pass."""
+
+    url: str
+    when: str
+    booked_with_pass: bool
+
+
+@dataclass(frozen=True)
+class SeriesCancelledMail(DirectMail):
+    """Booked occurrences do not take place. `refunded`: payments for them are refunded without a request."""
+
+    template = "series_cancelled"
+    title: str
+    occurrences: Sequence[CancelledOccurrence]
+    refunded: bool
 
 
 class SeriesMails:
@@ -36,46 +77,41 @@ class SeriesMails:
         if await mail_trouble(self._core, organizer, email) in (MailTrouble.RETURNED, MailTrouble.OFF):
             return
         spec = dates[0].view.event.spec
-        languages = spec.languages
-        language = language_of(locale, spec.title.default)
-        language = language if not languages or language in languages else language_of(*languages)
-        words = texts(language, "pages")
-        links, now_ms = [], self._core.ports.clock.now_ms()
-        for each in dates:
-            now, venue = each.view.event.spec, each.view.event.spec.venue
-            before = day_and_time(each.before, language)
-            place = f" · {venue.best(language)}" if venue else ""
-            if what is What.CANCEL:
-                title, detail = before, words["series_mail_cancelled"]
-                if each.registration.visit is not UNSET and not each.guest:
-                    detail = f"{detail} · {words['card_visit_back']}"
-            else:
-                moved = now.starts_local != each.before
-                title, detail = (
-                    f"{when(now, language)}{place}",
-                    words["series_mail_before"].format(time=before) if moved else "",
-                )
-                detail = " ".join(filter(None, (detail, _refund(each, language, now_ms))))
-            links.append(LetterLink(each.link, words["series_mail_button"], title, detail))
-        refunds = any(each.refunds and was_paid(each.registration) for each in dates)
-        note = "refunds" if refunds else what.value
-        if note == What.CANCEL.value and all(each.registration.visit and not each.guest for each in dates):
-            note = "card"
-        text = LetterText(
-            language,
-            words[f"series_mail_{what.value}"].format(title=spec.title.best(language)),
-            words[f"series_mail_{what.value}_lead"],
-            words[f"series_mail_{note}_note"],
-            links,
-        )
-        await self._letters.send(organizer, email, name, text, once=f"{once} series")
+        language = mail_language(locale, spec)
+        title = spec.title.best(language)
+        mail: DirectMail
+        if what is What.CANCEL:
+            refunded = any(date.refunds and was_paid(date.registration) for date in dates)
+            mail = SeriesCancelledMail(
+                language, title, [_cancelled(date, language) for date in dates], refunded
+            )
+        else:
+            now_ms = self._core.ports.clock.now_ms()
+            mail = SeriesChangedMail(language, title, [_changed(date, language, now_ms) for date in dates])
+        await self._letters.send(organizer, email, name, mail, once=f"{once} series")
 
 
-def _refund(date: BookedDate, language: str, now_ms: int) -> str:
-    """Who gets the full price back for a date that has changed; empty if nobody does, or it has no price."""
-    spec, found = date.view.event.spec, date.registration
-    offer = spec.full_refund
-    if offer is None or offer.until_ms <= now_ms or found.payment is UNSET or not found.total_minor():
-        return ""
-    name = "full_refund_giver" if date.guest or found.payment.goes_to_giver() else "series_mail_refund"
-    return str(texts(language, "pages")[name].format(time=minute(offer.until_ms, spec.time_zone, language)))
+def _cancelled(date: BookedDate, language: str) -> CancelledOccurrence:
+    booked_with_pass = date.registration.visit is not UNSET and not date.guest
+    return CancelledOccurrence(date.link, day_and_time(date.before, language), booked_with_pass)
+
+
+def _changed(date: BookedDate, language: str, now_ms: int) -> ChangedOccurrence:
+    spec, payment = date.view.event.spec, date.registration.payment
+    offer, full_refund_until, paid_by_other = spec.full_refund, "", False
+    if (
+        offer is not None
+        and now_ms < offer.until_ms
+        and payment is not UNSET
+        and date.registration.total_minor()
+    ):
+        full_refund_until = minute(offer.until_ms, spec.time_zone, language)
+        paid_by_other = date.guest or payment.goes_to_giver()
+    return ChangedOccurrence(
+        url=date.link,
+        when=when(spec, language),
+        venue=spec.venue.best(language) if spec.venue else "",
+        moved_from=day_and_time(date.before, language) if spec.starts_local != date.before else "",
+        full_refund_until=full_refund_until,
+        paid_by_other=paid_by_other,
+    )

@@ -29,6 +29,11 @@ def language_names() -> Mapping[str, str]:
     return {language: texts(language, "formats")["name"] for language in LANGUAGES}
 
 
+def with_no_break_spaces(text: str) -> str:
+    """French has spaces before some signs, where no line may break."""
+    return _LOOSE.sub("\u00a0", text)
+
+
 @cache
 def texts(language: str, part: str) -> Mapping[str, Any]:
     """The texts of a part in a language."""
@@ -37,8 +42,7 @@ def texts(language: str, part: str) -> Mapping[str, Any]:
     found = [file] if file.is_file() else (folder / part).iterdir()
     together: dict[str, Any] = {}
     for each in found:
-        # French has spaces before some signs, where no line may break.
-        together |= tomllib.loads(_LOOSE.sub("\u00a0", each.read_text("utf-8")))
+        together |= tomllib.loads(with_no_break_spaces(each.read_text("utf-8")))
     return {name: _with_plurals(value, language) for name, value in together.items()}
 
 

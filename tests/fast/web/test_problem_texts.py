@@ -70,7 +70,6 @@ def test_no_text_of_the_pages_is_idle():
     """Every text is used by a template or by the code."""
     sources = [
         *PACKAGE.glob("site/*/templates/*.html"),
-        *PACKAGE.glob("messaging/templates/*.html"),
         *PACKAGE.rglob("*.py"),
     ]
     used = "".join(path.read_text(encoding="utf-8") for path in sources)
@@ -84,11 +83,9 @@ def test_no_text_of_the_pages_is_idle():
         "offer_",
         "changed_",
         "keep_",
-        "series_mail_",
         "back_",
         "owed_",
         "given_",
-        "payer_refund_",
         "pay_transfer_",
         "several_whole_",
     ]

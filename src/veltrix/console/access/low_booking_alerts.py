@@ -3,14 +3,27 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 
 from veltrix.commands.core import Core
 from veltrix.console.access.sign_in_mails import SignInMails
 from veltrix.console.common.sessions import SignIns
 from veltrix.domain.event import Text
 from veltrix.formatting.formats import day_and_time, language_of
+from veltrix.messaging.direct_mail_rendering import DirectMail
 from veltrix.ports.members import Role
+from veltrix.ports.notification.notices import LETTER
 from veltrix.ports.queries import EventView
+
+
+@dataclass(frozen=True)
+class LowBookingsMail(DirectMail):
+    """`days` are the starts of the occurrences with too few bookings."""
+
+    template = "low_bookings"
+    title: str
+    days: Sequence[str]
+    url: str
 
 
 class SeriesWarnings:
@@ -25,9 +38,9 @@ class SeriesWarnings:
         """Warn everybody who can decide whether these dates take place."""
         language = language_of(title.default)
         url = f"{self._core.settings.base_url}/console/series/{series}"
-        days = ", ".join(day_and_time(each.event.spec.starts_local, language) for each in dates)
+        days = [day_and_time(view.event.spec.starts_local, language) for view in dates]
+        mail = LowBookingsMail(language, title.best(language), days, url)
         once = f"few {series} {' '.join(each.event.id for each in dates)}"
         for member in await self._sign_ins.members.members(organizer):
             if member.role in (Role.OWNER, Role.MANAGER) and (not member.events or series in member.events):
-                values = {"title": title.best(language), "days": days}
-                await self._mails.tell(member, "few_booked", url, language, values, once)
+                await self._mails.tell(member, LETTER, mail, once)

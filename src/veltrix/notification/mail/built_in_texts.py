@@ -12,15 +12,14 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
-from jinja2 import ChoiceLoader, PackageLoader, StrictUndefined, pass_context
 from jinja2.sandbox import ImmutableSandboxedEnvironment
 from markupsafe import Markup, escape
 
 from veltrix.domain.notices import NoticeKind
 from veltrix.formatting.formats import NO_BREAK
+from veltrix.formatting.mail_environment import mail_environment
 from veltrix.notification.mail.mime import EncodedTemplate, blank, filled
 from veltrix.texts import texts
-from veltrix.texts.plurals import plural
 
 PERSONAL: Final = ("name", "link", "deadline", "seats", "registration", "unsubscribe", "giver", "earlier")
 _SEAT: Final = ("number", "attendee", "ticket", "picture", "addons")
@@ -134,18 +133,9 @@ def built_in_texts() -> BuiltInTexts:
 
 
 def _environment(*, autoescape: bool) -> ImmutableSandboxedEnvironment:
-    environment = ImmutableSandboxedEnvironment(
-        loader=ChoiceLoader([PackageLoader("veltrix.notification.mail"), PackageLoader("veltrix.texts", "")]),
-        autoescape=autoescape,
-        undefined=StrictUndefined,
-        trim_blocks=True,
-        lstrip_blocks=True,
-        keep_trailing_newline=True,
-        auto_reload=False,  # they only change with the code
-    )
+    environment = mail_environment("veltrix.notification.mail", autoescape=autoescape)
     environment.filters["paragraphs"] = _html_paragraphs if autoescape else _text_paragraphs
     environment.filters["first_paragraph"] = _first_paragraph
-    environment.globals["plural"] = pass_context(plural)
     return environment
 
 

@@ -2,17 +2,41 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 from veltrix.commands.core import Core
 from veltrix.domain.registration import Registration
-from veltrix.formatting.formats import amount, language_of
+from veltrix.formatting.formats import amount
 from veltrix.messaging.deliverability import MailTrouble, mail_trouble
-from veltrix.messaging.direct_mails import Letters, LetterText
+from veltrix.messaging.direct_mail_rendering import DirectMail
+from veltrix.messaging.direct_mails import Letters, mail_language
 from veltrix.payments.online.payer import payer_of
 from veltrix.payments.online.records import PaymentRecord, Refund
 from veltrix.ports.payment_provider import RefundState
 from veltrix.records.store import Record
 from veltrix.schemas.personal_data import decrypt_payloads
-from veltrix.texts import texts
+
+
+@dataclass(frozen=True)
+class PayerRefundMail(DirectMail):
+    """The refund is on its way."""
+
+    template = "payer_refund"
+    title: str
+    amount: str
+    practice: bool
+
+
+class PayerRefundFailedMail(PayerRefundMail):
+    """The refund failed, and the money is still owed."""
+
+    template = "payer_refund_failed"
+
+
+class PayerRefundOtherwiseMail(PayerRefundMail):
+    """The refund failed, and the organizer has returned the money in another way."""
+
+    template = "payer_refund_otherwise"
 
 
 class PayerMails:
@@ -35,20 +59,13 @@ class PayerMails:
         if await mail_trouble(core, organizer, payer.email) in (MailTrouble.RETURNED, MailTrouble.OFF):
             return
         spec = (await core.event_cache.find(owner.event)).event.spec
-        language = language_of(payer.locale, spec.title.default)
-        if spec.languages and language not in spec.languages:
-            language = language_of(*spec.languages)
-        words = texts(language, "pages")
-        about = "payer_refund"
+        language = mail_language(payer.locale, spec)
+        mail_type = PayerRefundMail
         if refund.state is RefundState.FAILED:
-            about = "payer_refund_failed" if refund.is_owed else "payer_refund_otherwise"
-        text = LetterText(
-            language,
-            words[about].format(title=spec.title.best(language)),
-            words[f"{about}_lead"].format(
-                amount=amount(refund.amount_minor, record.value.currency, language),
-                title=spec.title.best(language),
-            ),
-            words["practice_note" if record.value.practice else "payer_refund_note"],
+            mail_type = PayerRefundFailedMail if refund.is_owed else PayerRefundOtherwiseMail
+        refunded = amount(refund.amount_minor, record.value.currency, language)
+        mail = mail_type(language, spec.title.best(language), refunded, bool(record.value.practice))
+        # The template's name is stored in this key: renaming it would send these mails again.
+        await self._letters.send(
+            organizer, payer.email, payer.name, mail, once=f"{refund.id} {mail.template}"
         )
-        await self._letters.send(organizer, payer.email, payer.name, text, once=f"{refund.id} {about}")

@@ -26,17 +26,6 @@ class TransferView(NamedTuple):
     reference: str
     instructions: str
 
-    def lines(self, language: str) -> list[str]:
-        """The same as lines of a mail."""
-        words, colon = texts(language, "pages"), texts(language, "formats")["colon"]
-        facts = [
-            (words["account_holder"], self.account.account_holder),
-            ("IBAN", self.iban),
-            ("BIC", self.account.bic),
-            (words["reference"], self.reference),
-        ]
-        return [self.asked, *(f"{name}{colon} {value}" for name, value in facts if value), self.instructions]
-
 
 def transfer_view(dates: Sequence[DateTogether], language: str, now_ms: int) -> TransferView | None:
     """None unless somebody chose a transfer for these dates, and still owes it. It has the reference of the

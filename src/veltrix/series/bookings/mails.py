@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import Final
 
@@ -15,15 +15,29 @@ from veltrix.domain.money.refunds import undecided_minor
 from veltrix.domain.passes import cards_of
 from veltrix.domain.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus
 from veltrix.domain.rules.bookings import awaits_payment
-from veltrix.formatting.formats import amount, day_and_time, language_of, minute, span
+from veltrix.formatting.formats import amount, day_and_time, minute, span
 from veltrix.messaging.deliverability import MailTrouble, mail_trouble
-from veltrix.messaging.direct_mails import LetterLink, Letters, LetterText
+from veltrix.messaging.direct_mail_rendering import DirectMail
+from veltrix.messaging.direct_mails import Letters, mail_language
 from veltrix.records.bookings import Booking
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.series.bookings.bank_transfer import transfer_view
+from veltrix.series.bookings.mail_values import (
+    BookingCancelledMail,
+    BookingConfirmedMail,
+    BookingDetails,
+    BookingHeldMail,
+    BookingLinksMail,
+    BookingPaymentMail,
+    BookingRefundDecidedMail,
+    BookingRefundedMail,
+    ConfirmedOccurrence,
+    NewLink,
+    OccurrenceTerms,
+    RefundSummary,
+)
 from veltrix.series.bookings.refund_methods import coming_back, owed_by_way
 from veltrix.series.bookings.refund_terms import BookedSpec, date_terms
-from veltrix.texts import texts
 
 _SINGLE: Final = 1
 Booked = Sequence[tuple[Registration, EventSpec]]
@@ -83,7 +97,7 @@ class BookingMails:
             await self._send(organizer, [*cards, *coming], self._new_links, once)
 
     async def _send(
-        self, organizer: str, booked: Booked, write: Callable[[Booked, str], LetterText], once: str
+        self, organizer: str, booked: Booked, write: Callable[[Booked, str], Awaitable[DirectMail]], once: str
     ) -> None:
         """Send a mail to whoever booked these dates, unless they get none."""
         core, (first, spec) = self._core, booked[0]
@@ -92,154 +106,110 @@ class BookingMails:
             return
         if await mail_trouble(core, organizer, person.email) in (MailTrouble.RETURNED, MailTrouble.OFF):
             return
-        facts = write in (self._to_pay, self._confirmed)
-        languages = spec.languages
-        language = language_of(person.locale, spec.title.default)
-        language = language if not languages or language in languages else language_of(*languages)
-        text = write(booked, language)
-        if facts:
-            text = text._replace(facts=await self._facts(booked, language))
-        await self._letters.send(organizer, person.email, person.name, text, once=once)
+        mail = await write(booked, mail_language(person.locale, spec))
+        await self._letters.send(organizer, person.email, person.name, mail, once=once)
 
-    async def _facts(self, booked: Booked, language: str) -> list[str]:
-        """Where the dates are, how they are paid, and what comes back for them."""
-        words, now_ms = texts(language, "pages"), self._core.ports.clock.now_ms()
-        colon, dates, found = texts(language, "formats")["colon"], [BookedSpec(*each) for each in booked], []
-        if places := _places(booked, language):
-            found.append(f"{words['where']}{colon} {' · '.join(places)}")
+    async def _details(self, booked: Booked, language: str) -> BookingDetails:
+        now_ms = self._core.ports.clock.now_ms()
         methods = {
-            each.payment.method for each, _ in booked if each.payment is not UNSET and each.total_minor()
+            registration.payment.method
+            for registration, _ in booked
+            if registration.payment is not UNSET and registration.total_minor()
         }
-        if PaymentMethod.AT_DOOR in methods:
-            found.append(words["pay_at_door_only"])
-        events = [(await self._core.event_cache.find(each.event)).event for each, _ in booked]
-        together = [DateTogether(each, event) for (each, _), event in zip(booked, events, strict=True)]
-        transfer = transfer_view(together, language, now_ms)
-        found += [] if transfer is None else transfer.lines(language)
-        first = None if await self._core.is_alone(events[0]) else dates[0]
-        terms = [(each, date_terms(each, first, now_ms, language)) for each in dates]
+        together = [
+            DateTogether(registration, (await self._core.event_cache.find(registration.event)).event)
+            for registration, _ in booked
+        ]
+        dates = [BookedSpec(*pair) for pair in booked]
+        first = None if await self._core.is_alone(together[0].event) else dates[0]
+        terms = [
+            OccurrenceTerms(
+                day_and_time(date.spec.starts_local, language), date_terms(date, first, now_ms, language)
+            )
+            for date in dates
+        ]
         if len({text for _, text in terms}) == 1:
-            found.append(terms[0][1])
-        else:
-            found += [
-                f"{day_and_time(each.spec.starts_local, language)}{colon} {text}"
-                for each, text in terms
-                if text
-            ]
-        return [each for each in found if each]
-
-    def _paid(self, booked: Booked, language: str, paid_minor: int, due_minor: int) -> LetterText:
-        """That money has arrived or was taken back, and what is left to pay."""
-        words, currency = texts(language, "pages"), booked[0][0].seats[0].currency
-        gone = all(each.status not in ACTIVE for each, _ in booked)  # so they may have moved since
-        note = words["booking_paid_gone"] if gone else ""
-        lead = words["booking_late_lead" if gone else "booking_paid_lead"]
-        return LetterText(
-            language,
-            words["booking_paid" if paid_minor > 0 else "booking_unpaid"].format(
-                title=_titles(booked, language)
-            ),
-            (lead if paid_minor > 0 else words["booking_unpaid_lead"]).format(
-                amount=amount(abs(paid_minor), currency, language), dates=_days(booked, language)
-            ),
-            words["booking_paid_due"].format(due=amount(due_minor, currency, language))
-            if due_minor
-            else note,
-            [LetterLink(self._page(booked[0][0]), words["booking_page"])],
+            terms = [OccurrenceTerms("", terms[0].text)]
+        return BookingDetails(
+            venues=_places(booked, language),
+            pay_at_door=PaymentMethod.AT_DOOR in methods,
+            bank_transfer=transfer_view(together, language, now_ms),
+            refund_terms=[entry for entry in terms if entry.text],
         )
 
-    def _given_back(self, booked: Booked, language: str) -> LetterText:
-        """Which dates somebody does not have any more."""
-        words = texts(language, "pages")
-        gone = [each for each in booked if each[0].status not in ACTIVE]
-        return LetterText(
+    async def _paid(self, booked: Booked, language: str, paid_minor: int, due_minor: int) -> DirectMail:
+        return BookingPaymentMail(
             language,
-            words["booking_gone"].format(title=_titles(booked, language)),
-            words["booking_gone_lead"].format(dates=_days(gone, language)),
-            _coming_back(gone, language) or words["booking_gone_note"],
-            [LetterLink(self._page(booked[0][0]), words["booking_page"])],
+            title=_titles(booked, language),
+            days=_days(booked, language),
+            amount=_amount(abs(paid_minor), booked, language),
+            due=_amount(due_minor, booked, language) if due_minor else "",
+            reversed=paid_minor < 0,
+            cancelled=all(registration.status not in ACTIVE for registration, _ in booked),
+            url=self._page(booked[0][0]),
         )
 
-    def _money(self, booked: Booked, language: str, sent_minor: int) -> LetterText:
-        """What was sent back, or what is kept and what comes back. It names no days: the dates may have
-        moved since somebody had them."""
-        words = texts(language, "pages")
-        sent = amount(sent_minor, booked[0][0].seats[0].currency, language)
-        return LetterText(
+    async def _given_back(self, booked: Booked, language: str) -> DirectMail:
+        cancelled = [pair for pair in booked if pair[0].status not in ACTIVE]
+        return BookingCancelledMail(
             language,
-            words["booking_sent" if sent_minor else "booking_decided"].format(
-                title=_titles(booked, language)
-            ),
-            words["booking_sent_lead" if sent_minor else "booking_decided_lead"].format(amount=sent),
-            "" if sent_minor else _coming_back(booked, language),
-            [LetterLink(self._page(booked[0][0]), words["booking_page"])],
+            title=_titles(booked, language),
+            days=_days(cancelled, language),
+            refund=_refund_summary(cancelled, language),
+            url=self._page(booked[0][0]),
         )
 
-    def _to_pay(self, booked: Booked, language: str) -> LetterText:
-        """Until when the dates are held, and where one payment for all begins."""
-        words, (first, spec) = texts(language, "pages"), booked[0]
-        deadline_ms = min(each.hold_deadline_ms or 0 for each, _ in booked)
-        return LetterText(
+    async def _money(self, booked: Booked, language: str, sent_minor: int) -> DirectMail:
+        title, url = _titles(booked, language), self._page(booked[0][0])
+        if sent_minor:
+            return BookingRefundedMail(language, title, _amount(sent_minor, booked, language), url)
+        return BookingRefundDecidedMail(language, title, _refund_summary(booked, language), url)
+
+    async def _to_pay(self, booked: Booked, language: str) -> DirectMail:
+        first, spec = booked[0]
+        deadline_ms = min(registration.hold_deadline_ms or 0 for registration, _ in booked)
+        return BookingHeldMail(
             language,
-            words["booking_held"].format(title=_titles(booked, language)),
-            words["booking_held_lead"].format(
-                deadline=minute(deadline_ms, spec.time_zone, language),
-                dates=_days(booked, language),
-            ),
-            words["booking_held_note"].format(total=_total(booked, language)),
-            [LetterLink(self._page(first), words["pay_at_once"])],
+            title=_titles(booked, language),
+            days=_days(booked, language),
+            deadline=minute(deadline_ms, spec.time_zone, language),
+            total=_amount(_total_minor(booked), booked, language),
+            url=self._page(first),
+            details=await self._details(booked, language),
         )
 
-    def _confirmed(self, booked: Booked, language: str) -> LetterText:
-        """All dates, each with the link to its ticket."""
-        words = texts(language, "pages")
-        one = len(booked) == _SINGLE  # the others were given back or cancelled
-        differ = len(_places(booked, language)) > 1
-        links = [
-            LetterLink(
-                self._page(each),
-                words["your_ticket"],
-                span(spec.starts_ms(), spec.ends_ms(), spec.time_zone, language),
-                " · ".join([spec.title.best(language), *_places([(each, spec)] if differ else [], language)]),
+    async def _confirmed(self, booked: Booked, language: str) -> DirectMail:
+        venues_differ, total_minor = len(_places(booked, language)) > 1, _total_minor(booked)
+        occurrences = [
+            ConfirmedOccurrence(
+                url=self._page(registration),
+                when=span(spec.starts_ms(), spec.ends_ms(), spec.time_zone, language),
+                title=spec.title.best(language),
+                venue=spec.venue.best(language) if venues_differ and spec.venue is not None else "",
             )
-            for each, spec in booked
+            for registration, spec in booked
         ]
-        costs = any(each.total_minor() for each, _ in booked)
-        practice = (
-            f" {words['practice_ticket']}. {words['practice_ticket_note']}"
-            if booked[0][0].is_practice
-            else ""
-        )
-        return LetterText(
+        return BookingConfirmedMail(
             language,
-            words["booking_mail_one" if one else "booking_mail"].format(
-                count=len(booked), title=_titles(booked, language)
-            ),
-            words["booking_mail_lead_one" if one else "booking_mail_lead"] + practice,
-            words["booking_mail_total_one" if one else "booking_mail_total"].format(
-                total=_total(booked, language)
-            )
-            if costs
-            else words["booking_mail_note"],
-            links,
+            title=_titles(booked, language),
+            occurrences=occurrences,
+            total=_amount(total_minor, booked, language) if total_minor else "",
+            practice=booked[0][0].is_practice,
+            details=await self._details(booked, language),
         )
 
-    def _new_links(self, booked: Booked, language: str) -> LetterText:
-        """The links that replace those which went to another address."""
-        words = texts(language, "pages")
+    async def _new_links(self, booked: Booked, language: str) -> DirectMail:
         links = [
-            LetterLink(self._page(each), words["booking_page"], spec.title.best(language))
-            if cards_of(spec, each)
-            else LetterLink(
-                self._page(each),
-                words["your_ticket" if each.status is RegistrationStatus.CONFIRMED else "booking_page"],
-                span(spec.starts_ms(), spec.ends_ms(), spec.time_zone, language),
-                spec.title.best(language),
+            NewLink(
+                url=self._page(registration),
+                when=span(spec.starts_ms(), spec.ends_ms(), spec.time_zone, language),
+                title=spec.title.best(language),
+                is_pass=bool(cards_of(spec, registration)),
+                confirmed=registration.status is RegistrationStatus.CONFIRMED,
             )
-            for each, spec in booked
+            for registration, spec in booked
         ]
-        subject = words["address_links"].format(title=_titles(booked[-1:], language))
-        return LetterText(language, subject, words["address_links_lead"], words["booking_mail_note"], links)
+        return BookingLinksMail(language, _titles(booked[-1:], language), links)
 
     def _page(self, registration: Registration) -> str:
         core = self._core
@@ -256,20 +226,25 @@ def _places(booked: Booked, language: str) -> list[str]:
     return list(dict.fromkeys(spec.venue.best(language) for _, spec in booked if spec.venue is not None))
 
 
-def _days(booked: Booked, language: str) -> str:
-    return " · ".join(day_and_time(each.starts_local, language) for _, each in booked)
+def _days(booked: Booked, language: str) -> list[str]:
+    return [day_and_time(spec.starts_local, language) for _, spec in booked]
 
 
-def _coming_back(gone: Booked, language: str) -> str:
-    """What is kept of dates that were given back, what comes back, and how; empty if nothing was paid, or the
-    organizer still decides."""
-    dates = [each for each, _ in gone]
-    if not dates or any(undecided_minor(each) for each in dates):
-        return ""
-    currency, kept_minor = dates[0].seats[0].currency, sum(each.kept_minor() for each in dates)
-    kept = texts(language, "pages")["back_kept"].format(amount=amount(kept_minor, currency, language))
-    return f"{kept if kept_minor else ''} {coming_back(owed_by_way(dates), currency, language)}".strip()
+def _refund_summary(cancelled: Booked, language: str) -> RefundSummary:
+    registrations = [registration for registration, _ in cancelled]
+    if not registrations or any(undecided_minor(registration) for registration in registrations):
+        return RefundSummary()
+    currency = registrations[0].seats[0].currency
+    kept_minor = sum(registration.kept_minor() for registration in registrations)
+    return RefundSummary(
+        kept=amount(kept_minor, currency, language) if kept_minor else "",
+        methods=coming_back(owed_by_way(registrations), currency, language),
+    )
 
 
-def _total(booked: Booked, language: str) -> str:
-    return amount(sum(each.total_minor() for each, _ in booked), booked[0][0].seats[0].currency, language)
+def _total_minor(booked: Booked) -> int:
+    return sum(registration.total_minor() for registration, _ in booked)
+
+
+def _amount(minor: int, booked: Booked, language: str) -> str:
+    return amount(minor, booked[0][0].seats[0].currency, language)

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import base64
 import binascii
+from dataclasses import dataclass
 from typing import Final, NamedTuple, TypeVar
 
 import msgspec
@@ -24,7 +25,8 @@ from veltrix.domain.registration import ACTIVE, Registration, Seat
 from veltrix.encoding.encryption import NONCE_BYTES, PayloadBroken, Person, open_secret, seal_secret
 from veltrix.formatting.email_addresses import canonical_email, same_email
 from veltrix.formatting.formats import language_of
-from veltrix.messaging.direct_mails import LetterLink, Letters, LetterText
+from veltrix.messaging.direct_mail_rendering import DirectMail
+from veltrix.messaging.direct_mails import Letters
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.notices import FAILED, OPEN
 from veltrix.registrations.actions import Registrations, Subject
@@ -34,7 +36,6 @@ from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_requests import Email, check_email
 from veltrix.site.common.event_view import event_view
 from veltrix.site.common.pages import FORM, REDRAW, Pages
-from veltrix.texts import texts
 from veltrix.web.authorization import Who
 from veltrix.web.operations import BY_REF_CHANGING, PUBLIC, Operation, Shape, html_page
 from veltrix.web.problems import Problem, invalid_body
@@ -59,6 +60,26 @@ class AddressConfirmed(msgspec.Struct):
 
     link: str
     url: str
+
+
+@dataclass(frozen=True)
+class AddressConfirmationMail(DirectMail):
+    """To the new address: the link that confirms it, valid for `hours`."""
+
+    template = "address_confirmation"
+    title: str
+    url: str
+    hours: int
+
+
+@dataclass(frozen=True)
+class AddressChangedMail(DirectMail):
+    """To the old address. `for_all`: the change also applies to other occurrences."""
+
+    template = "address_changed"
+    title: str
+    contact: str
+    for_all: bool
 
 
 class _Wanted(NamedTuple):
@@ -223,16 +244,11 @@ class AddressChanges:
         holder = subject.holder or registration.holder
         wanted = _Wanted(registration.id, holder, email, until_h, subject.seat or 0)
         language = language_of(person.locale)
-        words, title = texts(language, "pages"), event.spec.title.best(person.locale)
         url = core.links.file(f"/a/{self._sealed(wanted, _PURPOSE, _PURPOSE)}?lang={language}")
-        text = LetterText(
-            language,
-            words["address_mail_subject"],
-            words["address_mail_lead"].format(title=title),
-            words["address_mail_note"].format(hours=limits.ADDRESS_LINK_H),
-            [LetterLink(url, words["address_use"])],
+        mail = AddressConfirmationMail(
+            language, event.spec.title.best(person.locale), url, limits.ADDRESS_LINK_H
         )
-        return _Sent(email, await self._letters.send(event.organizer, email, person.name, text))
+        return _Sent(email, await self._letters.send(event.organizer, email, person.name, mail))
 
     def _sealed(self, value: _Wanted | _Sent, owner: str, purpose: str) -> str:
         """The value, encrypted, as a part of a URL."""
@@ -312,16 +328,14 @@ class AddressChanges:
 
     async def _tell(self, event: Event, before: Person, *, for_all: bool) -> None:
         """Tell the old address, which may be a stranger's."""
-        language, branding = (
+        branding = await self._core.brandings.find(event.organizer, event.id)
+        mail = AddressChangedMail(
             language_of(before.locale),
-            await self._core.brandings.find(event.organizer, event.id),
+            title=event.spec.title.best(before.locale),
+            contact=branding.contact or branding.name or event.organizer,
+            for_all=for_all,
         )
-        words, title = texts(language, "pages"), event.spec.title.best(before.locale)
-        note = words["address_told_ask"].format(contact=branding.contact or branding.name or event.organizer)
-        lead = words["address_told_lead"].format(title=title)
-        lead += f" {words['address_told_all']}" if for_all else ""
-        text = LetterText(language, words["address_told_subject"], lead, note)
-        await self._letters.send(event.organizer, before.email, "", text)
+        await self._letters.send(event.organizer, before.email, "", mail)
 
     async def _person(self, registration: Registration, seat: int | None) -> Person:
         """The contact, or the attendee of a single ticket."""

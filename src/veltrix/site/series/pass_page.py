@@ -27,7 +27,8 @@ from veltrix.domain.passes import (
 from veltrix.domain.registration import PaymentState, Registration, RegistrationStatus
 from veltrix.formatting.email_addresses import canonical_email
 from veltrix.formatting.formats import amount, day_and_time, language_of, local_day, long_day, minute
-from veltrix.messaging.direct_mails import LetterLink, Letters, LetterText
+from veltrix.messaging.direct_mail_rendering import DirectMail
+from veltrix.messaging.direct_mails import Letters
 from veltrix.ports.queries import EventView
 from veltrix.records.store import Record
 from veltrix.registrations.actions import Registrations, Subject
@@ -94,6 +95,16 @@ class CardView:
     ticket: str
     later: str
     goes_on: bool
+
+
+@dataclass(frozen=True)
+class PassWithdrawalMail(DirectMail):
+    """Confirms that a withdrawal from the purchase of a pass has arrived."""
+
+    template = "pass_withdrawal"
+    title: str
+    received_at: str
+    url: str
 
 
 class CardPages:
@@ -303,18 +314,14 @@ class CardPages:
         )
         if own:  # the mail about the cancellation says it
             return
-        words = texts(language, "pages")
-        at = minute(self._core.ports.clock.now_ms(), event.spec.time_zone, language)
-        title = event.spec.title.best(language)
-        text = LetterText(
+        mail = PassWithdrawalMail(
             language,
-            words["withdraw_mail"].format(title=title),
-            words["withdraw_mail_lead"].format(title=title, time=at),
-            words["withdraw_mail_note"].format(name=contact.name),
-            [LetterLink(self._core.links.page(subject.link or ""), words["withdraw_mail_button"])],
+            title=event.spec.title.best(language),
+            received_at=minute(self._core.ports.clock.now_ms(), event.spec.time_zone, language),
+            url=self._core.links.page(subject.link or ""),
         )
         once = f"{subject.registration.id} withdrawn"
-        await self.letters.send(event.organizer, contact.email, contact.name, text, once=once)
+        await self.letters.send(event.organizer, contact.email, contact.name, mail, once=once)
 
 
 def _day(at_ms: int, zone: str, language: str) -> str:

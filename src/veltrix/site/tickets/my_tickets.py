@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from collections.abc import Sequence
+from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from veltrix.commands.core import Core
@@ -17,7 +18,8 @@ from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.registration import ACTIVE, PaymentState, Registration, RegistrationStatus
 from veltrix.encoding.encryption import KeyedHashes
 from veltrix.formatting.formats import language_of, minute, span
-from veltrix.messaging.direct_mails import LetterLink, Letters, LetterText
+from veltrix.messaging.direct_mail_rendering import DirectMail
+from veltrix.messaging.direct_mails import Letters
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
 from veltrix.ports.queries import Filter
@@ -26,7 +28,6 @@ from veltrix.schemas.registration_requests import email_spellings
 from veltrix.site.common.forms import read_form
 from veltrix.site.common.pages import FORM, REDRAW, Pages
 from veltrix.site.tickets.resend_tickets import TICKETS_DECODER, TicketsBody
-from veltrix.texts import texts
 from veltrix.web.authorization import Who
 from veltrix.web.operations import PUBLIC, Operation, Shape, html_page
 from veltrix.web.problems import Problem
@@ -47,6 +48,28 @@ class _Coming(NamedTuple):
 
     event: str
     hashes: KeyedHashes
+
+
+class ListedRegistration(NamedTuple):
+    """A registration in the mail. If it is `one_of_several` for its event, `tickets` (counts and names of
+    ticket types) and `registered_at` tell it from the others."""
+
+    url: str
+    title: str
+    when: str
+    refund_owed: bool
+    one_of_several: bool
+    tickets: Sequence[tuple[int, str]]
+    registered_at: str
+
+
+@dataclass(frozen=True)
+class MyTicketsMail(DirectMail):
+    """The links to a person's registrations with one organizer."""
+
+    template = "my_tickets"
+    organizer: str
+    registrations: Sequence[ListedRegistration]
 
 
 class MyTickets:
@@ -198,28 +221,24 @@ class MyTickets:
         known = found[0][0].spec.title.default if opened.person is None else opened.person.locale
         locale = language or known
         language = language_of(locale)
-        words, branding = texts(language, "pages"), await core.brandings.find(organizer)
-        often = Counter(event.id for event, _, _ in found)
-        links = [
-            LetterLink(
-                core.links.page(link),
-                words["my_tickets_open"],
-                event.spec.title.best(locale),
-                span(event.spec.starts_ms(), event.spec.ends_ms(), event.spec.time_zone, language)
-                + ("" if registration.status in ACTIVE else f" · {words['my_tickets_owed']}")
-                + (_told_apart(event, registration, language) if often[event.id] > 1 else ""),
+        branding = await core.brandings.find(organizer)
+        per_event = Counter(event.id for event, _, _ in found)
+        earliest_first = sorted(found, key=lambda entry: entry[0].spec.starts_ms())
+        registrations = [
+            ListedRegistration(
+                url=core.links.page(link),
+                title=event.spec.title.best(locale),
+                when=span(event.spec.starts_ms(), event.spec.ends_ms(), event.spec.time_zone, language),
+                refund_owed=registration.status not in ACTIVE,
+                one_of_several=per_event[event.id] > 1,
+                tickets=_ticket_counts(event, registration, language),
+                registered_at=minute(registration.decided_ms, event.spec.time_zone, language),
             )
-            for event, registration, link in sorted(found, key=lambda each: each[0].spec.starts_ms())
+            for event, registration, link in earliest_first[: limits.MY_TICKETS_LINKS_MAX]
         ]
-        text = LetterText(
-            language,
-            words["my_tickets_subject"],
-            words["my_tickets_lead"].format(organizer=branding.name or organizer),
-            words["my_tickets_note"],
-            links[: limits.MY_TICKETS_LINKS_MAX],
-        )
+        mail = MyTicketsMail(language, branding.name or organizer, registrations)
         lately = core.ports.clock.now_ms() // 1000 // limits.TICKETS_AGAIN_S
-        await self._letters.send(organizer, email, "", text, once=f"my tickets {lately}")
+        await self._letters.send(organizer, email, "", mail, once=f"my tickets {lately}")
 
     def _page(
         self, call: Call, values: dict[str, str], problem: Problem | None = None, *, sent: bool = False
@@ -227,16 +246,12 @@ class MyTickets:
         return self._pages.refilled(call, "my_tickets.html", values, problem, redraws="/tickets", sent=sent)
 
 
-def _told_apart(event: Event, registration: Registration, language: str) -> str:
-    """What tells several registrations of one person for an event apart: the tickets, and when it was."""
-    kinds = Counter(ticket.category for ticket in registration.tickets())
-    parts = []
-    for key, count in kinds.items():
+def _ticket_counts(event: Event, registration: Registration, language: str) -> list[tuple[int, str]]:
+    counts = []
+    for key, count in Counter(ticket.category for ticket in registration.tickets()).items():
         category = event.spec.category(key)
-        parts.append(f"{count} × {key if category is None else category.title.best(language)}")
-    made = minute(registration.decided_ms, event.spec.time_zone, language)
-    parts.append(texts(language, "pages")["my_tickets_made"].format(time=made))
-    return "".join(f" · {part}" for part in parts)
+        counts.append((count, key if category is None else category.title.best(language)))
+    return counts
 
 
 def _is_coming(event: Event, now_ms: int) -> bool:
