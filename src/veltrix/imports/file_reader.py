@@ -13,7 +13,7 @@ from veltrix.domain.event import EventSpec, QuestionKind, QuestionScope
 from veltrix.domain.event import Question as AskedQuestion
 from veltrix.observability.logging import get_logger
 from veltrix.ports.isolation import Isolation, Limit, Limits, Task, TaskFailed
-from veltrix.schemas.countries import country_names
+from veltrix.schemas.countries import country_names, frozen_country_name
 from veltrix.schemas.registration_requests import RegisterBody
 from veltrix.spreadsheets.list_reader import look_at_people, read_people
 from veltrix.spreadsheets.reader_protocol import (
@@ -133,8 +133,11 @@ def read_order(
 def _choices(question: AskedQuestion) -> dict[str, list[str]]:
     """The texts of the choices by their keys."""
     if question.kind is QuestionKind.COUNTRY:
-        named = [country_names(language) for language in LANGUAGES]
-        return {code: [names[code] for names in named] for code in named[0]}
+        return {
+            code: [country_names(language)[code] for language in LANGUAGES]
+            + [frozen_country_name(code, language) for language in LANGUAGES]
+            for code in country_names(LANGUAGES[0])
+        }
     return {key: list(text.values.values()) for key, text in question.known_choices.items()}
 
 

@@ -16,7 +16,7 @@ from veltrix.formatting.formats import amount, calendar_day, percent
 from veltrix.invoices.content import InvoiceTexts, Party, gift_minor, owed_minor, title_of
 from veltrix.invoices.e_invoice import has_electronic, write_electronic
 from veltrix.invoices.pdf import Drawing
-from veltrix.schemas.countries import country_names
+from veltrix.schemas.countries import frozen_country_name
 from veltrix.texts import texts
 
 
@@ -89,7 +89,7 @@ class _Sheet:
     def _address(self, party: Party, *, with_country: bool) -> list[str]:
         """The lines of an address."""
         place = f"{party.postal_code} {party.city}".strip()
-        country = country_names(self._invoice.language).get(party.country, "") if with_country else ""
+        country = frozen_country_name(party.country, self._invoice.language) if with_country else ""
         return [each for each in (party.street, place, country) if each]
 
     def _numbers(self, party: Party) -> list[str]:

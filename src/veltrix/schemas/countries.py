@@ -1,28 +1,39 @@
-"""Names of countries, for a form's list."""
+"""Names of countries, from Babel, for forms, lists and invoices."""
 
 from __future__ import annotations
 
+import tomllib
 from functools import cache, lru_cache
+from importlib.resources import files
 from typing import Final
-from unicodedata import combining, normalize
 
 from markupsafe import Markup
 
 from veltrix.domain.countries import COUNTRIES
-from veltrix.texts import texts
+from veltrix.formatting.name_matching import folded
 
 
 @cache
 def country_names(language: str) -> dict[str, str]:
-    """The name of each country by its code, in alphabetical order."""
-    names = texts(language, "countries")
-    assert names.keys() == COUNTRIES, "every country has a name"
-    return dict(sorted(names.items(), key=lambda each: _letters(each[1])))
+    """The name of each country by its code, in alphabetical order, in which case and accents do not count."""
+    from babel import Locale  # loading it would delay every start
+
+    names = Locale.parse(language, sep="-").territories
+    return {code: names[code] for code in sorted(COUNTRIES, key=lambda code: (folded(names[code]), code))}
 
 
-def _letters(name: str) -> str:
-    """A name without accents, which do not count in the alphabet."""
-    return "".join(each for each in normalize("NFD", name) if not combining(each))
+def frozen_country_name(code: str, language: str) -> str:
+    """The name that release 0.7.0 had for a country, or Babel's in a newer language. Empty for no country.
+
+    Babel's names change between its versions. But an invoice stores only the code and must always look the
+    same, and a list that was exported once must remain readable.
+    """
+    return _frozen_names().get(code, {}).get(language) or country_names(language).get(code, "")
+
+
+@cache
+def _frozen_names() -> dict[str, dict[str, str]]:
+    return tomllib.loads((files("veltrix.schemas") / "frozen_country_names.toml").read_text("utf-8"))
 
 
 @lru_cache(maxsize=1_024)

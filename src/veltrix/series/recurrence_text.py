@@ -38,7 +38,7 @@ def calendar_text(calendar: Calendar, language: str) -> str:
         name = "months" if not which or which < -1 else name
     elif not days and "," not in day:
         name, values["day"] = "last_day" if day == "-1" else "month_day", day or starts.day
-    return str(words[name][count > 1].format(count=count, **values))
+    return str(words[name].format(count=count, **values))
 
 
 def as_moved(calendar: Calendar, dates: Iterable[tuple[str, str]]) -> Calendar:

@@ -27,9 +27,16 @@ class PluralText(dict[str, Any]):
         return self.format_map(values)
 
     def format_map(self, values: Mapping[str, Any]) -> str:
-        """Like `format`. The number may be written for readers already, such as "1,200"."""
+        """Like `format`. The number may be written for readers already, such as "1,200".
+
+        What is no number, such as a mistake in a form, gets the form `other`.
+        """
         digits = "".join(filter(str.isdecimal, str(values[self.get("by", "count")])))
-        form = self.get(digits) or self.get(plural_rule(self._language)(int(digits))) or self["other"]
+        try:
+            category = plural_rule(self._language)(int(digits))
+        except ValueError:
+            category = "other"
+        form = self.get(digits) or self.get(category) or self["other"]
         return str(form.format_map(values))
 
 

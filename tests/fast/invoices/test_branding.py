@@ -17,3 +17,13 @@ async def test_a_buyer_abroad_reads_the_sellers_country():
             assert ("Germany" in sheet_of(invoice, texts).data["seller"]) == named
             earlier = msgspec.structs.replace(texts, look=None)
             assert "Germany" not in sheet_of(invoice, earlier).data["seller"]
+
+
+async def test_a_country_keeps_its_name():
+    """Only its code is stored, and Babel calls it "Bosnia & Herzegovina"."""
+    async with a_business() as (house, event):
+        registration_id, link = await registered(house, event, "BA")
+        await invoiced(house, link, ADDRESS | {"country": "BA"})
+        registration = await house.service.core.ports.queries.registration(registration_id)
+        [(invoice, texts)] = await house.service.invoices.read(registration)
+        assert "Bosnia and Herzegovina" in sheet_of(invoice, texts).data["buyer"]

@@ -67,6 +67,15 @@ async def test_countries_by_name():
     ]
 
 
+async def test_countries_by_present_and_former_names():
+    """Release 0.7.0 exported other names for some countries than Babel has."""
+    cells = {
+        **{"Bosnia and Herzegovina": "BA", "Bosnia & Herzegovina": "BA", "Saint-Kitts-et-Nevis": "KN"},
+        **{"Palästina": "PS", "Hongkong": "HK", "Sonderverwaltungsregion Hongkong": "HK"},
+    }
+    assert await read("country", cells, separator=";") == list(cells.values())
+
+
 async def test_phone_numbers():
     """Also those that a spreadsheet took for numbers; lost digits are no number."""
     cells = [

@@ -40,7 +40,8 @@ def test_every_problem_has_its_words(language):
 def test_every_fault_has_a_remedy(language):
     """Each fault says what is wrong and what to do about it, in words of that language."""
     for code in texts(language, "faults"):
-        assert all(words.strip() for words in fault_words(code, language))
+        for words in fault_words(code, language):
+            assert (words["other"] if isinstance(words, dict) else words).strip()
         assert language == LANGUAGES[0] or fault_words(code, language) != fault_words(code, LANGUAGES[0])
 
 

@@ -47,7 +47,7 @@ def ask(  # noqa: PLR0913 - each is a part of the page that some question has
     same can happen to all later dates. `preview` has what is `new`, and for which `dates`. `note` follows the
     choice."""
     words = visitor.text["questions"]
-    told = words["nobody" if not people else "one" if people == 1 else "many"].format(people=people)
+    told = words["mails"].format(count=people)
     return visitor.page(
         "confirmation.html",
         event=event,

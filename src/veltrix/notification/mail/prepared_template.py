@@ -135,7 +135,7 @@ class Details(NamedTuple):
     `linked`: an attendee with a link to their ticket. `addon` is the category of the add-on that the notice
     is about, and `addon_status` its status. `has_giver`: it is known who registered the reader or passed the
     ticket on. `by_transfer`, `by_online`: how the registration is paid. `has_earlier`: the reader had
-    registered for the event before. `several`: they received more than one ticket. `practises`: no
+    registered for the event before. `ticket_count`: how many tickets they received. `practises`: no
     money moved, and the tickets open no door. `renewed`: the reader's ticket got a new code.
     """
 
@@ -146,7 +146,7 @@ class Details(NamedTuple):
     by_transfer: bool = False
     by_online: bool = False
     has_earlier: bool = False
-    several: bool = False
+    ticket_count: int = 1
     practises: bool = False
     renewed: bool = False
 
@@ -297,7 +297,7 @@ class PreparedTemplate:
             "by_online": details.by_online,
             "has_earlier": details.has_earlier,
             "linked": details.linked,
-            "several": details.several,
+            "ticket_count": details.ticket_count,
             "practises": details.practises,
             "renewed": details.renewed,
             "series_date": self._series_date(variant),

@@ -306,7 +306,7 @@ def _details(kind: NoticeKind, data: NoticeData) -> Details:
         has_earlier=data.earlier is not None,
         by_transfer=by_transfer,
         by_online=by_online,
-        several=kind is NoticeKind.RECEIVED and len(registration.tickets()) > 1,
+        ticket_count=max(1, len(registration.tickets())) if kind is NoticeKind.RECEIVED else 1,
         practises=registration.is_practice,
         renewed=any(seat.box is data.payload for seat in with_new_codes(data.fact)),
     )

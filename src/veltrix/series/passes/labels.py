@@ -27,7 +27,7 @@ def summary_of_card(months: int, ticket: Text | None) -> dict[str, Any]:
     values = {}
     for language in LANGUAGES:
         words = _of(language)
-        time = words["month"] if months == 1 else words["months"].format(months=months)
+        time = words["months"].format(count=months)
         summary = words["summary"] if ticket is None else words["summary_of"]
         values[language] = summary.format(time=time, ticket=ticket and ticket.best(language))
     return _text(values)

@@ -59,6 +59,7 @@ _ASSETS: Final = {
 }
 _JOINED: Final = {
     "event.js": (
+        "fill.js",
         "event_page.js",
         "event_free.js",
         "event_tickets.js",
@@ -67,7 +68,8 @@ _JOINED: Final = {
         "event_typed.js",
         "event_line.js",
         "event_start.js",
-    )
+    ),
+    "line.js": ("fill.js", "line.js"),
 }
 _POLICY: Final = (
     b"default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; "

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Collection, Sequence
+from html import escape
 from typing import Any, Final, NamedTuple
 
 from markupsafe import Markup
@@ -218,11 +219,14 @@ class EventPages:
             if name == "key":
                 return pages.new_key()
             if name == "waiting":
-                return whole(view.waiting, language)
+                return escape(_waiting_text(view, language))
             if name.startswith(_OPENS):
                 return str(max(0, int(name.removeprefix(_OPENS)) - now_ms))
             category = spec.category(name.removeprefix(_FREE))
-            return "" if category is None else whole(least(free, category.pools), language)
+            if category is None:
+                return ""
+            count = whole(least(free, category.pools), language)
+            return escape(texts(language, "pages")["offer_free"].format(free=count))
 
         found = self._cache.find(key, now_ms, fill)
         if found is None:
@@ -353,9 +357,9 @@ class EventPages:
         now_ms = self._core.ports.clock.now_ms()
         shown = event_view(event, language, now_ms, view.pools, view.waiting, code.applied)
         shown = _for_reader(call, shown, values, language, event.spec, now_ms)
-        opens, waiting = str(shown.opens_in_ms), whole(view.waiting, language)
+        opens, waiting = str(shown.opens_in_ms), _waiting_text(view, language)
         if everybody:
-            shown = _with_marks(shown, language)
+            shown = _with_marks(shown)
             waiting = mark("waiting")
             opens = mark(f"{_OPENS}{now_ms + shown.opens_in_ms}") if shown.opens_in_ms else opens
         seats = seats_asked(values, shown.seats_most)
@@ -379,7 +383,7 @@ class EventPages:
             key=mark("key") if everybody else self._key(values),
             opens=opens,
             seats_only=_shows_seats_only(call),
-            waiting=texts(language, "pages")["waiting"].format(count=waiting) if view.waiting else "",
+            waiting=waiting if view.waiting else "",
             seats=drawn,
             counts=Counter(chosen),
             another=seat_form({}, 0, {}, next((each.key for each in shown.on_sale), ""), shown),
@@ -471,13 +475,14 @@ def _shows_seats_only(call: Call) -> bool:
     return is_framed(call) and call.scope["path"].endswith("/seats")
 
 
-def _with_marks(shown: EventPageView, language: str) -> EventPageView:
-    """The page's content without the numbers of free seats."""
-    text = texts(language, "pages")["offer_free"]
+def _waiting_text(view: EventView, language: str) -> str:
+    return str(texts(language, "pages")["waiting"].format(count=whole(view.waiting, language)))
+
+
+def _with_marks(shown: EventPageView) -> EventPageView:
+    """The page's content without the texts about free seats, whose wording can depend on the number."""
     tickets = [
-        each._replace(note=text.format(free=mark(_FREE + each.key)))
-        if each.note and each.offer is Offer.FREE
-        else each
+        each._replace(note=mark(_FREE + each.key)) if each.note and each.offer is Offer.FREE else each
         for each in shown.tickets
     ]
     return shown._replace(tickets=tickets)

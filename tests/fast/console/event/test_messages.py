@@ -26,7 +26,7 @@ async def test_a_message_is_written_planned_and_changed():
         assert "News: {{ title }}" in wrong
         fields["before_start.days"] = "2"
         asked = await member.send(fields | {"action": "send"})
-        assert "it would go to 1 registrations" in asked
+        assert "it would go to 1 registration." in asked
         assert "Hello Alex Sample" in asked
         assert (await house.organizer.get(f"/v1/events/{event}/messages")).json()["items"] == []
         planned = await member.send(fields | {"action": "sure"})

@@ -238,7 +238,7 @@ async def test_tickets_that_people_have_stay():
         event, ada = await house.open_event(**CONFERENCE), await browser()
         await house.register(event, person(category="regular"))
         page = await sent(house, ada, event, t0__gone="1")
-        assert "has been sold 1 times" in page
+        assert "has been sold once" in page
         page = await sent(house, ada, event, p0__seats="0")
         assert "give at least 1" in page
         ending = re.search(r'href="([^"]+/tickets/regular/end)"', page)

@@ -164,7 +164,7 @@ async def test_the_next_price_follows_by_itself():
         )
         text = await shown(house, f"/e/{event}")
         assert "On sale when “Early” is sold out or over" in text
-        assert re.search(r"until \d+ \w+( \d{4})?(, [\d:]+)? or until 1 are sold", text)
+        assert re.search(r"until \d+ \w+( \d{4})?(, [\d:]+)? or until 1 is sold", text)
         assert Outline(text).hidden["s0.category"] == "early"
         await house.register(event, person("Eve", category="early"))
         text = await shown(house, f"/e/{event}")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 from datetime import UTC, datetime
+from importlib.resources import files
 
 import pytest
 import segno
@@ -175,6 +176,21 @@ NAMED = """(async () => {
   const apart = spellings.filter((names) => new Set(names.map(same)).size > 1);
   return [apart, found.filter((each) => !finds(each)), missed.filter(finds)];
 })()"""
+
+
+async def test_scripts_choose_plural_forms_by_the_language_of_the_page(tab):
+    """Those of the door and those of an event's page."""
+    forms = {"by": "n", "0": "none", "one": "{n} one", "few": "{n} few", "many": "{n} many", "other": "{n}"}
+    async with a_console() as (house, _, _), served(house) as url:
+        await tab.open(f"{url}/console/sign-in")
+        await tab.run("document.documentElement.lang = 'pl'")
+        for source in (
+            'const { fill } = await import("/console/assets/door_elements.js");',
+            (files("veltrix.site.event") / "assets" / "fill.js").read_text("utf-8"),
+        ):
+            filled = f"[0, 1, 2, 5, 22, '1 002'].map((n) => fill({json.dumps(forms)}, {{ n }}))"
+            written = await tab.run(f"(async () => {{ {source} return {filled}; }})()")
+            assert written == ["none", "1 one", "2 few", "5 many", "22 few", "1 002 few"]
 
 
 async def test_a_phone_shows_amounts_as_the_server_does(tab):

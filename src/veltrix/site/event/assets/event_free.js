@@ -27,7 +27,7 @@ function showSeats(latest) {
     const isAddon = "addon" in item.dataset; // each has a waitlist of its own
     const gone = isAddon && room ? list.dataset.waitlist : none;
     const left = item.querySelector(".left"); // cards have none
-    if (left) left.textContent = free > 0 ? fill(list.dataset.left, { free: written(free) }) : gone;
+    if (left) left.textContent = free > 0 ? fill(JSON.parse(list.dataset.left), { free: written(free) }) : gone;
     any = any || (free > 0 && !isAddon);
     next = next || (free <= 0 && "leads" in item.dataset);
   }
@@ -37,7 +37,7 @@ function showSeats(latest) {
   if (follows) follows.hidden = !next;
   if (gone) gone.hidden = next || "waits" in form.dataset || offer() !== "waitlist";
   if (again) again.hidden = !any && none === list.dataset.none;
-  document.getElementById("waiting").textContent = seats.waiting ? fill(list.dataset.waiting, { count: written(seats.waiting) }) : "";
+  document.getElementById("waiting").textContent = seats.waiting ? fill(JSON.parse(list.dataset.waiting), { count: written(seats.waiting) }) : "";
   if (!form) return;
   nameButton();
   if (lastPlace) panel.dispatchEvent(new CustomEvent("seats", { detail: outlook(lastPlace.wanted) }));

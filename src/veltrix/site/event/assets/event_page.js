@@ -1,7 +1,6 @@
 // What all scripts of the event page use: its elements, messages, and connections that end with the page.
 const form = document.getElementById("form");
 const said = document.getElementById("said");
-const fill = (text, values) => text.replace(/\{(\w+)\}/g, (all, name) => (name in values ? values[name] : all));
 
 // How long to leave the server alone: as it says, longer with each error, and not all pages at once.
 const pause = (seconds, errors) => 1000 * Math.max(seconds || 0, Math.min(2 ** errors, 20)) * (1 + Math.random() / 2);

@@ -2,7 +2,6 @@
 // In between it goes on by itself, so that the server can tell thousands seldom.
 const panel = document.getElementById("line");
 const at = (name) => panel.querySelector(name);
-const fill = (text, values) => text.replace(/\{(\w+)\}/g, (all, name) => (name in values ? values[name] : all));
 const number = (value) => value.toLocaleString(document.body.dataset.locale);
 let told = null;
 let first = 0; // the place at the beginning, for the bar
@@ -13,14 +12,14 @@ function draw() {
   const wait = told.estimated_wait_s;
   const left = wait === null ? null : Math.max(0, wait - passed);
   const before = Math.round(told.place_in_line * (wait ? left / wait : 1));
-  const { some, one, next } = at(".before").dataset;
+  const { some, next } = at(".before").dataset;
   at(".place").textContent = before ? number(before) : "";
-  at(".before").textContent = before > 1 ? some : before ? one : next;
+  at(".before").textContent = before ? fill(JSON.parse(some), { count: number(before) }) : next;
   at("progress").value = first ? 1 - before / first : 1;
   const { seconds, minutes, soon } = at(".time").dataset;
   const rounded = left > 20 ? 5 * Math.round(left / 5) : Math.round(left);
-  at(".time").textContent = left === null ? "" : left > 100 ? fill(minutes, { count: number(Math.round(left / 60)) })
-    : rounded > 1 ? fill(seconds, { count: rounded }) : soon;
+  at(".time").textContent = left === null ? "" : left > 100 ? fill(JSON.parse(minutes), { count: number(Math.round(left / 60)) })
+    : rounded > 1 ? fill(JSON.parse(seconds), { count: rounded }) : soon;
 }
 
 function show({ detail }) {
@@ -42,7 +41,7 @@ function showSeats({ detail }) {
   place.hidden = !detail;
   if (!detail) return;
   const { enough, short, none, waits, waitlist } = place.dataset;
-  const left = fill(detail.enough ? enough : short, { free: number(detail.free) });
+  const left = fill(JSON.parse(detail.enough ? enough : short), { free: number(detail.free) });
   if (detail.free <= 0) place.textContent = detail.waitlist ? `${none} ${waits}` : none;
   else place.textContent = detail.enough || !detail.waitlist ? left : `${left} ${waitlist}`;
 }
