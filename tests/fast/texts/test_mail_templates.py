@@ -1,7 +1,4 @@
-"""Every mail is a template in every language, and every template is a mail that is sent.
-
-`tests/fast/notification/test_mail_texts.py` renders the mails of notices; the direct mails are rendered here.
-"""
+"""Every mail is a template in every language, and every template is a mail that is sent."""
 
 from dataclasses import replace
 from importlib.resources import files
@@ -9,10 +6,12 @@ from importlib.resources import files
 import pytest
 from jinja2 import Environment, nodes
 
+from tests.support.notification.mails import notice_data, rendered
 from veltrix.console.access.low_booking_alerts import LowBookingsMail
 from veltrix.console.access.sign_in_mails import InvitationMail, SignInMail
 from veltrix.domain.event import BankTransfer
-from veltrix.domain.notices import NoticeKind
+from veltrix.domain.notices import TEMPLATED
+from veltrix.encoding.encryption import Person
 from veltrix.messaging.direct_mail_rendering import render_mail
 from veltrix.payments.online import payer_mails
 from veltrix.ports.branding import Branding
@@ -26,7 +25,6 @@ from veltrix.texts import LANGUAGES, with_no_break_spaces
 
 FOLDER = files("veltrix.texts")
 INCLUDED = {"words", "booking_details"}
-NOTICES = set(NoticeKind) - {NoticeKind.MESSAGE}  # organizers write the text of a message
 TITLE, URL, DAY, AMOUNT = "Rock & <Roll>", "https://example.org/r/1", "4 May, 10:00", "€5.00"
 ACCOUNT = BankTransfer(account_holder="Club", iban="DE02120300000000202051", bic="BYLADEM1001", days=7)
 TRANSFER = TransferView("Please pay.", ACCOUNT, ACCOUNT.iban, "RF18", "Be quick.")
@@ -79,7 +77,18 @@ def wording(language, template):
 def test_every_template_is_a_notice_or_has_an_example(language):
     """No template is missing, and none escapes the tests."""
     templates = [path.name.removesuffix(".j2") for path in (FOLDER / language / "mails").iterdir()]
-    assert sorted(templates) == sorted([*NOTICES, *DIRECT, *INCLUDED])
+    assert sorted(templates) == sorted([*TEMPLATED, *DIRECT, *INCLUDED])
+
+
+@pytest.mark.parametrize("language", LANGUAGES)
+@pytest.mark.parametrize("kind", TEMPLATED)
+def test_mails_of_notices_are_rendered_in_every_language(kind, language):
+    """Each has a subject and greets its recipient in both parts."""
+    mail = rendered(notice_data(kind, Person("Ada", "ada@example.org", language)))
+    assert mail.message["subject"]
+    assert mail.message["content-language"] == language
+    assert "Ada" in mail.text
+    assert "Ada" in mail.html
 
 
 @pytest.mark.parametrize("language", LANGUAGES)
