@@ -21,9 +21,9 @@ from tests.support.released.stored import RELEASES, answers_to
 RELEASE = RELEASES[-1]
 SHOWN = ("/v1/events", "/v1/registrations", "/v1/members", "/v1/website", "/v1/branding", "/v1/templates")
 CHANGES_BY_ITSELF = re.compile(
-    r"/(history|messages|doors|stream|report|report-workbook|answer-list)\b|^/v1/registrations/[^/]+/export"
+    r"/(history|messages|doors|stream|report|answer-list)\b|/refund-files/|^/v1/registrations/[^/]+/export"
 )
-"""Mails go out, links end, the log grows, and reports and a person's export have the present time."""
+"""Mails go out, links end, the log grows; reports, refund files and a person's export state the time."""
 BY_LINK = re.compile(r"/v1/registrations/(r1[^/?]+)")
 
 
@@ -40,6 +40,9 @@ async def shown() -> list[list[Any]]:
         if asked.path.startswith(SHOWN) and not CHANGES_BY_ITSELF.search(asked.path)
     ]
     answers = await answers_to(connect, RELEASE.users("embedded"), questions)
+    for answer in answers.values():
+        if isinstance(answer, dict):
+            answer.pop("as_of", None)  # the position in the log, which grows without any request
     found = [[*asked, answer] for asked, answer in answers.items()]
     links = [match[1] for question in questions if (match := BY_LINK.fullmatch(question.path))]
     async with connect() as public:
