@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import itertools
 import json
+import time
 from collections import Counter
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -167,6 +168,7 @@ class House:
         self._rules_version: int = rules_version
         self._processing: ProcessingService | None = None
         self._cluster = MemoryCluster()
+        self._responded_ms = 0
         self.public = self.client()
         self.organizer = self.public
         self.key = ""
@@ -176,7 +178,19 @@ class House:
         if key:
             headers["authorization"] = f"Bearer {key}"
         transport = httpx.ASGITransport(self.service.app, raise_app_exceptions=True)
-        return httpx.AsyncClient(transport=transport, base_url="http://house", headers=headers)
+        hooks = {"request": [self._leave_last_millisecond], "response": [self._note_millisecond]}
+        return httpx.AsyncClient(
+            transport=transport, base_url="http://house", headers=headers, event_hooks=hooks
+        )
+
+    async def _leave_last_millisecond(self, request: httpx.Request) -> None:
+        """Give a change a later timestamp than the last response, as a network would. Whether timestamps are
+        equal then depends on the test (`freeze_clock`), and not on the machine's speed."""
+        while request.method != "GET" and time.time_ns() // 1_000_000 == self._responded_ms:
+            pass  # yielding to other tasks would change the order of concurrent requests
+
+    async def _note_millisecond(self, _response: httpx.Response) -> None:
+        self._responded_ms = time.time_ns() // 1_000_000
 
     async def new_key(self, *scopes: str, organizer: str = "acme") -> str:
         """A new API key."""

@@ -8,6 +8,7 @@ from xml.etree import ElementTree
 from zoneinfo import ZoneInfo
 
 import pypdfium2
+import pytest
 from python_calamine import CalamineWorkbook
 
 from tests.support.house import a_house, local_today, person, strong_key
@@ -879,3 +880,21 @@ async def test_people_ask_until_six_months_after_the_event(monkeypatch):
             monkeypatch.setattr(SystemClock, "now_ms", lambda _, now_ms=now_ms: now_ms)
             page = (await house.public.get(f"/r/{link}")).text
             assert ("Get an invoice" not in page, "please ask the organizer" in page) == (is_over, is_over)
+
+
+@pytest.mark.xfail(reason="payments and refunds are ordered by timestamp, and store no sequence number")
+async def test_money_of_one_millisecond_is_booked_in_its_order():
+    """A payment that follows a refund is no second sale, even if both have the same timestamp."""
+    async with a_business(payment={"transfer": BANK}) as (house, event):
+        registration, _ = await registered(house, event, "Bo")
+        house.freeze_clock()
+        await paid(house, registration, 11900)
+        await house.organizer.post(f"/v1/registrations/{registration}/cancel")
+        await paid(house, registration, -11900)
+        await paid(house, registration, 11900)
+        house.thaw_clock()
+        month = local_today().strftime("%Y-%m")
+        with zipfile.ZipFile(io.BytesIO(await books(house, month))) as archive:
+            sheets = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))
+        rows = sheets.get_sheet_by_index(2).to_python()[1:]
+        assert [row for row in rows if row[0].startswith("Without") and row[-1]] == []
