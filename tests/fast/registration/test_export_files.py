@@ -164,3 +164,13 @@ async def test_seats_of_a_cancelled_registration_are_cancelled(form):
         else:
             (row,) = csv.DictReader(io.StringIO(answer.content.decode("utf-8-sig")))
         assert row["status"] == "cancelled"
+
+
+@pytest.mark.parametrize("by", ["registration", "seat"])
+async def test_a_workbook_has_answers_that_are_numbers(by):
+    """They are numbers in the sheet too."""
+    async with a_house() as house:
+        event = await house.open_event(form={"questions": [{"key": "age", "label": "Age", "kind": "number"}]})
+        assert (await house.register(event, person("Ada", answers={"age": 36}))).status_code == 201
+        (row,), _ = await exported(house, event, f"by={by}")
+        assert row["answers.age"] == 36

@@ -58,8 +58,6 @@ from veltrix.domain import limits
 from veltrix.lab.cluster.tools import Tools
 
 PARTITIONS = 12
-KNOWN_FAILURES = {"/export?by=seat&format=xlsx": "the conference's workbook fails with a TypeError"}
-"""Ends of requests that may fail with a server error, and why. Such an error is not recorded."""
 FILE_MAX_BYTES = 480_000
 ORGANIZERS = ("acme", "beta", MERCHANT)
 ADVANCE_SALE_MS = 32 * limits.DAY_MS
@@ -107,10 +105,8 @@ async def write_answers(
     answers = await answers_to(connect, platform.users, platform.questions)
     missing = unanswered(operations, answers)
     assert not missing, f"no successful answer; add data or an example in tests/support/filling: {missing}"
-    for asked, answer in list(answers.items()):
-        if is_refusal(answer) and answer["status"] >= 429:
-            assert asked.path.endswith(tuple(KNOWN_FAILURES)), f"{asked} failed: {answer}"
-            del answers[asked]
+    for asked, answer in answers.items():
+        assert not is_refusal(answer) or answer["status"] < 429, f"{asked} failed: {answer}"
     lines = [{"who": who, "path": path, "answer": answer} for (who, path), answer in answers.items()]
     write_lines(folder / f"{of}-answers.jsonl.xz", lines)
 

@@ -110,7 +110,7 @@ class _Writer:
             at = (self._row, index)
             if isinstance(value, bool):
                 self._sheet.write_boolean(*at, value)
-            elif column.kind is Kind.NUMBER:
+            elif column.kind is Kind.NUMBER or (column.kind is Kind.TEXT and not isinstance(value, str)):
                 self._sheet.write_number(*at, Decimal(str(value)))
             elif column.kind is Kind.TIME:
                 self._sheet.write_datetime(*at, self._local(value), self._time)
