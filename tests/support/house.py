@@ -38,13 +38,16 @@ from veltrix.notification.mail.built_in_texts import built_in_texts
 from veltrix.notification.mail.prepared_template import SenderIdentity
 from veltrix.notification.mail.previews import TemplatePreviews
 from veltrix.observability.metrics import NullMetrics
+from veltrix.observability.tracing import OFF
 from veltrix.ports.access import Scope
 from veltrix.ports.log import Appended, LogRecord, Record
 from veltrix.ports.notification.channel import Finding, Unfit
-from veltrix.ports.registration import NotificationPorts
+from veltrix.ports.registration import NotificationPorts, Ports
 from veltrix.processing.service import ProcessingService
 from veltrix.server.service import RegistrationService
+from veltrix.server.wiring.foundation import Externals
 from veltrix.web.authentication import new_api_key
+from veltrix.web.meters import NoMeters
 
 EVENT: dict[str, Any] = {
     "slug": "party",
@@ -148,7 +151,7 @@ class House:
             TemplatePreviews(SenderIdentity("Acme", "acme@example.org", "http://house"), built_in_texts()),
             self.notices,
         )
-        self.service: Any = RegistrationService(
+        ports = Ports(
             log=self.log,
             queries=changes.pop("queries", None) or self.ledger,
             vault=self.vault,
@@ -158,12 +161,19 @@ class House:
             documents=self.documents,
             clock=self.clock,
             entropy=self.entropy,
+        )
+        externals = Externals(
+            ports=ports,
             signer=self.signer,
             isolation=changes.pop("isolation", None) or MemoryIsolation(),
-            notification_ports=self.notification_ports,
-            settings=settings,
-            **changes,
+            meters=NoMeters(),
+            tracer=OFF,
+            payment_providers={},
+            notification=self.notification_ports,
+            console=None,
+            people=None,
         )
+        self.service: Any = RegistrationService(replace(externals, **changes), settings or Settings())
         self._rules_version: int = rules_version
         self._processing: ProcessingService | None = None
         self._cluster = MemoryCluster()

@@ -93,7 +93,9 @@ class Platform:
         ports = self.ports
         if await ports.members.has_any():
             return ""
-        return await SignIns(ports.members, ports.signer, ports.clock, ports.entropy).link("")
+        return await SignIns(
+            ports.members, ports.signer, ports.clock, ports.entropy, series_reader=None
+        ).link("")
 
     async def stop(self) -> None:
         """Stop in the reverse order: answer open requests, decide accepted commands, finish deliveries."""

@@ -18,7 +18,7 @@ from veltrix.observability.tracing import Tracer
 from veltrix.ports.members import Members
 from veltrix.ports.notification.settings import NotificationSettingsStore
 from veltrix.ports.people_search import PeopleSearch
-from veltrix.ports.registration import Ports
+from veltrix.ports.registration import ConsolePorts, Ports
 
 if TYPE_CHECKING:
     from veltrix.server.service import RegistrationService
@@ -46,8 +46,8 @@ def registration_of(
 ) -> RegistrationService:
     """The service, which listens on `port`."""
     # Only here: `veltrix serve` starts faster if it need not load what its HTTP processes load anyway.
-    from veltrix.console.service import console_of
     from veltrix.server.service import RegistrationService
+    from veltrix.server.wiring.foundation import Externals
 
     notification_ports = notification_ports_of(
         config,
@@ -56,23 +56,15 @@ def registration_of(
         ports.deliveries,
         stack,
     )
-    return RegistrationService(
-        log=ports.log,
-        queries=ports.queries,
-        vault=ports.vault,
-        feed=ports.feed,
-        replies=ports.replies,
-        access=ports.access,
-        documents=ports.documents,
-        clock=ports.clock,
-        entropy=ports.entropy,
+    externals = Externals(
+        ports=ports,
         signer=ports.signer,
         isolation=Processes(limits.SPREADSHEET_TASKS),
-        settings=settings,
-        notification_ports=notification_ports,
-        people=ports.people,
-        more=console_of(ports.members, identity_provider_of(config, ports.clock)),
-        payment_providers=payment_providers_of(config),
         meters=metrics,
         tracer=tracer,
+        payment_providers=payment_providers_of(config),
+        notification=notification_ports,
+        console=ConsolePorts(ports.members, identity_provider_of(config, ports.clock)),
+        people=ports.people,
     )
+    return RegistrationService(externals, settings)

@@ -124,6 +124,8 @@ def _with(config: Config, action: Callable[[SignIns], Awaitable[T]]) -> T:
 
     async def run() -> T:
         async with members(config) as store:
-            return await action(SignIns(store, links_signer(config), SystemClock(), SystemEntropy()))
+            return await action(
+                SignIns(store, links_signer(config), SystemClock(), SystemEntropy(), series_reader=None)
+            )
 
     return asyncio.run(run())

@@ -4,41 +4,38 @@ command and answers the request."""
 from __future__ import annotations
 
 import base64
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import Protocol
 
 import msgspec
 
+from veltrix.commands.announcer import Announcer
+from veltrix.commands.cache_updates import CacheUpdates
 from veltrix.commands.code_lookup import TypedCodes
 from veltrix.commands.consistent_reads import ConsistentReads
 from veltrix.commands.decision_responses import DecisionResponses
 from veltrix.commands.event_cache import PUBLIC, REGISTER, CachedEvent, EventCache
+from veltrix.commands.feature_interfaces import OnlineSales, SeriesReader
 from veltrix.commands.gateway import CommandGateway, Queued, Settled
 from veltrix.commands.intake import Demand, Standing
 from veltrix.commands.key_reserve import KeyReserve
+from veltrix.commands.progress import Progress
 from veltrix.commands.rules_versions import RulesInForce
+from veltrix.commands.service_state import ServiceState
 from veltrix.commands.settings import Settings
 from veltrix.commands.waitlist_positions import WaitlistPositions
 from veltrix.domain import limits
 from veltrix.domain.commands import (
     Actor,
-    Cancel,
     Command,
     Envelope,
-    Move,
-    RecordPayment,
-    ReleaseHold,
-    ReturnMoney,
-    Withdraw,
 )
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event
-from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import Registration
-from veltrix.observability.tracing import OFF, Tracer
+from veltrix.observability.tracing import Tracer
 from veltrix.ports.registration import NotificationPorts, Ports
 from veltrix.ports.system import Entropy
 from veltrix.records.actors import Actors
@@ -58,17 +55,8 @@ from veltrix.web.requests import Answer, Call, json_answer
 
 _REPLAYED = (b"idempotent-replayed", b"true")
 _CHANCE_BLOCK_BYTES = 4096
-_MAY_RETURN = Cancel | Move | RecordPayment | ReleaseHold | ReturnMoney | Withdraw
-"""After these, a registration may have more money than its places cost."""
 canonical = msgspec.json.Encoder(order="deterministic").encode
 """Encodes a request body in canonical form: without white space, keys sorted."""
-
-
-class SoldTogether(Protocol):
-    """Finds the dates of a course."""
-
-    async def __call__(self, event: Event, *, most: int = 0) -> Mapping[str, Event]:
-        """All of them by id, or the `most` earliest."""
 
 
 @dataclass(slots=True)
@@ -104,23 +92,20 @@ class RandomBytes:
 class Core:
     """The shared parts of one registration process."""
 
-    sold_together: SoldTogether | None = None
-    """The events that the public books only together with this one, by id; see `is_alone`."""
-
-    has_series: Callable[[str, str], Awaitable[bool]] | None = None
-    """Whether an organizer's series is there. Events still name one that was dissolved."""
-
-    hand_over_dates: Callable[[str, str, Sequence[str]], Awaitable[None]] | None = None
-    """Gives the members who have an organizer's series these events instead. The console sets it."""
-
-    expect_visit: Callable[[str, Registration], Awaitable[None]] | None = None
-    """Called before a command after which a card may have a visit again, so that no crash delays that."""
-
-    sells_online: Callable[[str], Awaitable[bool]] | None = None
-    """Whether an organizer has an account for online payments."""
-
-    def __init__(
-        self, ports: Ports, signer: Signer, settings: Settings, meters: Meters, tracer: Tracer = OFF
+    def __init__(  # noqa: PLR0913 - it has everything
+        self,
+        ports: Ports,
+        signer: Signer,
+        settings: Settings,
+        meters: Meters,
+        tracer: Tracer,
+        *,
+        notification: NotificationPorts | None,
+        series_reader: SeriesReader,
+        online_sales: OnlineSales,
+        announcer: Announcer,
+        actors: Actors,
+        on_progress: Callable[[Progress], None],
     ) -> None:
         self.ports = ports
         self.settings = settings
@@ -128,7 +113,7 @@ class Core:
         self.tracer = tracer
         self.random_bytes = RandomBytes(ports.entropy)
         self.signer = signer
-        self.actors = Actors(ports.access)
+        self.actors = actors
         self.audit_log = AuditLog(ports, signer, self.actors)
         self.notes = Notes(ports.documents, ports.vault, signer, ports.entropy)
         self.refund_accounts = RefundAccounts(ports.documents, ports.vault, signer, ports.entropy)
@@ -147,47 +132,23 @@ class Core:
         self.rules = RulesInForce(ports.queries, ports.clock)
         self.event_cache = EventCache(ports.queries, ports.vault, fresh=self.reads)
         self.waitlists = WaitlistPositions(ports.queries)
+        self.cache_updates = CacheUpdates(self.event_cache, self.waitlists)
         self.brandings = BrandingStore(ports.documents, signer, ports.entropy, ports.clock)
         self.gateway = CommandGateway(
-            ports.log,
-            ports.queries,
-            ports.replies,
-            ports.clock,
-            self.links,
-            settings,
-            meters,
-            tracer,
-            on_fact=self.apply,
+            ports, self.links, settings, meters, tracer,
+            on_fact=self.cache_updates.apply,
+on_progress=on_progress,
             on_sweep=lambda: meters.gauge("keys_reserved", len(self.reserve)),
-        )
+        )  # fmt: skip
         self.responses = DecisionResponses(ports.queries, ports.vault, signer, self.links, self.waitlists)
         self.demand = Demand()
-        self.listeners: dict[str, Callable[[], None]] = {}
-        """Called after each fact about an event, by event id."""
         self.turns = Turns(ports.documents, signer, ports.entropy, ports.clock)
-        self.stopping = False
-        self.notification: NotificationPorts | None = None
-        """Ports of notification, if it runs."""
-        self.dates_of_series: Callable[[str], Awaitable[Mapping[str, str]]] | None = None
-        """The series of an organizer's events, by event id, for lists that leave them out."""
-        self.expect_refund: Callable[[str, Registration, bool], Awaitable[None]] | None = None
-        """Called before a command that may return online payments, so that no crash delays that."""
-        self.only_practises: Callable[[str], Awaitable[bool]] | None = None
-        """Whether an organizer's account for online payments takes no real money, see `takes_money`."""
+        self.state, self.notification = ServiceState(), notification
+        self.series_reader, self.online_sales, self.announcer = series_reader, online_sales, announcer
 
     def reconfigure(self, settings: Settings) -> None:
         """Use these settings from now on. What was built at the start keeps its values."""
         self.settings = self.gateway.settings = settings
-
-    def apply(self, fact: NumberedFact) -> None:
-        """Update the caches from a fact. Facts may come twice: with a reply and from the feed."""
-        event = fact.fact.event
-        if fact.fact.event_after is not None:
-            self.event_cache.apply(fact)
-        elif event in self.waitlists.lines:
-            self.waitlists.apply(fact)
-        if event in self.listeners:
-            self.listeners[event]()
 
     async def consistent(self, query: dict[str, str]) -> None:
         """With `consistency=strong`, wait until following reads are linearizable. Raises `Problem`."""
@@ -234,38 +195,18 @@ class Core:
         )
 
     async def is_alone(self, event: Event) -> bool:
-        """Whether the public can book or give back an event alone. Some series are sold only as a whole."""
-        return await self.first_of_course(event) is None
-
-    async def first_of_course(self, event: Event) -> Event | None:
-        """The first date of a course that is sold only as a whole; None if this event is sold alone."""
-        if event.spec.series is None or self.sold_together is None:
-            return None
-        found = await self.sold_together(event, most=2)
-        if not found.keys() - {event.id}:
-            return None
-        return min(found.values(), key=lambda each: each.spec.starts_ms())
+        """See `SeriesReader`."""
+        return await self.series_reader.is_alone(event)
 
     async def takes_money(self, event: Event) -> bool:
-        """Whether people can pay for real tickets of an event online now."""
-        if event.spec.payment is None or event.spec.payment.online is None:
-            return False
-        return self.only_practises is None or not await self.only_practises(event.organizer)
+        """See `OnlineSales`."""
+        return await self.online_sales.takes_money(event)
 
     async def announce(
         self, organizer: str, registration: Registration, command: Command, *, told: bool = False
     ) -> None:
-        """Let online payments and cards know of a command for this registration that may return something.
-        `told`: a mail about several dates says what goes back."""
-        if self.expect_refund is not None and isinstance(command, _MAY_RETURN):
-            await self.expect_refund(organizer, registration, told)
-        has_card = registration.visit or registration.card
-        if (
-            self.expect_visit is not None
-            and has_card
-            and isinstance(command, Cancel | ReleaseHold | Withdraw)
-        ):
-            await self.expect_visit(organizer, registration)
+        """See `Announcer`."""
+        await self.announcer.announce(organizer, registration, command, told=told)
 
     async def submit(
         self,

@@ -23,12 +23,11 @@ from veltrix.encoding.wire import encode_command
 from veltrix.observability.logging import get_logger
 from veltrix.observability.tracing import Tracer
 from veltrix.ports.errors import OutcomeUnknown, PortError, Rejected, Unavailable
-from veltrix.ports.feed import Replies, Reply
-from veltrix.ports.log import Appended, Log, Record
-from veltrix.ports.queries import Queries
+from veltrix.ports.feed import Reply
+from veltrix.ports.log import Appended, Record
+from veltrix.ports.registration import Ports
 from veltrix.ports.simulated import buggify, sometimes
 from veltrix.ports.spans import SpanKind
-from veltrix.ports.system import Clock
 from veltrix.web.links import OFFSET_UNKNOWN, Links
 from veltrix.web.meters import Meters
 from veltrix.web.problems import Problem
@@ -66,18 +65,18 @@ class CommandGateway:
 
     def __init__(
         self,
-        log: Log,
-        queries: Queries,
-        replies: Replies,
-        clock: Clock,
+        ports: Ports,
         links: Links,
         settings: Settings,
         meters: Meters,
         tracer: Tracer,
         on_fact: Callable[[NumberedFact], None],
+        on_progress: Callable[[Progress], None],
         on_sweep: Callable[[], None],
     ) -> None:
-        """`on_fact` is called with the fact of each reply, `on_sweep` every 0.5 s."""
+        """`on_fact` is called with the fact of each reply, `on_progress` when more commands of a partition
+        are decided, and `on_sweep` every 0.5 s."""
+        log, queries, replies, clock = ports.log, ports.queries, ports.replies, ports.clock
         self._log = log
         self._queries = queries
         self._replies = replies
@@ -98,7 +97,7 @@ class CommandGateway:
         self._elsewhere = [OffsetWaiters() for _ in self.progress]
         self._on_fact = on_fact
         self._on_sweep = on_sweep
-        self.progress_listeners: list[Callable[[Progress], None]] = []
+        self._on_progress = on_progress
         """Called when a partition's position moves."""
 
     async def start(self) -> None:
@@ -242,8 +241,7 @@ class CommandGateway:
         progress = self.progress[partition]
         if progress.decided(next_offset):
             self._elsewhere[partition].passed(next_offset)
-            for listener in self.progress_listeners:
-                listener(progress)
+            self._on_progress(progress)
 
     async def sweep(self) -> None:
         """Every 0.5 s: measure, and read back decisions whose replies were lost."""

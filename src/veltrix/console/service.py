@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from functools import partial
 from typing import Final
 
 from veltrix.commands.core import Core
@@ -18,7 +16,6 @@ from veltrix.console.access.passkeys import Passkeys
 from veltrix.console.access.sign_in_mails import SignInMails
 from veltrix.console.access.sign_in_pages import Welcome
 from veltrix.console.access.team import TeamPages
-from veltrix.console.common.api import key_of
 from veltrix.console.common.pages import ConsolePages
 from veltrix.console.common.sessions import SignIns
 from veltrix.console.door.helper_page import HelperPages
@@ -58,92 +55,45 @@ from veltrix.console.setup.series_updates import LaterDatePages
 from veltrix.console.setup.settings import SettingsPages
 from veltrix.console.setup.share import SharePages
 from veltrix.console.tickets.page import TicketPages
-from veltrix.ports.access import ApiKey
 from veltrix.ports.identity import IdentityProvider
-from veltrix.ports.members import Members
 from veltrix.web.routing import InProcessRouter
 
-_ORGANIZATION: Final = (
-    BrandingPages,
-    PaymentAccountPages,
-    InvoicePages,
-    WebsitePages,
-    MailTextPages,
-    SuppressionPages,
-    WebhookPages,
-)
-_SETTING_UP: Final = (NewEventPages, CopyPages, SeriesPages, LaterDatePages, OpeningPages, SettingsPages)
+_PAGES: Final = (
+    # people
+    PeoplePages, AddPersonPages, PersonPages, PersonalDataPages, TicketEndingPages,
+    # setting events up
+    NewEventPages, CopyPages, SeriesPages, LaterDatePages, OpeningPages, SettingsPages, TicketPages,
+    PrivacyPages, SharePages, ProgrammePages,
+    # running events
+    EventListPages, OverviewPages, PrintPages, ReportPages, FilePages, ImportPages, NewsPages, MessagePages,
+    JobPages,
+    # money
+    PaymentPages, BankRefundPages, BookPages, BankFilePages, PaymentAccountPages, InvoicePages,
+    # the organization
+    TeamPages, AuditPages, BrandingPages, WebsitePages, MailTextPages, SuppressionPages, WebhookPages,
+    # the door
+    DoorPages, HelperPages,
+)  # fmt: skip
+"""The handlers that take only `ConsolePages`."""
 
 
-_MONEY: Final = (PaymentPages, BankRefundPages, BookPages, BankFilePages)
+class Console:
+    """The console's handlers. With an identity provider, members can sign in with their account there."""
 
-
-def console_of(
-    members: Members, provider: IdentityProvider | None = None
-) -> Callable[[Core, InProcessRouter], tuple[list[object], SeriesWarnings]]:
-    """A function that makes the console's handlers for a registration service. With an identity provider,
-    members can sign in with their account there."""
-
-    def handlers(core: Core, router: InProcessRouter) -> tuple[list[object], SeriesWarnings]:
-        sign_ins = SignIns(members, core.signer, core.ports.clock, core.ports.entropy)
+    def __init__(
+        self, core: Core, sign_ins: SignIns, router: InProcessRouter, provider: IdentityProvider | None
+    ) -> None:
         console = ConsolePages(core, sign_ins, router)
-        core.actors.member_name = partial(_name, sign_ins)
-        core.actors.session_key = partial(_key, sign_ins)
-        sign_ins.dates_of_series = core.dates_of_series
-        core.hand_over_dates = sign_ins.hand_over_dates
         mails = SignInMails(core, sign_ins, Attempts(core))
         passkeys = Passkeys(core, sign_ins)
         identities = Identities(core, sign_ins)
         openid = None if provider is None else OpenIdPages(console, identities, provider)
-        access = [
+        self.low_booking_alerts = SeriesWarnings(core, sign_ins, mails)
+        self.handlers: list[object] = [
+            console,
             Welcome(console, mails, passkeys, openid),
-            TeamPages(console),
             AccountPages(console, passkeys, identities, "" if provider is None else provider.name),
             MemberHandlers(core, sign_ins, mails),
             *([] if openid is None else [openid]),
+            *(pages(console) for pages in _PAGES),
         ]
-        people = (
-            PeoplePages,
-            AddPersonPages,
-            PersonPages,
-            PersonalDataPages,
-            PrivacyPages,
-            AuditPages,
-            PrintPages,
-            ReportPages,
-            TicketPages,
-        )
-        pages = (
-            EventListPages,
-            *_SETTING_UP,
-            OverviewPages,
-            DoorPages,
-            HelperPages,
-            FilePages,
-            *_MONEY,
-            NewsPages,
-            MessagePages,
-            SharePages,
-            ProgrammePages,
-        )
-        background = (JobPages, ImportPages, TicketEndingPages)
-        return [
-            console,
-            *access,
-            *(each(console) for each in (*people, *pages, *_ORGANIZATION, *background)),
-        ], SeriesWarnings(core, sign_ins, mails)
-
-    return handlers
-
-
-async def _key(sign_ins: SignIns, session: str) -> ApiKey | None:
-    """The key with which the member of a session uses the API."""
-    member = await sign_ins.member_in(session)
-    return None if member is None else key_of(member)
-
-
-async def _name(sign_ins: SignIns, member: str) -> str:
-    """A member's name, or else their address; empty for somebody who is gone."""
-    found = await sign_ins.members.member(member)
-    profile = None if found is None else sign_ins.profile(found)
-    return "" if profile is None else profile.name or profile.email

@@ -20,9 +20,11 @@ from msgspec import Meta
 from veltrix.commands.core import Core
 from veltrix.commands.event_cache import CachedEvent
 from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
 from veltrix.door.ticket_list import tickets_of
 from veltrix.events.operations import owned
 from veltrix.ports.access import Scope
+from veltrix.ports.registration import Ports
 from veltrix.records.store import Record, Records
 from veltrix.schemas.registration_requests import Key, check_line, instant
 from veltrix.schemas.registration_responses import time_of
@@ -149,6 +151,18 @@ class DoorLinkList(msgspec.Struct):
 _link = msgspec.json.Decoder(DoorLinkIn)
 
 
+class DoorDevices:
+    """The stored devices."""
+
+    def __init__(self, ports: Ports, signer: Signer) -> None:
+        self.records = Records(ports.documents, signer, ports.entropy, "door_device", DoorDevice)
+
+    async def device_name(self, organizer: str, actor: str) -> str:
+        """The name of a device, such as of the member who opened the page."""
+        device = await self.records.get(organizer, actor) if actor.startswith(DEVICE) else None
+        return "" if device is None else device.value.name
+
+
 class DoorAccess:
     """Links, devices, and the operations to manage them."""
 
@@ -156,11 +170,10 @@ class DoorAccess:
         self._core = core
         ports = core.ports
         self.links = Records(ports.documents, core.signer, ports.entropy, "door_link", DoorLink)
-        self.devices = Records(ports.documents, core.signer, ports.entropy, "door_device", DoorDevice)
+        self.devices = DoorDevices(ports, core.signer).records
         self.conflicts = Records(
             ports.documents, core.signer, ports.entropy, "door_conflict", OfflineConflict
         )
-        core.actors.device_name = self._name
 
     @Operation(
         "GET",
@@ -326,17 +339,11 @@ class DoorAccess:
         if not device.value.link and device.value.session != session:
             await self.devices.change(device, msgspec.structs.replace(device.value, session=session))
 
-    async def _name(self, organizer: str, actor: str) -> str:
-        """The name of a device, such as of the member who opened the page."""
-        device = await self.devices.get(organizer, actor) if actor.startswith(DEVICE) else None
-        return "" if device is None else device.value.name
-
     async def _has_ended(self, device: Record[DoorDevice]) -> bool:
         """Whether a device was locked out, or belongs to a member who may not check people in any more."""
         if device.value.revoked or not device.value.session:
             return device.value.revoked
-        session_key = self._core.actors.session_key
-        key = None if session_key is None else await session_key(device.value.session)
+        key = await self._core.actors.session_key(device.value.session)
         return (
             key is None
             or not has_scope(key, Scope.DOOR)

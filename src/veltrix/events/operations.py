@@ -253,7 +253,7 @@ class Events:
         """The dates of a series; or the events that belong to none that the key sees, without reading all the
         others."""
         queries, core, organizer = self._core.ports.queries, self._core, key.organizer
-        dates = {} if core.dates_of_series is None else await core.dates_of_series(organizer)
+        dates = await core.series_reader.dates(organizer)
         if series == "none":
             dates = {event: of for event, of in dates.items() if key.sees(of)}
         wanted = "" if series == "none" else series

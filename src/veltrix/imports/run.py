@@ -306,7 +306,7 @@ class ImportRun:
         """Append a command. When too many are undecided, retry later, as any client would."""
         delay_s, core = _RETRY_S, self._core
         while True:
-            if core.stopping:
+            if core.state.stopping:
                 raise Problem("stopping")
             try:
                 return await core.gateway.append_and_wait(

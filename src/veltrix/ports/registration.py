@@ -7,7 +7,9 @@ from dataclasses import dataclass
 from veltrix.ports.access import Access
 from veltrix.ports.documents import Documents
 from veltrix.ports.feed import Feed, Replies
+from veltrix.ports.identity import IdentityProvider
 from veltrix.ports.log import Log
+from veltrix.ports.members import Members
 from veltrix.ports.notification.admin_actions import ActionProgress
 from veltrix.ports.notification.channel import Destinations
 from veltrix.ports.notification.notices import Deliveries
@@ -45,3 +47,11 @@ class NotificationPorts:
     secret_key: bytes
     previews: Previews | None = None
     carried_out: ActionProgress | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class ConsolePorts:
+    """What the console needs. With an `identity_provider`, members can sign in with their account there."""
+
+    members: Members
+    identity_provider: IdentityProvider | None = None

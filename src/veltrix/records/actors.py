@@ -2,30 +2,47 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from typing import Protocol
 
 from veltrix.domain.identifiers import KEY
 from veltrix.ports.access import Access, ApiKey
 
 
-class Actors:
-    """Names of keys and members, and rights of sessions. The console sets `member_name` and `session_key`,
-    because it has the members."""
+class MemberDirectory(Protocol):
+    """Implemented by `console.access.member_directory`."""
 
-    def __init__(self, access: Access) -> None:
+    async def member_name(self, member: str) -> str:
+        """A member's name, or else their address; empty if the member was removed."""
+
+    async def session_key(self, session: str) -> ApiKey | None:
+        """The key with which a session's member uses the API; None after the session has ended."""
+
+
+class DeviceDirectory(Protocol):
+    """Implemented by `door.access.DoorDevices`."""
+
+    async def device_name(self, organizer: str, actor: str) -> str:
+        """The name of an organizer's device at the door; empty if `actor` is not one."""
+
+
+class Actors:
+    """Names of keys, members and devices, and rights of sessions. Without a console there are no members."""
+
+    def __init__(self, access: Access, members: MemberDirectory | None, devices: DeviceDirectory) -> None:
         self._access = access
-        self.member_name: Callable[[str], Awaitable[str]] | None = None
-        self.session_key: Callable[[str], Awaitable[ApiKey | None]] | None = None
-        """The key with which the member of a session uses the API; None after the session has ended."""
-        self.device_name: Callable[[str, str], Awaitable[str]] | None = None
-        """The name of an organizer's device at the door; empty if it is none."""
+        self._members = members
+        self._devices = devices
+
+    async def session_key(self, session: str) -> ApiKey | None:
+        """The key with which a session's member uses the API; None after the session has ended."""
+        return None if self._members is None else await self._members.session_key(session)
 
     async def name(self, actor: str, organizer: str = "") -> str:
         """The name of a key, member or device; the id of one without a name, or who is gone. Only an
         organizer's own devices are known."""
-        if organizer and self.device_name is not None and (name := await self.device_name(organizer, actor)):
+        if organizer and (name := await self._devices.device_name(organizer, actor)):
             return name
         if actor.startswith(KEY):
             key = await self._access.find(actor)
             return actor if key is None else key.label or actor
-        return (await self.member_name(actor) if self.member_name is not None else "") or actor
+        return (await self._members.member_name(actor) if self._members is not None else "") or actor

@@ -264,12 +264,12 @@ class RegisterHandler:
     async def _check_payable(self, event: Event, made: Register) -> None:
         """Let nobody order what they cannot pay, because the organizer has no account for online payments.
         Whoever has not chosen how to pay pays in another way. Raises `Problem`."""
-        terms, sells_online = event.spec.payment, self._core.sells_online
+        terms = event.spec.payment
         if terms is None or terms.online is None or made.payment not in (UNSET, PaymentMethod.ONLINE):
             return
-        if sells_online is None or not any(ordered_minor(event.spec, made)):
+        if not any(ordered_minor(event.spec, made)):
             return
-        if await sells_online(event.organizer):
+        if await self._core.online_sales.sells_online(event.organizer):
             return
         now_ms, transfer = self._core.ports.clock.now_ms(), terms.transfer
         by_transfer = transfer is not None and transfer.offered(now_ms, event.spec.starts_ms())

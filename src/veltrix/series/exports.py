@@ -30,9 +30,9 @@ _BY: Final = ("registration", "seat")
 class SeriesExports:
     """The handler of this workbook."""
 
-    def __init__(self, core: Core, exports: Exports, isolation: Isolation) -> None:
+    def __init__(self, core: Core, store: SeriesStore, exports: Exports, isolation: Isolation) -> None:
         self._core = core
-        self._store = SeriesStore(core)
+        self._store = store
         self._exports = exports
         self._isolation = isolation
 

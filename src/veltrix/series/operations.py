@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import date
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
 import msgspec
 
@@ -55,10 +56,18 @@ _FROM: Final = Param(
 _TO: Final = Param("to", "Only dates up to this day.", {"type": "string", "format": "date"})
 
 
+class SeriesMembers(Protocol):
+    """Implemented by `console.common.sessions.SignIns`."""
+
+    async def hand_over_dates(self, organizer: str, series: str, events: Sequence[str]) -> None:
+        """Give the members who may work on a series access to these events instead."""
+
+
 class SeriesOperations:
     """Handlers of series."""
 
-    def __init__(self, core: Core, maker: SeriesMaker) -> None:
+    def __init__(self, core: Core, maker: SeriesMaker, members: SeriesMembers | None) -> None:
+        self._members = members
         self._core = core
         self._store = maker.store
         self._maker = maker
@@ -219,9 +228,9 @@ class SeriesOperations:
         organizer, series = call.organizer_key.organizer, call.params["series"]
         found = (await self._store.find(organizer, series)).value
         await self._stop_selling(found.card)
-        if self._core.hand_over_dates is not None:
+        if self._members is not None:
             events = [*(each.event for each in found.dates), found.card]
-            await self._core.hand_over_dates(organizer, series, [each for each in events if each])
+            await self._members.hand_over_dates(organizer, series, [each for each in events if each])
         await self._store.remove(organizer, series)
         return Answer(204)
 

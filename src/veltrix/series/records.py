@@ -13,11 +13,12 @@ from typing import Annotated, Any, Final
 import msgspec
 from msgspec import Meta
 
-from veltrix.commands.core import Core
 from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventSpec, EventStatus, Text, instant_ms
 from veltrix.domain.identifiers import SERIES, is_id
 from veltrix.encoding.wire import encode_spec
+from veltrix.ports.registration import Ports
 from veltrix.records.cache import RecentRecords
 from veltrix.records.store import Record, Records
 from veltrix.series.recurrence import Calendar
@@ -137,13 +138,10 @@ def mark_of(spec: EventSpec) -> str:
 class SeriesStore:
     """The series of all organizers."""
 
-    def __init__(self, core: Core) -> None:
-        ports = core.ports
-        self.records: Records[Series] = Records(ports.documents, core.signer, ports.entropy, KIND, Series)
+    def __init__(self, ports: Ports, signer: Signer) -> None:
+        self.records: Records[Series] = Records(ports.documents, signer, ports.entropy, KIND, Series)
         self._recent = RecentRecords(self.records, ports.clock, _NONE)
-        self._core = core
-        core.dates_of_series, core.sold_together = self.dates, self.sold_together
-        core.has_series = self.has
+        self._ports = ports
 
     async def find(self, organizer: str, series: str) -> Record[Series]:
         """An organizer's series. Raises `Problem` unknown_series."""
@@ -184,7 +182,7 @@ class SeriesStore:
         series = None if of_series is None else await self.recent(event.organizer, of_series.id)
         if series is None or not series.only_together or series.of_event(event.id) is None:
             return {}
-        now_ms, found = self._core.ports.clock.now_ms(), dict[str, Event]()
+        now_ms, found = self._ports.clock.now_ms(), dict[str, Event]()
         for each in sorted(series.dates, key=lambda date: date.starts):
             if most and len(found) == most:
                 break
@@ -194,12 +192,25 @@ class SeriesStore:
                 if instant_ms(each.at, series.zone) > now_ms:
                     found[""] = event
                 continue
-            view = await self._core.ports.queries.event(each.event)
+            view = await self._ports.queries.event(each.event)
             if view is None or view.event.status is EventStatus.CANCELLED:
                 continue
             if view.event.status is not EventStatus.DRAFT or view.event.spec.starts_ms() > now_ms:
                 found[view.event.id] = view.event
         return found
+
+    async def first_of_course(self, event: Event) -> Event | None:
+        """The first occurrence of a course that is sold only as a whole; None if this event is sold alone."""
+        if event.spec.series is None:
+            return None
+        earliest = await self.sold_together(event, most=2)
+        if not earliest.keys() - {event.id}:
+            return None
+        return min(earliest.values(), key=lambda occurrence: occurrence.spec.starts_ms())
+
+    async def is_alone(self, event: Event) -> bool:
+        """Whether the public can book or cancel the event alone."""
+        return event.spec.series is None or await self.first_of_course(event) is None
 
     async def change(
         self, organizer: str, series: str, change: Callable[[Series], Series], due_ms: int | None = None

@@ -39,9 +39,9 @@ class SeriesSums(msgspec.Struct):
 class SeriesMoney:
     """The handler of these sums."""
 
-    def __init__(self, core: Core) -> None:
+    def __init__(self, core: Core, store: SeriesStore) -> None:
         self._core = core
-        self._store = SeriesStore(core)
+        self._store = store
 
     @Operation(
         "GET",

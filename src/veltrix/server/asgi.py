@@ -90,7 +90,7 @@ class App:
                 self._record(call, f"{method} {endpoint.path}", answer.status, began_s, ended_s)
         finally:
             middleware.active -= 1
-            if middleware.stopping:
+            if core.state.stopping:
                 middleware.request_ended()
 
     def _find(self, scope: Scope) -> tuple[Scope, Endpoint, Mapping[str, str]]:

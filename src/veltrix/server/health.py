@@ -42,8 +42,6 @@ class Probes:
 
     def __init__(self, core: Core) -> None:
         self._core = core
-        self.started = False
-        self.stopping = False
 
     @Operation(
         "GET",
@@ -82,8 +80,8 @@ class Probes:
     def checks(self) -> dict[str, bool]:
         """The conditions for readiness, and whether each holds."""
         return {
-            "started": self.started,
-            "not_stopping": not self.stopping,
+            "started": self._core.state.started,
+            "not_stopping": not self._core.state.stopping,
             "keys_reserved": self._core.reserve.ready,
             "partitions_sound": not self._core.settings.halted
             and not any(progress.stuck for progress in self._core.gateway.progress),

@@ -41,9 +41,9 @@ class Middleware:
             settings.trusted_proxies,
             settings.rate_times,
         )
-        self.stopping = False
+        self._state = core.state
         self.active = 0
-        """Requests in progress. While `stopping`, each one calls `request_ended` when it ends."""
+        """Requests in progress. While the service stops, each calls `request_ended` when it ends."""
         self._idle = asyncio.Event()
 
     def request_ended(self) -> None:
@@ -61,7 +61,7 @@ class Middleware:
 
     def admit(self, call: Call) -> None:
         """Apply the rate limit. Raises `Problem` too_many_requests, overloaded or stopping."""
-        if self.stopping:
+        if self._state.stopping:
             raise Problem("stopping", headers=[(b"connection", b"close")]).retry_after(_RETRY_AFTER_STOP_S)
         if state := call.scope.get("state"):  # the server set it: there are too many connections
             self.core.meters.turned_away(state["refused"])

@@ -15,7 +15,7 @@ from schemathesis.specs.openapi import checks
 from tests.support.api.server import Server, serving
 from tests.support.house import House
 from veltrix.adapters.memory import MemoryMembers
-from veltrix.console.service import console_of
+from veltrix.ports.registration import ConsolePorts
 
 pytestmark = pytest.mark.timeout(300)  # so that this long file begins early
 STREAMS = "watch"  # they do not end; the tests in tests/fast/registrations/live listen
@@ -57,7 +57,7 @@ def each_body_once(description):
 
 
 # The description does not depend on who serves it, so each operation can be a test of its own.
-DESCRIPTION = each_body_once(House(more=console_of(MemoryMembers())).service.description)
+DESCRIPTION = each_body_once(House(console=ConsolePorts(MemoryMembers())).service.description)
 OPERATIONS = {
     operation["operationId"]: operation
     for methods in DESCRIPTION["paths"].values()

@@ -134,9 +134,9 @@ async def test_a_gap_in_the_facts_empties_what_was_built_from_them():
         event = await house.open_event()
         await house.register(event)
         core = house.service.core
-        await until(lambda: house.service._following)
+        await until(lambda: house.service._facts._following)
         assert len(core.event_cache) == 1
-        lost = house.service._following[0] + 7
+        lost = house.service._facts._following[0] + 7
         await house.feed.publish(0, [replace(told(waiting(99)), seq=lost)], 1)
         await until(lambda: core.event_cache._entries[event].stale)
         assert (await house.register(event, person("Eve"))).status_code == 201

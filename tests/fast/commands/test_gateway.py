@@ -247,7 +247,7 @@ async def test_stopping_answers_who_waits():
         waiting = asyncio.create_task(house.register(event))
         await until(lambda: house.service.core.gateway.held == 1)
         stopping = asyncio.create_task(house.service.stop())
-        await until(lambda: house.service.core.stopping)
+        await until(lambda: house.service.core.state.stopping)
         refused = await house.register(event)
         await house.decide()
         assert (await waiting).status_code == 201

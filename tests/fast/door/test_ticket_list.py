@@ -70,7 +70,7 @@ async def test_doors_keep_a_list_without_codes_and_addresses():
         number, link = seat["number"], (await house.register(event, person("Eve"))).json()["link"]
         await scanned(door, event, "a", seat=number, holder=1)
         await house.public.post(f"/v1/registrations/{link}/cancel", json={})
-        board = house.service._door_lists._by_event[event]
+        board = house.service.features.door_lists._by_event[event]
         await until(lambda: board.last == house.ledger._tables.partitions[0].head.next_seq - 1)
         changed, cursor, _ = await tickets_after(door, event, cursor)
         assert changed[number]["checked_in_at"]
@@ -85,10 +85,10 @@ async def test_doors_read_what_they_missed_from_the_ledger():
         door = house.client(await house.new_key("door"))
         _, cursor, _ = await tickets_after(door, event)
         await house.register(event)
-        house.service._door_lists.forget(0)
+        house.service.features.door_lists.forget(0)
         changed, later, _ = await tickets_after(door, event, cursor)
         assert [each["name"] for each in changed.values()] == ["Ada"]
         erased = await house.organizer.post(f"/v1/events/{event}/erasures", json={"email": "ada@example.org"})
         assert erased.status_code == 200, erased.text
-        house.service._door_lists.forget(0)
+        house.service.features.door_lists.forget(0)
         assert (await tickets_after(door, event, later))[0] is None

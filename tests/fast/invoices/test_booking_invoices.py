@@ -291,7 +291,7 @@ async def test_an_invoice_in_the_middle_of_a_course_names_no_past_day_to_pay():
     async with a_shop() as (house, _, _event):
         _, (first, *_) = await at_the_door(house)
         found = await house.service.core.ports.queries.registration(first)
-        ((invoice, said),) = await house.service.invoices.read(found)
+        ((invoice, said),) = await house.service.features.invoices.read(found)
         assert "at the entrance of the event on" in str(sheet_of(invoice, said).data)
         late = replace(invoice, date="2040-01-01")
         assert "at the entrance." in str(sheet_of(replace(late, ends="2040-01-08"), said).data)

@@ -184,7 +184,7 @@ async def test_an_erased_person_keeps_invoices_until_the_law_allows(monkeypatch)
         assert payment[2] == "Erased person"
         now_ms = SystemClock().now_ms()
         monkeypatch.setattr(SystemClock, "now_ms", lambda _: now_ms + 9 * 366 * 86_400_000)
-        assert await house.service.invoices.keys.sweep() == 1
+        assert await house.service.features.invoices.keys.sweep() == 1
 
         async def is_gone():
             return (await house.organizer.get(f"{path}/1/pdf")).status_code == 404
@@ -223,7 +223,7 @@ async def test_nobody_is_sent_to_the_door_of_an_event_that_is_over(monkeypatch):
         assert "To pay at the door" not in (await house.public.get(f"/r/{made['link']}")).text
         await invoiced(house, made["link"])
         found = await house.service.core.ports.queries.registration(made["registration"]["id"])
-        ((invoice, said),) = await house.service.invoices.read(found)
+        ((invoice, said),) = await house.service.features.invoices.read(found)
         sheet = str(sheet_of(invoice, said).data)
         assert ("Please pay €119.00." in sheet, "DE02 1203" in sheet) == (True, True)
         assert not balance_of(found, entry.event, "en", later_ms).at_door
@@ -254,7 +254,7 @@ async def test_the_books_have_what_is_left_of_deleted_invoices():
         core = house.service.core
         found = await core.ports.queries.registration(registration)
         entry = await core.event_cache.latest(event)
-        await house.service.invoices.keys.destroy(entry, found.invoices[0].box.key_id)
+        await house.service.features.invoices.keys.destroy(entry, found.invoices[0].box.key_id)
 
         file = f"/v1/registrations/{registration}/invoices/2/pdf"
 
@@ -398,7 +398,7 @@ async def test_a_ticket_that_older_rules_charged_twice_is_corrected_after_the_up
         await core.gateway.append_and_wait(adopt, 0, limits.WAIT_MAX_S, "")
         await core.rules.require(0, 9)
         house.clock.now_ms = lambda: now_ms() + limits.DAY_MS
-        assert await house.service.invoices.reviews.sweep() == 1
+        assert await house.service.features.invoices.reviews.sweep() == 1
         found = (await house.organizer.get(f"/v1/registrations/{registration}/invoices")).json()["items"]
         assert [each["total_minor"] for each in found[-2:]] == [2 * 11900, 11900]
 

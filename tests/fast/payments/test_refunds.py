@@ -229,7 +229,7 @@ async def test_a_failed_refund_waits_until_the_money_went_back_otherwise():
     if the registration has the money before the payment knows why."""
     async with a_shop(**STEPS) as (house, provider, event):
         registration, link, payment = await paid(house, provider, event)
-        payments = house.service._online_payments
+        payments = house.service.features.online_payments
         submit, disturbed = payments.refunds._submit, []
 
         async def with_a_notice(record, command, part):
@@ -287,13 +287,13 @@ async def test_a_refund_comes_although_its_process_dies(why):
     """Nobody heard that there is too much money. The payment is looked at a minute later all the same."""
     async with a_shop(**STEPS) as (house, provider, event):
         registration, link, payment = await paid(house, provider, event)
-        records = house.service._online_payments.records
+        records = house.service.features.online_payments.records
 
         async def rests():
             return (await records.get("acme", payment)).document.due_ms > house.clock.now_ms() + 3_600_000
 
         await eventually(rests)
-        house.service._online_payments.learn = lambda fact: None
+        house.service.features.online_payments.learn = lambda fact: None
         if why == "given back":
             answer = await give_back(house, link)
         else:

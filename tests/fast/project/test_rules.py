@@ -126,6 +126,39 @@ def test_exemptions_without_a_reason_are_found(comment, findings):
     assert len(list(rules.exemption_findings(f"x = 1  {comment}\n"))) == findings
 
 
+@pytest.mark.parametrize(
+    ("statement", "findings"),
+    [
+        ("self.notify: Callable[[str], None] | None = None", 1),
+        ("self.notify: Callable[[], None] = lambda: None", 1),
+        ("self.notify: Notify | None = None", 1),
+        ("self.notify: Finder | None = None", 1),
+        ("other.notify = self.notify", 1),
+        ("self.size, other.parts.notify = 0, self.notify", 1),
+        ("self.notify: Notify | None = other", 0),
+        ("self._listener: Notify | None = None", 0),
+        ("self.task: Task | None = None", 0),
+    ],
+)
+def test_late_binding_in_a_constructor_is_found(statement, findings):
+    """An empty public slot for a callable is found, and so is filling in an argument's attribute."""
+    source = (
+        "Notify = Callable[[str], None]\n"
+        "class Finder(Protocol):\n    def __call__(self): ...\n"
+        f"class Shop:\n    def __init__(self, other):\n        {statement}\n"
+    )
+    assert len(list(rules.late_binding_findings(source))) == findings
+
+
+def test_late_binding_in_a_class_body_is_found():
+    """A slot on the class is found, unless it is a field of a dataclass, which the constructor takes."""
+    source = "class Shop:\n    notify: Callable[[], None] | None = None\n"
+    assert list(rules.late_binding_findings(source)) == [
+        "2: notify is filled in later; make it a constructor argument"
+    ]
+    assert list(rules.late_binding_findings(f"@dataclass\n{source}")) == []
+
+
 def test_registry_hosts_are_found():
     """A line that names a package registry is found in upper or lower case; other hosts are accepted."""
     host = "files." + "Python" + "Hosted" + ".org"

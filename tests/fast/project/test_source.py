@@ -25,6 +25,11 @@ PORT_METHODS = rules.port_methods(
 # checkout, for a function with its name: "src/veltrix/cli/app.py:run". An entry that is not needed fails.
 LONG_FILES: dict[str, str] = {}
 LONG_FUNCTIONS: dict[str, str] = {}
+# Files and folders where callables may be set after construction, and why. An entry that is not needed fails.
+LATE_BINDING = {
+    "src/veltrix/lab/simulator/": "observers and faults attach themselves to simulated machines",
+    "src/veltrix/web/requests.py": "`Call.still` is a result of authenticating one request, like `Call.key`",
+}
 
 
 def python_files(*folders: str) -> list[Path]:
@@ -57,6 +62,7 @@ def rules_for(path: Path) -> Iterator[tuple[str, Iterator[str]]]:
     source = path.read_text(encoding="utf-8")
     if path.is_relative_to(SRC / "veltrix"):
         module = PurePosixPath(path.relative_to(SRC).as_posix())
+        yield "late binding", rules.late_binding_findings(source)
         yield "outside world", rules.outside_world_findings(source, module)
         yield "docstrings", rules.docstring_findings(source, module, PORT_METHODS)
     if path.is_relative_to(ROOT / "tests"):
@@ -103,6 +109,18 @@ def test_the_outside_world_comes_through_ports(found):
 def test_public_things_have_docstrings(found):
     """Every module, public class, function and method says what it is for, or its port does."""
     report(found["docstrings"])
+
+
+def test_objects_get_their_dependencies_through_the_constructor(found):
+    """No attribute waits for a callable from outside, and no constructor fills in another object."""
+    late = found["late binding"]
+    findings = [finding for finding in late if not finding.startswith(tuple(LATE_BINDING))]
+    findings += [
+        f"{path}: its exemption is needless"
+        for path in LATE_BINDING
+        if not any(finding.startswith(path) for finding in late)
+    ]
+    report(findings)
 
 
 def test_files_are_short():

@@ -158,7 +158,11 @@ async def test_a_process_that_dies_neither_forgets_nor_doubles_a_date(monkeypatc
     monkeypatch.setattr(limits, "JOB_RETRY_MAX_S", 0.0)
     monkeypatch.setattr(limits, "JOB_POLL_S", 0.01)
     async with a_house() as house:
-        requests, asked, died = house.service.series._requests, house.service.series._requests.ask, set()
+        requests, asked, died = (
+            house.service.features.series.generator._requests,
+            house.service.features.series.generator._requests.ask,
+            set(),
+        )
 
         async def ask(running, method, path, *given, **more):
             answer = await asked(running, method, path, *given, **more)
@@ -185,9 +189,11 @@ async def test_a_series_without_an_end_goes_on():
         now_ms = house.clock.now_ms
         ahead_ms = round(datetime.fromisoformat("2031-01-15T00:00+01:00").timestamp() * 1000) - now_ms()
         house.clock.now_ms = lambda: now_ms() + ahead_ms
-        await asyncio.gather(house.service.series.look(), house.service.series.look())
+        await asyncio.gather(
+            house.service.features.series.generator.look(), house.service.features.series.generator.look()
+        )
         await settled(house, series)
-        await house.service.series.look()
+        await house.service.features.series.generator.look()
         await settled(house, series)
         later = [each["starts_at"] for each in await dates(house, series)]
         assert [each["starts_at"] for each in first] == ["2031-01-01T10:00"]
@@ -344,7 +350,10 @@ async def test_planned_messages_are_for_every_date():
 async def test_a_series_is_looked_at_when_a_warning_is_due():
     """From then on often, because people also cancel. And at once when a date has moved."""
     async with a_house() as house:
-        series, maker = await a_series(house, warn={"people": 1, "days": 3}), house.service.series
+        series, maker = (
+            await a_series(house, warn={"people": 1, "days": 3}),
+            house.service.features.series.generator,
+        )
         first = (await dates(house, series))[0]["event"]
         await house.register(first)
 

@@ -13,9 +13,9 @@ import msgspec
 from tests.support.house import House, a_house
 from tests.support.paths import GOLDEN
 from veltrix.adapters.memory import MemoryMembers
-from veltrix.console.service import console_of
 from veltrix.domain.event import EventStatus
 from veltrix.domain.registration import SHOWN
+from veltrix.ports.registration import ConsolePorts
 from veltrix.server.openapi_examples import UNKNOWN
 from veltrix.server.openapi_schemas import CHOICES
 from veltrix.web.problem_codes import STATUS
@@ -102,7 +102,7 @@ async def test_the_examples_are_valid():
 
 def test_every_success_has_a_valid_example():
     """Of its own schema, but for files that are no text; and nothing is left of a field that is gone."""
-    description = House(more=console_of(MemoryMembers())).service.description
+    description = House(console=ConsolePorts(MemoryMembers())).service.description
     components = description["components"]
     shown, wrong = set(), []
     for methods in description["paths"].values():

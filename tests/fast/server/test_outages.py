@@ -79,12 +79,12 @@ async def test_facts_that_are_published_twice_do_no_harm():
     async with a_house() as house:
         event = await house.open_event()
         facts = await house.ledger.facts(0, 0, 100)
-        house.service._apply(Published(0, facts, 2))
-        house.service._apply(Published(0, facts[-1:], 2))
+        house.service._facts._apply(Published(0, facts, 2))
+        house.service._facts._apply(Published(0, facts[-1:], 2))
         assert not house.service.core.event_cache.known(event).stale
         later = [fact for fact in facts if fact.seq == facts[-1].seq]
         later[0].seq += 5
-        house.service._apply(Published(0, later, 3))
+        house.service._facts._apply(Published(0, later, 3))
         assert house.service.core.event_cache._entries[event].stale
 
 

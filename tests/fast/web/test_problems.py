@@ -575,7 +575,7 @@ async def stopping(house):
 
 async def too_many_streams(house):
     event = await house.open_event()
-    house.service._hub._most = 0
+    house.service.base.hub._most = 0
     return await house.public.get(f"/v1/events/{event}/seats/stream")
 
 

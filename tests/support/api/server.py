@@ -12,10 +12,10 @@ import uvicorn
 
 from tests.support.house import House, person, quick
 from veltrix.adapters.memory import MemoryMembers
-from veltrix.console.service import console_of
 from veltrix.domain.identifiers import notice_id
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.notices import WEBHOOK, Notice, Planned
+from veltrix.ports.registration import ConsolePorts
 
 START_TIMEOUT_S = 60.0
 
@@ -91,7 +91,7 @@ class _Running(threading.Thread):
 
     async def _serve(self) -> None:
         settings = quick(rate_per_address_per_s=1e9, rate_burst_per_address=1e9)
-        house = House(settings, more=console_of(MemoryMembers()))
+        house = House(settings, console=ConsolePorts(MemoryMembers()))
         await house.decide()
         await house.service.start()
         config = uvicorn.Config(

@@ -86,7 +86,7 @@ class AtPractice(AtProvider):
     @classmethod
     async def open(cls, _: Path) -> AtPractice:
         """Open it in a house of its own."""
-        return cls(Practice(House().service.core))
+        return cls(House().service.base.practice)
 
     async def pay(self, payment: str) -> None:
         """Pay."""

@@ -17,10 +17,10 @@ import msgspec
 from tests.support.house import QUICK, a_house
 from veltrix.adapters.memory import MemoryMembers
 from veltrix.console.common.sessions import Profile, SignIns
-from veltrix.console.service import console_of
 from veltrix.encoding.encryption import open_secret
 from veltrix.ports.members import Role
 from veltrix.ports.notification.admin_actions import AdminActionKind
+from veltrix.ports.registration import ConsolePorts
 from veltrix.site.common.pages import FORM
 
 
@@ -86,8 +86,8 @@ def link_in(mail: EmailMessage) -> str:
 async def a_console(settings=QUICK, provider=None, **changes):
     """A house with a console, and a function that signs a new member in. `provider`: of identities."""
     members = MemoryMembers()
-    async with a_house(settings, more=console_of(members, provider), **changes) as house:
-        sign_ins = SignIns(members, house.signer, house.clock, house.entropy)
+    async with a_house(settings, console=ConsolePorts(members, provider), **changes) as house:
+        sign_ins = SignIns(members, house.signer, house.clock, house.entropy, house.service.base.series_store)
 
         async def browser(
             role: Role = Role.OWNER, organizer: str = "acme", events: tuple[str, ...] = ()

@@ -223,6 +223,55 @@ def long_functions(source: str) -> Iterator[tuple[str, int]]:
     yield from walk(parsed(source), "")
 
 
+def late_binding_findings(source: str) -> Iterator[str]:
+    """Find dependencies that an object gets after its construction.
+
+    These are public attributes for a callable that start as None or as a lambda, and constructors that assign
+    to an attribute of one of their arguments. Fields of dataclasses are arguments of the constructor.
+    """
+    callables = {"Callable"}
+    for node in parsed(source).body:
+        if isinstance(node, ast.Assign) and "Callable" in names_in(node.value):
+            callables |= names_in(node.targets[0])
+        elif (
+            isinstance(node, ast.ClassDef)
+            and node.bases
+            and any(getattr(method, "name", "") == "__call__" for method in node.body)
+        ):
+            callables.add(node.name)
+    for node in nodes_of(source):
+        if not isinstance(node, ast.ClassDef):
+            continue
+        has_fields = bool(node.decorator_list or node.bases)
+        statements: list[ast.AST] = [] if has_fields else list(node.body)
+        for method in node.body:
+            if isinstance(method, ast.FunctionDef) and method.name == "__init__":
+                statements += ast.walk(method)
+                yield from foreign_assignments(method)
+        for statement in statements:
+            if isinstance(statement, ast.AnnAssign) and names_in(statement.annotation) & callables:
+                name = ast.unparse(statement.target).removeprefix("self.")
+                value = statement.value
+                is_empty = isinstance(value, ast.Lambda) or (value and ast.unparse(value) == "None")
+                if is_empty and not name.startswith("_"):
+                    yield f"{statement.lineno}: {name} is filled in later; make it a constructor argument"
+
+
+def foreign_assignments(constructor: ast.FunctionDef) -> Iterator[str]:
+    """Find assignments to attributes of a constructor's arguments."""
+    arguments = {argument.arg for argument in (*constructor.args.args[1:], *constructor.args.kwonlyargs)}
+    for node in ast.walk(constructor):
+        if isinstance(node, ast.Attribute) and isinstance(node.ctx, ast.Store):
+            target = ast.unparse(node)
+            if target.partition(".")[0] in arguments:
+                yield f"{node.lineno}: the constructor sets {target}, which belongs to another object"
+
+
+def names_in(expression: ast.expr) -> set[str]:
+    """Return the plain names in an expression."""
+    return {node.id for node in ast.walk(expression) if isinstance(node, ast.Name)}
+
+
 def claim_findings(source: str) -> Iterator[str]:
     """Find test functions without a docstring that states their claim."""
     for node in nodes_of(source):

@@ -47,6 +47,6 @@ async def test_a_document_keeps_its_logo_and_colour(monkeypatch):
         await files.close()
         assert mailed.content == first
 
-        await house.service.invoices.keys.destroy(entry, registration.invoices[0].box.key_id)
+        await house.service.features.invoices.keys.destroy(entry, registration.invoices[0].box.key_id)
         await branded(house, "#111111")
         assert (await house.public.get(logo)).status_code == 404

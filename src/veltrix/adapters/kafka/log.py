@@ -149,8 +149,9 @@ class KafkaLog:
         if not 0 <= partition < self._identity.partitions:
             raise Rejected(f"there is no partition {partition}; the log has {self._identity.partitions}")
         if self._reader is None:
-            self._reader = Reader(self._settings, self._admin, self._topic, self._identity.partitions)
-            self._reader.suspect = self._suspected.set
+            self._reader = Reader(
+                self._settings, self._admin, self._topic, self._identity.partitions, self._suspected.set
+            )
         return self._reader
 
     async def _watch(self) -> None:

@@ -40,7 +40,15 @@ _Burst = tuple[dict[int, list[LogRecord]], list[tuple[int, KafkaError]]]
 class Reader:
     """Reads a topic with a fixed number of partitions."""
 
-    def __init__(self, settings: KafkaSettings, admin: Admin, topic: str, partitions: int) -> None:
+    def __init__(
+        self,
+        settings: KafkaSettings,
+        admin: Admin,
+        topic: str,
+        partitions: int,
+        on_suspicion: Callable[[], None],
+    ) -> None:
+        """`on_suspicion` is called when a read suggests that the topic has changed."""
         self._settings = settings
         self._admin = admin
         self._topic = topic
@@ -57,7 +65,7 @@ class Reader:
         self._repairs: set[asyncio.Task[None]] = set()
         self._down: str | None = None
         self._ended: PortError | None = None
-        self.suspect: Callable[[], None] = lambda: None
+        self._on_suspicion = on_suspicion
 
     async def read(self, partition: int, offset: int, max_records: int, wait_s: float) -> list[LogRecord]:
         """Records from `offset` on; waits for the first one."""
@@ -171,7 +179,7 @@ class Reader:
     async def _assign(self, partition: int, offset: int, gaps: int = 0) -> None:
         first, end = await self.ask_bounds(partition)
         if not first <= offset <= end:
-            self.suspect()
+            self._on_suspicion()
             wrong = LogBehind if offset > end else Mismatch  # a leader that was cut off may lag for a while
             raise wrong(
                 f"partition {partition} of {self._topic} holds the offsets {first} to {end}, not {offset}; "
@@ -288,7 +296,7 @@ class Reader:
             self._drop(window)  # the next read asks for the bounds and reports what is wrong
         else:
             window.drop(Unavailable(f"partition {partition} cannot be read: {error.str()}"))
-        self.suspect()
+        self._on_suspicion()
 
     def _drop(self, window: Window) -> None:
         if self._windows.get(window.partition) is window:

@@ -97,14 +97,18 @@ class FarReplies:
 
     def __init__(self, address: str) -> None:
         self.address = address
-        self.receive: Callable[[Sequence[Reply]], None] = lambda _: None
+        self._receive: Callable[[Sequence[Reply]], None] = lambda _: None
+
+    def receive(self, replies: Sequence[Reply]) -> None:
+        """Hand replies to the listener."""
+        self._receive(replies)
 
     def send(self, reply_to: str, replies: Sequence[Reply]) -> None:
         """Nothing is decided here."""
 
     def listen(self, receive: Callable[[Sequence[Reply]], None]) -> None:
         """Hand every reply to `receive` from now on."""
-        self.receive = receive
+        self._receive = receive
 
 
 class _HttpProcess:

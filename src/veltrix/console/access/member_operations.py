@@ -243,8 +243,7 @@ class MemberHandlers:
 
     async def _check_events(self, organizer: str, events: list[str]) -> None:
         """Raise `Problem` if one is not the organizer's."""
-        dates = self._core.dates_of_series
-        series = set() if dates is None else set((await dates(organizer)).values())
+        series = set((await self._core.series_reader.dates(organizer)).values())
         for each in events:
             if each in series:
                 continue

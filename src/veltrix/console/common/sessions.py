@@ -10,12 +10,13 @@ import base64
 import hashlib
 import hmac
 import re
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
 import msgspec
 
+from veltrix.commands.feature_interfaces import SeriesReader
 from veltrix.console.common.cookies import cookies_of
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
@@ -79,14 +80,22 @@ class Visit:
 class SignIns:
     """Makes and checks links and sessions."""
 
-    def __init__(self, members: Members, signer: Signer, clock: Clock, entropy: Entropy) -> None:
+    def __init__(
+        self,
+        members: Members,
+        signer: Signer,
+        clock: Clock,
+        entropy: Entropy,
+        series_reader: SeriesReader | None,
+    ) -> None:
+        """A member who may work on a series may work on all its events, which `series_reader` finds. Tools
+        that only make sign-in links need none."""
         self.members = members
         self._clock = clock
         self._entropy = entropy
         self._key = members_key(signer.secret)
         self._addresses = AddressHashes.under(signer.secret)
-        self.dates_of_series: Callable[[str], Awaitable[Mapping[str, str]]] | None = None
-        """The series of an organizer's events: who may work on a series may work on all its dates."""
+        self._series_reader = series_reader
 
     def new_member(self, organizer: str, role: Role, profile: Profile) -> Member:
         """A member who is not stored yet."""
@@ -194,9 +203,9 @@ class SignIns:
     async def _with_dates(self, member: Member) -> Member:
         """The member with all dates of their series, also new ones."""
         series = {each for each in member.events if each.startswith(SERIES)}
-        if not series or self.dates_of_series is None:
+        if not series or self._series_reader is None:
             return member
-        dates = await self.dates_of_series(member.organizer)
+        dates = await self._series_reader.dates(member.organizer)
         theirs = [event for event, of in dates.items() if of in series]
         return replace(member, events=tuple(dict.fromkeys((*member.events, *theirs))))
 

@@ -34,12 +34,16 @@ from veltrix.lab.simulator.topics import SimFeed, SimReplies, Topic
 from veltrix.notification.config import NotificationConfig
 from veltrix.notification.service import NotificationService
 from veltrix.observability.metrics import NullMetrics
+from veltrix.observability.tracing import OFF
 from veltrix.ports.errors import PortError
 from veltrix.ports.ledger import Changes, Term
 from veltrix.ports.notification.notices import OPEN, Result
+from veltrix.ports.registration import Ports
 from veltrix.ports.system import Clock
 from veltrix.processing.service import ProcessingService
 from veltrix.server.service import RegistrationService
+from veltrix.server.wiring.foundation import Externals
+from veltrix.web.meters import NoMeters
 
 BEGAN_MS: Final = 1_800_000_000_000
 ENGINES: Final = ("log", "ledger", "vault", "notices", "coordinator", "topics")
@@ -260,7 +264,7 @@ class Cluster:
 
     async def _registration(self, host: Host) -> RegistrationService:
         engines, shop = self.engines, self.shop
-        return RegistrationService(
+        ports = Ports(
             log=SimLog(engines),
             queries=SimLedger(engines),
             vault=SimVault(engines),
@@ -270,11 +274,19 @@ class Cluster:
             documents=MemoryDocuments() if shop is None else shop.documents,
             clock=host.clock,
             entropy=host.chance,
+        )
+        externals = Externals(
+            ports=ports,
             signer=Signer(SECRET),
             isolation=MemoryIsolation(),
-            payment_providers=None if shop is None else shop.providers,
-            settings=Settings(key_block=200, keys_reserved_low=100),
+            meters=NoMeters(),
+            tracer=OFF,
+            payment_providers={} if shop is None else shop.providers,
+            notification=None,
+            console=None,
+            people=None,
         )
+        return RegistrationService(externals, Settings(key_block=200, keys_reserved_low=100))
 
     async def _processing(self, host: Host) -> ProcessingService:
         engines = self.engines

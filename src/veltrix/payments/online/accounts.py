@@ -10,6 +10,8 @@ from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.commands.core import Core
 from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
+from veltrix.domain.event import Event
 from veltrix.domain.outcomes import Refusal
 from veltrix.payments.online.practice_provider import PRACTICE
 from veltrix.payments.online.practice_tickets import PracticeTickets
@@ -17,6 +19,7 @@ from veltrix.ports.access import Scope
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
 from veltrix.ports.payment_books import BookedProvider
 from veltrix.ports.payment_provider import ProviderAccount
+from veltrix.ports.registration import Ports
 from veltrix.records.cache import RecentRecords
 from veltrix.records.store import Records
 from veltrix.web.operations import ORGANIZER, Operation, Shape
@@ -99,41 +102,48 @@ def _former(known: StoredAccount, provider: str) -> dict[str, StoredAccount]:
     return {name: each for name, each in found.items() if name not in (provider, PRACTICE)}
 
 
-class Accounts:
-    """Handlers of accounts, and the accounts for those who pay."""
+class AccountStore:
+    """The stored accounts, and the providers that they can be at."""
 
-    def __init__(
-        self,
-        core: Core,
-        providers: Mapping[str, BookedProvider],
-        practice_tickets: PracticeTickets,
-    ) -> None:
-        self._core = core
-        self._practice_tickets = practice_tickets
+    def __init__(self, ports: Ports, signer: Signer, providers: Mapping[str, BookedProvider]) -> None:
         self.providers = providers
-        ports = core.ports
-        self._records = Records(ports.documents, core.signer, ports.entropy, KIND, StoredAccount)
-        self._recent = RecentRecords(
-            self._records, ports.clock, StoredAccount("", ""), unread=StoredAccount(_UNREAD, "")
+        self.records = Records(ports.documents, signer, ports.entropy, KIND, StoredAccount)
+        self.recent = RecentRecords(
+            self.records, ports.clock, StoredAccount("", ""), unread=StoredAccount(_UNREAD, "")
         )
-        core.sells_online = self.sells_online
 
     async def of(self, organizer: str) -> StoredAccount | None:
         """The organizer's account, if they have one at a provider that this version knows."""
-        found = await self._records.get(organizer, _ID)
+        found = await self.records.get(organizer, _ID)
         return None if found is None or found.value.provider not in self.providers else found.value
 
     async def caution(self, organizer: str) -> str:
         """Why nobody paid the organizer real money a few seconds ago, by the name of its text on an event's
         page. Empty if people did."""
-        account = await self._recent.get(organizer, _ID)
+        account = await self.recent.get(organizer, _ID)
         if not account.provider:
             return NOT_SET_UP
         return "practice_event" if account.provider == PRACTICE else "test_event" if account.test else ""
 
     async def sells_online(self, organizer: str) -> bool:
         """Whether people could pay the organizer online a few seconds ago, also in practice."""
-        return bool((await self._recent.get(organizer, _ID)).provider)
+        return bool((await self.recent.get(organizer, _ID)).provider)
+
+    async def takes_money(self, event: Event) -> bool:
+        """Whether buyers can pay for the event online with real money."""
+        if event.spec.payment is None or event.spec.payment.online is None:
+            return False
+        account = await self.of(event.organizer)
+        return account is None or account.provider != PRACTICE
+
+
+class Accounts:
+    """Handlers of accounts."""
+
+    def __init__(self, core: Core, store: AccountStore, practice_tickets: PracticeTickets) -> None:
+        self._core = core
+        self._store = store
+        self._practice_tickets = practice_tickets
 
     @Operation(
         "GET",
@@ -167,11 +177,11 @@ class Accounts:
         """Check the key, and store the account."""
         body = await call.json(_decoder, self._core.settings.body_max_bytes)
         organizer, now_ms = call.organizer_key.organizer, self._core.ports.clock.now_ms()
-        provider = self.providers.get(body.provider)
+        provider = self._store.providers.get(body.provider)
         if provider is None:
-            expected = ", ".join(self.providers)
+            expected = ", ".join(self._store.providers)
             raise invalid_body(FaultAt("/provider", "wrong_value", {"expected": expected}))
-        known = await self._records.get(organizer, _ID)
+        known = await self._store.records.get(organizer, _ID)
         before = None if known is None or known.value.provider != body.provider else known.value
         value = StoredAccount(
             body.provider,
@@ -194,9 +204,9 @@ class Accounts:
         except (Unavailable, OutcomeUnknown) as error:
             raise Problem("payment_provider_unavailable").retry_after(limits.PROVIDER_RETRY_S) from error
         value.name, value.test = found.name, found.test
-        if not await self._records.put(organizer, _ID, known, value, now_ms, due_ms=1):
+        if not await self._store.records.put(organizer, _ID, known, value, now_ms, due_ms=1):
             raise Problem(Refusal.VERSION_CONFLICT.value, status=409)
-        self._recent.forget(organizer, _ID)
+        self._store.recent.forget(organizer, _ID)
         if known is not None and known.value.provider == PRACTICE != value.provider:
             await self._practice_tickets.end(organizer)
         return await self._shown(call, value)
@@ -216,16 +226,16 @@ class Accounts:
     async def remove(self, call: Call) -> Answer:
         """Forget the account."""
         organizer = call.organizer_key.organizer
-        known = await self._records.get(organizer, _ID)
-        if not await self._records.remove(organizer, _ID):
+        known = await self._store.records.get(organizer, _ID)
+        if not await self._store.records.remove(organizer, _ID):
             raise Problem("no_payment_account")
-        self._recent.forget(organizer, _ID)
+        self._store.recent.forget(organizer, _ID)
         if known is not None and known.value.provider == PRACTICE:
             await self._practice_tickets.end(organizer)
         return Answer(204)
 
     async def _known(self, organizer: str) -> StoredAccount:
-        found = await self.of(organizer)
+        found = await self._store.of(organizer)
         if found is None:
             raise Problem("no_payment_account")
         return found

@@ -32,8 +32,9 @@ from veltrix.domain.registration import (
 )
 from veltrix.domain.rules.bookings import is_incomplete
 from veltrix.observability.logging import get_logger
-from veltrix.payments.online.accounts import Accounts, StoredAccount
-from veltrix.payments.online.practice_provider import PRACTICE, Practice
+from veltrix.payments.online.accounts import AccountStore, StoredAccount
+from veltrix.payments.online.payer_mails import PayerMails
+from veltrix.payments.online.practice_provider import PRACTICE
 from veltrix.payments.online.practice_tickets import PracticeTickets
 from veltrix.payments.online.problems import PaymentProblems
 from veltrix.payments.online.purchases import Purchases, Recorded, opened_of
@@ -46,7 +47,6 @@ from veltrix.payments.online.records import (
 from veltrix.payments.online.refunds import Refunds, left_of
 from veltrix.payments.online.throttle import Pace
 from veltrix.ports.errors import OutcomeUnknown, PortError, Rejected, Unavailable
-from veltrix.ports.payment_books import BookedProvider
 from veltrix.ports.payment_provider import Opening, ProviderPayment, ProviderPaymentState, TooManyRequests
 from veltrix.records.store import Record, Records
 from veltrix.registrations.transfers import received_from
@@ -68,7 +68,6 @@ _PAGE_LEAST_MS: Final = 31 * 60_000
 _LOOKS_WAITING: Final = 2
 _LOOK_MAX_S: Final = 60
 _UNDECIDED_MS: Final = 60_000
-_SURELY_MS: Final = 60_000
 _LOOKS_MS: Final = (180_000, 600_000, 3_600_000)
 """How often an open payment is looked up if nothing says that it changed: each of these until the payment is
 as old as the next one."""
@@ -88,19 +87,21 @@ class _Left(NamedTuple):
 class OnlinePayments:
     """Begins payments, and works on those that are due."""
 
-    def __init__(self, core: Core, providers: Mapping[str, BookedProvider]) -> None:
+    def __init__(
+        self,
+        core: Core,
+        records: Records[PaymentRecord],
+        accounts: AccountStore,
+        purchases: Purchases,
+        practice_tickets: PracticeTickets,
+        payer_mails: PayerMails | None,
+    ) -> None:
         self.core = core
-        core.expect_refund = self.expect_refund
-        self.purchases = Purchases(core)
-        core.only_practises = self.only_practises
-        self.practice = Practice(core)
-        ports = core.ports
-        self.records = Records(ports.documents, core.signer, ports.entropy, "online_payment", PaymentRecord)
-        self.practice_tickets = PracticeTickets(
-            self.records, self.practice, self.purchases.submit, ports.clock
-        )
-        self.accounts = Accounts(core, {**providers, PRACTICE: self.practice}, self.practice_tickets)
-        self.refunds = Refunds(self.records, self.accounts, self.purchases.submit, self._turn, ports.clock)
+        self.records = records
+        self.accounts = accounts
+        self.purchases = purchases
+        self.practice_tickets = practice_tickets
+        self.refunds = Refunds(records, accounts, purchases.submit, self._turn, core.ports.clock, payer_mails)
         self.problems = PaymentProblems(core, self.records, self.refunds, self.purchases.submit)
         self._paces: dict[str, Pace] = {}
         self._wake = asyncio.Event()
@@ -218,30 +219,6 @@ class OnlinePayments:
         if quiet_ms >= _JUST_LOOKED_MS and not is_due and self._pace(organizer).wait_s <= _PATIENCE_S:
             await self.records.change(record, record.value, due_ms=now_ms)
             self._wake.set()
-
-    async def only_practises(self, organizer: str) -> bool:
-        """Whether an organizer only tries the sale out."""
-        account = await self.accounts.of(organizer)
-        return account is not None and account.provider == PRACTICE
-
-    async def expect_refund(self, organizer: str, registration: Registration, told: bool) -> None:
-        """Look at the payments that a registration has money of in a minute, in case that `learn` never hears
-        what becomes of it. `told`: there is a mail about the refund already."""
-        money = () if registration.payment is UNSET else registration.payment.money or ()
-        due_ms = self.core.ports.clock.now_ms() + _SURELY_MS
-        try:
-            for payment in {each.reference for each in money if each.source is MoneySource.PROVIDER}:
-                while (found := await self.records.get(organizer, payment)) is not None:
-                    soon, known = 0 < found.document.due_ms <= due_ms, registration.id in found.value.told
-                    if soon and (known or not told):
-                        break
-                    if told and not known:
-                        found.value.told.append(registration.id)
-                    next_ms = found.document.due_ms if soon else due_ms
-                    if await self.records.change(found, found.value, due_ms=next_ms) is not None:
-                        break
-        except PortError as error:  # a look every one or two days finds it, too
-            _log.warning("refund_not_expected", registration=registration.id, error=str(error))
 
     def learn(self, numbered: NumberedFact) -> None:
         """See from a fact whether an online payment has paid too much, or for nothing."""

@@ -11,8 +11,8 @@ from typing import Final
 
 import msgspec
 
-from veltrix.commands.core import Core
 from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
 from veltrix.ports.errors import Rejected
 from veltrix.ports.payment_books import KnownPayment, Movement, MovementKind, Page, Payout, PayoutState
 from veltrix.ports.payment_provider import (
@@ -26,6 +26,7 @@ from veltrix.ports.payment_provider import (
     RefundOrder,
     RefundState,
 )
+from veltrix.ports.registration import Ports
 from veltrix.records.store import Record, Records
 
 PRACTICE: Final = "practice"
@@ -47,16 +48,14 @@ class PracticePayment(msgspec.Struct):
 class Practice:
     """The provider."""
 
-    def __init__(self, core: Core) -> None:
-        self._core = core
-        ports = core.ports
-        self._records = Records(
-            ports.documents, core.signer, ports.entropy, "practice_payment", PracticePayment
-        )
+    def __init__(self, ports: Ports, signer: Signer, base_url: str) -> None:
+        self._clock = ports.clock
+        self._base_url = base_url
+        self._records = Records(ports.documents, signer, ports.entropy, "practice_payment", PracticePayment)
 
     async def open(self, account: ProviderAccount, opening: Opening) -> ProviderPayment:
         """Open a payment with our id."""
-        now_ms = self._core.ports.clock.now_ms()
+        now_ms = self._clock.now_ms()
         value = PracticePayment(opening.amount_minor, opening.currency, opening.title, opening.success_url)
         expires_ms = now_ms + limits.PAYMENT_CLOSED_KEPT_DAYS * limits.DAY_MS
         await self._records.add(
@@ -104,7 +103,7 @@ class Practice:
         sums: dict[str, int] = {}
         async for each in self._all(account):
             sums[each.currency] = sums.get(each.currency, 0) + each.amount_minor
-        now_ms = self._core.ports.clock.now_ms()
+        now_ms = self._clock.now_ms()
         return Page(
             [
                 Payout(f"{PRACTICE}_{currency}", PayoutState.ON_ITS_WAY, amount_minor, currency, now_ms)
@@ -193,7 +192,7 @@ class Practice:
     def _shown(self, record: Record[PracticePayment]) -> ProviderPayment:
         value = record.value
         paid = value.state is ProviderPaymentState.PAID
-        url = f"{self._core.settings.base_url}/practice-payments/{record.id}"
+        url = f"{self._base_url}/practice-payments/{record.id}"
         return ProviderPayment(
             record.id,
             value.state,

@@ -6,7 +6,7 @@ same, and whoever repeats that after a crash changes nothing.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
@@ -30,6 +30,7 @@ from veltrix.jobs.system_commands import SystemCommands
 from veltrix.payments.online.records import PaymentRecord
 from veltrix.records.bookings import booking_records
 from veltrix.records.store import Record
+from veltrix.series.bookings.mails import BookingMails
 
 _LONGER: Final = "opened"
 _EXTENDED_MS: Final = 60_000
@@ -49,14 +50,12 @@ class Recorded(NamedTuple):
 class Purchases:
     """Finds the registrations of payments, and sends their commands."""
 
-    def __init__(self, core: Core) -> None:
+    def __init__(self, core: Core, mails: BookingMails | None) -> None:
         self._core = core
         self._commands = SystemCommands(core)
         self._bookings = booking_records(core.ports.documents, core.signer, core.ports.entropy)
         self.dates = DatesTogether(core)
-        self.tell: Callable[[str, str, Sequence[DateTogether], int, int], Awaitable[None]] | None = None
-        """Mails somebody that dates are paid: the organizer, the payment, the dates, the amount, and what
-        is left to pay for all that they have. It may be called twice for the same."""
+        self._mails = mails
 
     async def owed_with(
         self, organizer: str, registration: Registration, *, all_dates: bool
@@ -201,7 +200,7 @@ class Purchases:
         """Have one mail sent about all dates that got money of a payment. Money for a date that somebody does
         not have any more goes back, with a mail of its own."""
         accepted = [each for each in recorded if each.settled.decision.outcome is Outcome.ACCEPTED]
-        if self.tell is None or not accepted:
+        if self._mails is None or not accepted:
             return
         await self._core.ports.queries.barrier()  # the mail says what is left to pay
         paid = {each.registration.id: each.amount_minor for each in accepted}
@@ -209,7 +208,9 @@ class Purchases:
         dates = await self.dates.of(first)
         told = [each for each in dates if each.stands and each.registration.id in paid]
         if paid_minor := sum(paid[each.registration.id] for each in told):
-            await self.tell(record.document.organizer, record.id, told, paid_minor, owed_together(dates))
+            await self._mails.tell_done(
+                record.document.organizer, record.id, told, paid_minor, owed_together(dates)
+            )
 
     async def _found(self, registrations: list[str]) -> list[Registration]:
         queries = self._core.ports.queries

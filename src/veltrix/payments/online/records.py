@@ -12,11 +12,14 @@ from msgspec import UNSET, UnsetType
 
 from veltrix.commands.gateway import Settled
 from veltrix.domain.commands import Command
+from veltrix.domain.credentials import Signer
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.registration import EncryptedPayload, Registration
 from veltrix.payments.online.practice_provider import PRACTICE
+from veltrix.ports.documents import Documents
 from veltrix.ports.payment_provider import RefundState
-from veltrix.records.store import Record
+from veltrix.ports.system import Entropy
+from veltrix.records.store import Record, Records
 
 PAYMENT: Final = "pay_"
 _DISPUTE: Final = "dispute"
@@ -174,3 +177,8 @@ def payment_id(registration: Registration) -> str:
     """The id of the next payment for a registration. Whoever presses the button twice, or in two tabs, gets
     the same one."""
     return PAYMENT + command_id((registration.id, "pay online", str(registration.version))).partition("_")[2]
+
+
+def payment_records(documents: Documents, signer: Signer, entropy: Entropy) -> Records[PaymentRecord]:
+    """The stored online payments."""
+    return Records(documents, signer, entropy, "online_payment", PaymentRecord)

@@ -19,7 +19,8 @@ from veltrix.domain.money.payers import shares, sum_minor
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import AddOnStatus, MoneySource, Registration, RegistrationStatus, Seat
 from veltrix.observability.logging import get_logger
-from veltrix.payments.online.accounts import Accounts, StoredAccount
+from veltrix.payments.online.accounts import AccountStore, StoredAccount
+from veltrix.payments.online.payer_mails import PayerMails
 from veltrix.payments.online.records import PaymentRecord, Refund, RefundReason, Submit
 from veltrix.ports.errors import OutcomeUnknown, PortError, Rejected
 from veltrix.ports.payment_provider import ProviderRefund, RefundOrder, RefundState
@@ -42,18 +43,18 @@ class Refunds:
     def __init__(
         self,
         records: Records[PaymentRecord],
-        accounts: Accounts,
+        accounts: AccountStore,
         submit: Submit,
         turn: Callable[[str], Awaitable[None]],
         clock: Clock,
+        payer_mails: PayerMails | None,
     ) -> None:
         self._records = records
         self._accounts = accounts
         self._submit = submit
         self._turn = turn
         self._clock = clock
-        self.tell: Callable[[Record[PaymentRecord], Refund, Registration], Awaitable[None]] | None = None
-        """Mails whoever paid, if somebody else has the ticket now."""
+        self._payer_mails = payer_mails
 
     def add(
         self,
@@ -226,10 +227,10 @@ class Refunds:
         self, record: Record[PaymentRecord], refund: Refund, registration: Registration
     ) -> None:
         """Tell who paid what became of a refund, if this registration is somebody else's."""
-        if self.tell is None:
+        if self._payer_mails is None:
             return
         try:
-            await self.tell(record, refund, registration)
+            await self._payer_mails.tell(record, refund, registration)
         except PortError as error:  # the money is on its way all the same
             _log.warning("payer_not_told", refund=refund.id, error=str(error))
 

@@ -130,9 +130,10 @@ class SeatStreams:
         if event.status is EventStatus.DRAFT and not owns(call.key, event):
             raise Problem("unknown_event")
         for idle in [idle for idle, board in self._updates_by_event.items() if not board.watched]:
-            del self._updates_by_event[idle], self._core.listeners[idle]
+            del self._updates_by_event[idle]
+            self._core.cache_updates.unwatch(idle)
         board = self._updates_by_event.setdefault(event.id, SeatUpdates(self._core, event.id))
-        self._core.listeners[event.id] = board.touch
+        self._core.cache_updates.watch(event.id, board.touch)
         return self._hub.admit(board, last_id(call))
 
     def forget(self) -> None:

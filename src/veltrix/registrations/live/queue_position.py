@@ -69,6 +69,26 @@ class Line:
         await wake_all(list(self._clients))
 
 
+class Lines:
+    """The `Line` of each partition."""
+
+    def __init__(self, partitions: int, coalesce_s: float) -> None:
+        self._lines = [Line(coalesce_s) for _ in range(partitions)]
+
+    def of(self, partition: int) -> Line:
+        """The clients that wait for decisions of a partition."""
+        return self._lines[partition]
+
+    def moved(self, progress: Progress) -> None:
+        """More commands of a partition are decided."""
+        self._lines[progress.partition].touch()
+
+    async def stop(self) -> None:
+        """Stop sending updates."""
+        for line in self._lines:
+            await line.stop()
+
+
 class PlaceSource:
     """Sends a command's place in line to one client, then its decision."""
 
@@ -132,12 +152,11 @@ class PlaceSource:
 class PlaceStreams:
     """The handler for the stream of a command's place in line."""
 
-    def __init__(self, core: Core, decisions: Decisions, hub: Hub) -> None:
+    def __init__(self, core: Core, decisions: Decisions, hub: Hub, lines: Lines) -> None:
         self._core = core
         self._decisions = decisions
         self._hub = hub
-        self._lines = [Line(core.settings.stream_coalesce_s) for _ in core.gateway.progress]
-        core.gateway.progress_listeners.append(self._moved)
+        self._lines = lines
 
     @Operation(
         "GET",
@@ -157,18 +176,10 @@ class PlaceStreams:
         seen = last_id(call)
         if seen == _DECIDED:  # browsers reconnect after the last event; 204 stops them
             return Answer(204)
-        line = self._lines[receipt.partition]
+        line = self._lines.of(receipt.partition)
         source = PlaceSource(self._core, self._decisions, line, call, receipt, fingerprint)
         return self._hub.admit(source, seen)
 
     def line(self, partition: int) -> Line:
         """Who waits for decisions of a partition."""
-        return self._lines[partition]
-
-    async def stop(self) -> None:
-        """Stop sending updates."""
-        for line in self._lines:
-            await line.stop()
-
-    def _moved(self, progress: Progress) -> None:
-        self._lines[progress.partition].touch()
+        return self._lines.of(partition)

@@ -208,10 +208,10 @@ class BookingOperations:
 
     async def _require_whole(self, entries: list[CachedEvent]) -> None:
         """Raise `Problem` if these events are only a part of a course."""
-        together, whole = self._core.sold_together, set[str]()
+        whole = set[str]()
         for entry in entries:
-            if together is not None and entry.event.id not in whole:
-                whole.update(await together(entry.event))
+            if entry.event.id not in whole:
+                whole.update(await self._core.series_reader.sold_together(entry.event))
         if not whole <= {each.event.id for each in entries}:
             raise Problem("only_together")
 

@@ -23,6 +23,7 @@ from veltrix.commands.core import Core, Request
 from veltrix.commands.event_cache import CachedEvent
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Cancel, Envelope, Register, ReleaseHold, ReturnVisit, UseCard
+from veltrix.domain.credentials import Signer
 from veltrix.domain.event import EventStatus
 from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.identifiers import REGISTRATION, command_id
@@ -34,6 +35,7 @@ from veltrix.encoding.encryption import Answer, Person
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
+from veltrix.ports.registration import Ports
 from veltrix.records.store import Record, Records
 from veltrix.registrations.register import RegisterHandler
 from veltrix.schemas.registration_requests import Contact, RegisterBody, SeatIn
@@ -81,19 +83,58 @@ class Visit(msgspec.Struct):
     stage: VisitStage = VisitStage.TAKING
 
 
+class VisitStore:
+    """The stored visits, and when each is checked next."""
+
+    def __init__(self, ports: Ports, signer: Signer) -> None:
+        self.records = Records(ports.documents, signer, ports.entropy, "card_visit", Visit)
+        self._clock = ports.clock
+
+    async def expect(self, organizer: str, registration: Registration) -> None:
+        """Look at the visit of a date, or at those of a card, in a minute, in case the command's fact is
+        lost."""
+        try:
+            about = registration.visit.id if registration.visit else registration.id
+            await self.look_at(organizer, about, self._clock.now_ms() + _SURELY_MS)
+        except PortError as error:  # a look every few hours finds it, too
+            _log.warning("visit_not_expected", registration=registration.id, error=str(error))
+
+    async def look_at(self, organizer: str, about: str, due_ms: int) -> None:
+        """Make the visits due by then that have this id, or belong to this date or card."""
+        if about.startswith(VISIT):
+            one = await self.records.get(organizer, about)
+            found = [] if one is None else [one]
+        else:
+            field = "about" if about.startswith(REGISTRATION) else "event"
+            found = await self.matching(organizer, {field: about})
+        for each in found:
+            if (
+                each.value.stage is VisitStage.BOOKED and each.document.due_ms > due_ms
+            ):  # else somebody is at it
+                await self.records.change(each, each.value, due_ms=due_ms)
+
+    async def matching(self, organizer: str, selected: Mapping[str, str]) -> list[Record[Visit]]:
+        """All visits whose documents have these fields."""
+        found: list[Record[Visit]] = []
+        before = None
+        while page := await self.records.page(organizer, _PAGE, before=before, **selected):
+            found += page
+            before = page[-1].document.created_ms, page[-1].id
+        return found
+
+
 class CardVisits:
     """Takes visits, and follows them until their dates are over."""
 
-    def __init__(self, core: Core, register: RegisterHandler) -> None:
+    def __init__(self, core: Core, store: VisitStore, register: RegisterHandler) -> None:
         self._core = core
         self._register = register
         self._commands = SystemCommands(core)
-        ports = core.ports
-        self.records = Records(ports.documents, core.signer, ports.entropy, "card_visit", Visit)
+        self._store = store
+        self.records = store.records
         self._told = dict[tuple[str, str], None]()
         """The visits, dates and cards of which a fact told something, each with its organizer."""
         self._wake = asyncio.Event()
-        core.expect_visit = self.expect
 
     async def use(
         self, request: Request, card: Registration, sale: CachedEvent, date: CachedEvent, person: Person
@@ -132,7 +173,7 @@ class CardVisits:
 
     async def places_of(self, organizer: str, card: str) -> list[str]:
         """The ids of all registrations that were made with a card."""
-        found = await self._all(organizer, {"about": card})
+        found = await self._store.matching(organizer, {"about": card})
         return [each.value.registration for each in found if each.value.registration]
 
     async def admitted(self, organizer: str, card: str) -> tuple[str, ...]:
@@ -155,15 +196,6 @@ class CardVisits:
             due_ms = await self._follow(record, value)
         changed = await self.records.change(record, value, due_ms=due_ms)
         return changed or await self.records.get(record.document.organizer, record.id) or record
-
-    async def expect(self, organizer: str, registration: Registration) -> None:
-        """Look at the visit of a date, or at those of a card, in a minute, in case that `learn` never hears
-        what becomes of it."""
-        try:
-            about = registration.visit.id if registration.visit else registration.id
-            await self._look_at(organizer, about, self._core.ports.clock.now_ms() + _SURELY_MS)
-        except PortError as error:  # a look every few hours finds it, too
-            _log.warning("visit_not_expected", registration=registration.id, error=str(error))
 
     def learn(self, numbered: NumberedFact) -> None:
         """See from a fact whether a visit may have to go back to its card."""
@@ -188,7 +220,7 @@ class CardVisits:
                 while self._told:
                     organizer, about = next(iter(self._told))
                     now_ms = self._core.ports.clock.now_ms()
-                    await self._look_at(organizer, about, now_ms)  # if this fails, it is repeated
+                    await self._store.look_at(organizer, about, now_ms)  # if this fails, it is repeated
                     del self._told[organizer, about]
                 worked = await self._work()
                 rests_s = _RESTS_S
@@ -210,28 +242,6 @@ class CardVisits:
             if claimed is not None:
                 await self.advance(claimed)
         return len(due)
-
-    async def _look_at(self, organizer: str, about: str, due_ms: int) -> None:
-        """Make the visits due by then that have this id, or belong to this date or card."""
-        if about.startswith(VISIT):
-            one = await self.records.get(organizer, about)
-            found = [] if one is None else [one]
-        else:
-            field = "about" if about.startswith(REGISTRATION) else "event"
-            found = await self._all(organizer, {field: about})
-        for each in found:
-            if (
-                each.value.stage is VisitStage.BOOKED and each.document.due_ms > due_ms
-            ):  # else somebody is at it
-                await self.records.change(each, each.value, due_ms=due_ms)
-
-    async def _all(self, organizer: str, selected: Mapping[str, str]) -> list[Record[Visit]]:
-        found: list[Record[Visit]] = []
-        before = None
-        while page := await self.records.page(organizer, _PAGE, before=before, **selected):
-            found += page
-            before = page[-1].document.created_ms, page[-1].id
-        return found
 
     async def _settle(self, record: Record[Visit], value: Visit, taken: Decision | None) -> int:
         """Find out whether somebody has a place now. Without one, the visit goes back."""

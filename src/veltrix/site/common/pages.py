@@ -7,12 +7,9 @@ scanners open all links.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
 from dataclasses import replace
-from functools import cached_property
 from typing import Any, Final
 
-import msgspec
 from markupsafe import Markup, escape
 
 from veltrix.commands.core import Core, Request, content_of
@@ -27,7 +24,6 @@ from veltrix.registrations.actions import Registrations, Subject
 from veltrix.schemas.countries import country_options
 from veltrix.schemas.email_typos import DOMAINS
 from veltrix.site.common.forms import faults_by_field, read_form
-from veltrix.site.common.registration_view import group_operations
 from veltrix.texts import LANGUAGES, language_names, texts
 from veltrix.web.authorization import Who
 from veltrix.web.headers import is_strong, languages, locale_for
@@ -110,25 +106,6 @@ class Pages:
         self._environment.globals["inputs"] = _INPUTS
         self._environment.globals["mail_domains"] = " ".join(DOMAINS)
         self._environment.globals["sends_mail"] = sends_mail
-        self._describe: Callable[[], dict[str, Any]] = dict
-
-    def describe(self, description: Callable[[], dict[str, Any]]) -> None:
-        """Set the function that makes the OpenAPI description."""
-        self._describe = description
-
-    @cached_property
-    def description(self) -> bytes:
-        """The OpenAPI description as JSON."""
-        return msgspec.json.encode(self._describe())
-
-    @cached_property
-    def _groups(self) -> list[tuple[str, list[dict[str, Any]]]]:
-        return group_operations(self._describe())
-
-    @Operation("GET", "/openapi.json", "openapi", "The description", documented=False, open_to=Who.EVERYBODY)
-    async def openapi(self, call: Call) -> Answer:
-        """Return the OpenAPI description."""
-        return Answer(200, self.description, [(b"cache-control", b"no-cache")], private=False)
 
     @Operation(
         "GET", "/assets/{name}", "asset", "A file of the pages", documented=False, open_to=Who.EVERYBODY
@@ -140,11 +117,6 @@ class Pages:
     def file(self, name: str) -> Answer:
         """A static file, for an address of its own."""
         return self._files.file(name)
-
-    @html_page("GET", "/docs", "docsPage", Who.EVERYBODY)
-    async def docs(self, call: Call) -> Answer:
-        """The page to read and try the API."""
-        return self.page(call, "docs.html", groups=self._groups)
 
     @html_page("GET", "/d/{token}", "linePage", Who.SENDER)
     async def line(self, call: Call) -> Answer:

@@ -24,7 +24,7 @@ from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import PaymentMethod, Source
 from veltrix.formatting.formats import amount, clock_time, whole
 from veltrix.invoices.issuer import DetailsOperations
-from veltrix.payments.online.accounts import NOT_SET_UP, Accounts
+from veltrix.payments.online.accounts import NOT_SET_UP, AccountStore
 from veltrix.ports.queries import EventView
 from veltrix.registrations.register import RegisterHandler
 from veltrix.site.common.cover_images import cover
@@ -121,7 +121,7 @@ class EventPages:
         pages: Pages,
         lists: EventLists,
         details: DetailsOperations,
-        accounts: Accounts,
+        accounts: AccountStore,
     ) -> None:
         self._core = core
         self._details = details
@@ -338,7 +338,7 @@ class EventPages:
         await self._pages.brand(call, view.event.organizer, view.event.id)
         details = await self._details.offered(view.event.organizer)
         call.invoices = None if details is None else (details.country, details.receipts)
-        first = await self._core.first_of_course(view.event)
+        first = await self._core.series_reader.first_of_course(view.event)
         call.course = None if first is None else Course.beginning_with(first.spec)
         call.few_dates = await self._lists.series.few_dates(view.event)
         terms = view.event.spec.payment

@@ -171,8 +171,7 @@ class SeriesPages:
     async def whole(self, free: Sequence[EventView]) -> list[EventView] | None:
         """The dates that are sold only together; none if one of them cannot be booked any more. None if each
         is sold alone."""
-        together = self._core.sold_together
-        wanted = set(await together(free[0].event)) if free and together is not None else set()
+        wanted = set(await self.store.sold_together(free[0].event)) if free else set()
         if not wanted:
             return None
         found = [each for each in free if each.event.id in wanted]

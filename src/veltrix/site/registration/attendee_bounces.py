@@ -34,17 +34,11 @@ class Unreached(NamedTuple):
     better: str
 
 
-class FriendPages:
-    """Handlers of the form."""
+class UnreachedFriends:
+    """The part of the registration's page that lists them."""
 
-    def __init__(
-        self, core: Core, pages: Pages, own_page: RegistrationPages, corrections: Corrections
-    ) -> None:
+    def __init__(self, core: Core) -> None:
         self._core = core
-        self._pages = pages
-        self._own_page = own_page
-        self._corrections = corrections
-        own_page.add_part("unreached", self.unreached)
 
     async def unreached(self, _: Call, subject: Subject) -> list[Unreached]:
         """The friends of the contact whose tickets did not arrive."""
@@ -62,6 +56,24 @@ class FriendPages:
             and await mail_trouble(self._core, event.organizer, person.email) is MailTrouble.RETURNED
         ]
 
+
+class FriendPages:
+    """Handlers of the form."""
+
+    def __init__(
+        self,
+        core: Core,
+        pages: Pages,
+        own_page: RegistrationPages,
+        corrections: Corrections,
+        friends: UnreachedFriends,
+    ) -> None:
+        self._core = core
+        self._pages = pages
+        self._own_page = own_page
+        self._corrections = corrections
+        self._friends = friends
+
     @html_page("GET", "/r/{link}/friend", "friendPage", Who.EVERYBODY)
     async def back(self, call: Call) -> Answer:
         """The form's URL was opened with GET: redirect to the registration."""
@@ -74,7 +86,7 @@ class FriendPages:
         number, email = seat_in(values), values.get("email", "")[: limits.EMAIL_MAX_CHARS + 1]
         try:
             request = self._pages.request(subject, "friend", values)
-            if number not in [each.number for each in await self.unreached(call, subject)]:
+            if number not in [each.number for each in await self._friends.unreached(call, subject)]:
                 if await self._has(subject, number, email):  # the form was sent twice
                     return self._pages.redirect(call, f"/r/{subject.link}", _DONE)
                 raise Problem(Refusal.UNKNOWN_SEAT.value)

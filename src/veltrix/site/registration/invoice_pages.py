@@ -36,7 +36,6 @@ class InvoicePages:
         self._single = single
         self._own_page = own_page
         self._invoices = invoices
-        own_page.add_part("invoices", self.part)
 
     @html_page("GET", "/r/{link}/invoice", "invoicePage", Who.EVERYBODY)
     async def back(self, call: Call) -> Answer:
@@ -63,6 +62,14 @@ class InvoicePages:
             typed = {f"buyer.{name}": getattr(buyer, name) for name in BUYER_FIELDS}
             return await self._own_page.page(call, page, problem=problem, typed=typed)
         return self._pages.redirect(call, f"/r/{page.link}", "&done=invoice#invoice")
+
+
+class InvoicePart:
+    """The part of the registration's page that shows its invoices."""
+
+    def __init__(self, pages: Pages, invoices: Invoices) -> None:
+        self._pages = pages
+        self._invoices = invoices
 
     async def part(self, call: Call, subject: Subject) -> dict[str, Any] | None:
         """What the page shows: the invoices, and a form if there is something to pay for. None without the

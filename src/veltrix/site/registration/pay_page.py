@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-from msgspec import UNSET
-
 from veltrix.commands.core import Request
 from veltrix.domain import limits
 from veltrix.domain.commands import OpenPayment
-from veltrix.domain.registration import MoneySource, PaymentState, Registration
 from veltrix.formatting.formats import amount
 from veltrix.payments.online.lifecycle import OnlinePayments, ask_again_s
 from veltrix.payments.online.practice_provider import Practice, PracticePayment
@@ -36,33 +33,6 @@ class PayPages:
         self._single = single
         self._own_page = own_page
         self._payments = payments
-        own_page.add_part("refund_failed", self.refund_failed)
-        own_page.visited = payments.look_soon
-        own_page.left_by_bank = self.left_by_bank
-
-    async def refund_failed(self, _: Call, subject: Subject) -> str:
-        """The name of the text that says why the provider has not returned money; empty if it has."""
-        for found, event in await self._payments.purchases.dates.given_back_with(subject.registration):
-            if found.payment_state() is PaymentState.REFUND_OWED:
-                for each in await self._paid_with(event.organizer, found):
-                    if each.has_failed(found.id):
-                        return "owed_disputed" if each.disputed else "owed_otherwise"
-        return ""
-
-    async def left_by_bank(self, subject: Subject) -> int | None:
-        """How much can still go back online after a bank has taken money back; None if none has."""
-        paid = await self._paid_with(subject.entry.event.organizer, subject.registration)
-        if not any(each.withdrawn_minor for each in paid):
-            return None
-        return sum(each.returnable_minor for each in paid)
-
-    async def _paid_with(self, organizer: str, registration: Registration) -> list[PaymentRecord]:
-        """The online payments of which a registration has money."""
-        payment = registration.payment
-        money = () if payment is UNSET else payment.money or ()
-        ids = dict.fromkeys(each.reference for each in money if each.source is MoneySource.PROVIDER)
-        found = [await self._payments.records.get(organizer, each) for each in ids]
-        return [each.value for each in found if each is not None]
 
     @html_page("POST", "/r/{link}/pay", "payForm", Who.CONTACT)
     async def pay(self, call: Call) -> Answer:

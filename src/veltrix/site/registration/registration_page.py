@@ -16,6 +16,7 @@ from veltrix.domain.money.bank_refunds import may_owe_transfer, owed_by_transfer
 from veltrix.domain.registration import PaymentState, Registration, RegistrationStatus, Seat
 from veltrix.messaging.deliverability import MailTrouble, mail_trouble
 from veltrix.payments.bank.refund_files import RefundFiles
+from veltrix.payments.online.lifecycle import OnlinePayments
 from veltrix.records.refund_accounts import NO_ACCOUNT
 from veltrix.registrations.actions import Registrations, Subject
 from veltrix.schemas.email_typos import meant
@@ -25,6 +26,7 @@ from veltrix.site.common.forms import faults_by_field, is_decided
 from veltrix.site.common.pages import Pages
 from veltrix.site.common.registration_view import RegistrationViewer, can_change, offers_addons
 from veltrix.site.event.recent_registrations import RecentRegistrations
+from veltrix.site.registration.refund_status import RefundStatus
 from veltrix.site.tickets.ticket_page import comes_first
 from veltrix.texts import texts
 from veltrix.wallets.device_detection import wallets_of
@@ -55,21 +57,24 @@ Part = Callable[[Call, Subject], Awaitable[object]]
 class RegistrationPages:
     """Handlers for the page and its forms."""
 
-    def __init__(self, core: Core, pages: Pages, single: Registrations) -> None:
+    def __init__(
+        self,
+        core: Core,
+        pages: Pages,
+        single: Registrations,
+        payments: OnlinePayments,
+        refunds: RefundStatus,
+        parts: Mapping[str, Part],
+    ) -> None:
+        """The template gets the result of each of the `parts` under its name."""
         self._core = core
         self._pages = pages
         self._single = single
         self._recent = RecentRegistrations(core.signer)
         self._dates = DatesTogether(core)
-        self._parts: dict[str, Part] = {}
-        self.visited: Callable[[str, Registration], Awaitable[None]] | None = None
-        """Hears that somebody opens the page of a registration, of this organizer."""
-        self.left_by_bank: Callable[[Subject], Awaitable[int | None]] | None = None
-        """Says how much can still go back online, if a bank has taken money back."""
-
-    def add_part(self, name: str, part: Part) -> None:
-        """Show what this function returns as `name` in the template."""
-        self._parts[name] = part
+        self._payments = payments
+        self._refunds = refunds
+        self._parts = parts
 
     @html_page("GET", "/r/{link}", "registrationPage", Who.HOLDER)
     async def show(self, call: Call) -> Answer:
@@ -77,8 +82,7 @@ class RegistrationPages:
         subject = await self._single.of_page(call)
         registration = subject.registration
         given = parameters(call.scope)
-        if self.visited is not None:
-            await self.visited(subject.entry.event.organizer, registration)
+        await self._payments.look_soon(subject.entry.event.organizer, registration)
         if subject.is_unclaimed and can_change(registration, subject.entry.event):
             return self._pages.redirect(call, f"/r/{subject.link}/change")
         if not given.keys() & {"all", "done"} and comes_first(subject, self._core.ports.clock.now_ms()):
@@ -209,8 +213,7 @@ class RegistrationPages:
         )
         viewer.paid_dates = await self._dates.given_back_with(registration)
         viewer.takes_money = await core.takes_money(event)
-        if self.left_by_bank is not None:
-            viewer.left_by_bank_minor = await self.left_by_bank(subject)
+        viewer.left_by_bank_minor = await self._refunds.left_by_bank(subject)
         viewer.places = await core.waitlists.addons_ahead(registration, subject.entry.partition)
         if offers_addons(event, registration) and subject.seat is None:
             view = await queries.event(event.id)

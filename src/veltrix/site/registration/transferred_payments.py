@@ -17,7 +17,6 @@ from veltrix.records.store import Records
 from veltrix.registrations.actions import Subject
 from veltrix.registrations.transfers import received_from, received_ids
 from veltrix.site.common.pages import Pages
-from veltrix.site.registration.registration_page import RegistrationPages
 from veltrix.texts import texts
 from veltrix.web.requests import Call
 
@@ -25,14 +24,11 @@ from veltrix.web.requests import Call
 class GivenMoney:
     """Makes this part of the page."""
 
-    def __init__(
-        self, core: Core, pages: Pages, own_page: RegistrationPages, records: Records[PaymentRecord]
-    ) -> None:
+    def __init__(self, core: Core, pages: Pages, records: Records[PaymentRecord]) -> None:
         self._core = core
         self._pages = pages
         self._records = records
         self._together = DatesTogether(core)
-        own_page.add_part("given", self.said)
 
     async def said(self, call: Call, subject: Subject) -> list[str]:
         """What somebody who paid should know, if a ticket was cancelled or money went back."""

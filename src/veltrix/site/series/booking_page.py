@@ -14,6 +14,7 @@ from urllib.parse import quote
 from msgspec import UNSET
 
 from veltrix.commands.booked_occurrences import (
+    DatesTogether,
     DateTogether,
     back_together,
     may_give_back,
@@ -32,7 +33,7 @@ from veltrix.domain.registration import ACTIVE, PaymentMethod, Registration, Reg
 from veltrix.domain.rules.bookings import awaits_payment, is_incomplete
 from veltrix.formatting.formats import amount, day_and_time, money
 from veltrix.invoices.issuer import DetailsOperations
-from veltrix.payments.online.accounts import Accounts
+from veltrix.payments.online.accounts import AccountStore
 from veltrix.payments.online.purchases import Purchases
 from veltrix.ports.queries import EventView
 from veltrix.records.bookings import BookingStage
@@ -251,90 +252,21 @@ def _is_as_seen(values: dict[str, str], free: Sequence[EventView], *, whole: boo
     return all(value in ("1", present.get(name, value)) for name, value in sent.items())
 
 
-class BookingPages:
-    """Handlers of these pages."""
+class BookingPart:
+    """The part of the registration's page that lists the other occurrences of its booking."""
 
-    def __init__(
-        self,
-        core: Core,
-        pages: Pages,
-        own_page: RegistrationPages,
-        series: SeriesPages,
-        operations: BookingOperations,
-        details: DetailsOperations,
-        all_dates: AllDates,
-        accounts: Accounts,
-    ) -> None:
-        self._accounts = accounts
-        self._purchases = Purchases(core)
+    def __init__(self, core: Core, pages: Pages, purchases: Purchases) -> None:
         self._core = core
         self._pages = pages
-        self._series = series
-        self._operations = operations
-        self._details = details
-        self._own_page = own_page
-        self._all = all_dates
-        own_page.add_part("together", self.together)
-
-    @html_page("GET", "/e/{organizer}/{slug}/dates", "datesPage", Who.EVERYBODY)
-    async def show(self, call: Call) -> Answer:
-        """Choose dates and tickets; then see what they cost together, and order."""
-        given, organizer, series = parameters(call.scope), call.params["organizer"], call.params["slug"]
-        if series.startswith(SERIES) and not await self._series.free(organizer, series):
-            return self._pages.redirect(call, f"/e/{quote(organizer)}/{quote(series)}")  # it says why
-        return await self._page(
-            call, given, orders=any(name == "ticket" or name.startswith(COUNT) for name in given)
-        )
-
-    @html_page("POST", "/e/{organizer}/{slug}/dates", "datesForm", Who.EVERYBODY, "dates_refused")
-    async def book(self, call: Call) -> Answer:
-        """Book them, and lead to the first one."""
-        values = await self._pages.fields(call)
-        if REDRAW in values:
-            copy_first(values, values[REDRAW], ())
-            return await self._page(call, values, orders=True)
-        free, whole = await self._free(call)
-        if not _is_as_seen(values, free, whole=whole):
-            answer = await self._page(call, values, orders=True, changed=True)
-            answer.status = 409
-            return answer
-        key = values.get("key", "")
-        if not is_strong(key):
-            raise Problem("weak_key")
-        request = Request(ROUTE, PUBLIC, key[:256], False, Actor.REGISTRANT)
-        try:
-            body = await self._body(call, values)
-            booking = await self._operations.booked(call, body, request)
-            for _ in range(_WAITS):
-                if booking.value.stage is not BookingStage.TAKING:
-                    break
-                await asyncio.sleep(_WAIT_S)
-                booking = await self._operations.booked(call, body, request)
-            else:
-                raise Problem("overloaded").retry_after(1)
-        except Problem as problem:
-            if problem.code == "dates_refused":  # perhaps there is room when they press the button again
-                values["key"] = next_key(key)
-            return await self._page(call, values, orders=True, problem=problem)
-        first = await self._core.ports.queries.registration(booking.value.dates[0].registration)
-        assert first is not None, "its date was taken"
-        return self._pages.redirect(call, f"/r/{self._core.signer.link(first.id, 1)}", "&done=register")
-
-    async def _body(self, call: Call, values: dict[str, str]) -> BookingBody:
-        """What the form asks for: the same tickets and answers for every date. Raises `Problem`."""
-        events = [name.removeprefix(_DATE) for name in values if name.startswith(_DATE)]
-        spec = (await self._core.event_cache.find(events[0] if events else "")).event.spec
-        _take_tickets(values, spec)
-        each = body_of(values, spec, self._pages.language(call))
-        dates = [DateIn(event, each.seats, each.answers) for event in events]
-        return BookingBody(each.contact, dates, each.payment or UNSET, each.invoice or UNSET)
+        self._purchases = purchases
+        self._dates = DatesTogether(core)
 
     async def together(self, call: Call, subject: Subject) -> TogetherView | None:
         """The other dates of a booking that the same person still has, or that were called off."""
         registration, language = subject.registration, self._pages.language(call)
         if subject.seat is not None:
             return None
-        found = await self._all.dates.of(registration)
+        found = await self._dates.of(registration)
         if len(found) == 1:
             return None
         signer, yours = self._core.signer, [each for each in found if each.stands]
@@ -348,7 +280,7 @@ class BookingPages:
         sums = (
             sum(each.registration.total_minor() for each in yours),
             owed_together(found),
-            *back_together(returned, await self._all.dates.fees(returned, now_ms), now_ms),
+            *back_together(returned, await self._dates.fees(returned, now_ms), now_ms),
         )
         currency = registration.seats[0].currency
         total, due, back, kept = (amount(each, currency, language) if each else "" for each in sums)
@@ -407,6 +339,83 @@ class BookingPages:
         return str(
             words["several_pay_now" if len(paid) > 1 else "pay_now"].format(amount=owed, count=len(paid))
         )
+
+
+class BookingPages:
+    """Handlers of these pages."""
+
+    def __init__(
+        self,
+        core: Core,
+        pages: Pages,
+        own_page: RegistrationPages,
+        series: SeriesPages,
+        operations: BookingOperations,
+        details: DetailsOperations,
+        all_dates: AllDates,
+        accounts: AccountStore,
+    ) -> None:
+        self._accounts = accounts
+        self._core = core
+        self._pages = pages
+        self._series = series
+        self._operations = operations
+        self._details = details
+        self._own_page = own_page
+        self._all = all_dates
+
+    @html_page("GET", "/e/{organizer}/{slug}/dates", "datesPage", Who.EVERYBODY)
+    async def show(self, call: Call) -> Answer:
+        """Choose dates and tickets; then see what they cost together, and order."""
+        given, organizer, series = parameters(call.scope), call.params["organizer"], call.params["slug"]
+        if series.startswith(SERIES) and not await self._series.free(organizer, series):
+            return self._pages.redirect(call, f"/e/{quote(organizer)}/{quote(series)}")  # it says why
+        return await self._page(
+            call, given, orders=any(name == "ticket" or name.startswith(COUNT) for name in given)
+        )
+
+    @html_page("POST", "/e/{organizer}/{slug}/dates", "datesForm", Who.EVERYBODY, "dates_refused")
+    async def book(self, call: Call) -> Answer:
+        """Book them, and lead to the first one."""
+        values = await self._pages.fields(call)
+        if REDRAW in values:
+            copy_first(values, values[REDRAW], ())
+            return await self._page(call, values, orders=True)
+        free, whole = await self._free(call)
+        if not _is_as_seen(values, free, whole=whole):
+            answer = await self._page(call, values, orders=True, changed=True)
+            answer.status = 409
+            return answer
+        key = values.get("key", "")
+        if not is_strong(key):
+            raise Problem("weak_key")
+        request = Request(ROUTE, PUBLIC, key[:256], False, Actor.REGISTRANT)
+        try:
+            body = await self._body(call, values)
+            booking = await self._operations.booked(call, body, request)
+            for _ in range(_WAITS):
+                if booking.value.stage is not BookingStage.TAKING:
+                    break
+                await asyncio.sleep(_WAIT_S)
+                booking = await self._operations.booked(call, body, request)
+            else:
+                raise Problem("overloaded").retry_after(1)
+        except Problem as problem:
+            if problem.code == "dates_refused":  # perhaps there is room when they press the button again
+                values["key"] = next_key(key)
+            return await self._page(call, values, orders=True, problem=problem)
+        first = await self._core.ports.queries.registration(booking.value.dates[0].registration)
+        assert first is not None, "its date was taken"
+        return self._pages.redirect(call, f"/r/{self._core.signer.link(first.id, 1)}", "&done=register")
+
+    async def _body(self, call: Call, values: dict[str, str]) -> BookingBody:
+        """What the form asks for: the same tickets and answers for every date. Raises `Problem`."""
+        events = [name.removeprefix(_DATE) for name in values if name.startswith(_DATE)]
+        spec = (await self._core.event_cache.find(events[0] if events else "")).event.spec
+        _take_tickets(values, spec)
+        each = body_of(values, spec, self._pages.language(call))
+        dates = [DateIn(event, each.seats, each.answers) for event in events]
+        return BookingBody(each.contact, dates, each.payment or UNSET, each.invoice or UNSET)
 
     @html_page("POST", "/r/{link}/dates/cancel", "datesCancelForm", Who.CONTACT)
     async def give_back(self, call: Call) -> Answer:

@@ -107,28 +107,14 @@ class PassWithdrawalMail(DirectMail):
     url: str
 
 
-class CardPages:
-    """Handlers of these pages. Without `letters`, only the mail about the cancellation goes out."""
+class PassPart:
+    """The parts of the registration's page that show a pass, or the pass that a visit was booked with."""
 
-    letters: Letters | None = None
-
-    def __init__(
-        self,
-        core: Core,
-        pages: Pages,
-        single: Registrations,
-        own_page: RegistrationPages,
-        store: SeriesStore,
-        cards: CardOperations,
-    ) -> None:
+    def __init__(self, core: Core, pages: Pages, store: SeriesStore, cards: CardOperations) -> None:
         self._core = core
         self._pages = pages
-        self._single = single
-        self._own_page = own_page
         self._store = store
         self._cards = cards
-        own_page.add_part("card", self.part)
-        own_page.add_part("of_card", self.of_visit)
 
     async def of_visit(self, call: Call, subject: Subject) -> CardOfVisit | None:
         """What the page of a date says about its card; None unless the same person has both."""
@@ -233,6 +219,26 @@ class CardPages:
         link = core.signer.link(found.id, found.holder) if found is not None and own else ""
         return BookedVisit(day_and_time(spec.starts_local, language), link)
 
+
+class CardPages:
+    """Handlers of these pages. Without `letters`, only the mail about the cancellation goes out."""
+
+    def __init__(
+        self,
+        core: Core,
+        pages: Pages,
+        single: Registrations,
+        own_page: RegistrationPages,
+        cards: CardOperations,
+        letters: Letters | None,
+    ) -> None:
+        self._core = core
+        self._pages = pages
+        self._single = single
+        self._own_page = own_page
+        self._cards = cards
+        self._letters = letters
+
     @html_page("POST", "/r/{link}/visits", "visitForm", Who.CONTACT, "card_too_early")
     async def book(self, call: Call) -> Answer:
         """Book a date, and show the card again."""
@@ -305,7 +311,7 @@ class CardPages:
 
     async def _confirm(self, call: Call, subject: Subject, contact: Contact) -> None:
         """Mail whoever withdrew that it has arrived, and when, also if they gave another address."""
-        if self.letters is None:
+        if self._letters is None:
             return
         event, language = subject.entry.event, language_of(self._pages.language(call))
         (opened,) = await decrypt_registrations(self._core.ports.vault, [subject.registration])
@@ -321,7 +327,7 @@ class CardPages:
             url=self._core.links.page(subject.link or ""),
         )
         once = f"{subject.registration.id} withdrawn"
-        await self.letters.send(event.organizer, contact.email, contact.name, mail, once=once)
+        await self._letters.send(event.organizer, contact.email, contact.name, mail, once=once)
 
 
 def _day(at_ms: int, zone: str, language: str) -> str:

@@ -19,6 +19,7 @@ from veltrix.registrations.actions import Registrations, Subject
 from veltrix.series.occupancy import places_of
 from veltrix.series.rebooking import DateChanges, due_again_minor
 from veltrix.site.common.pages import Pages
+from veltrix.site.registration.refund_status import RefundStatus
 from veltrix.site.registration.registration_page import RegistrationPages
 from veltrix.texts import texts
 from veltrix.web.authorization import Who
@@ -27,24 +28,14 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import Answer, Call
 
 
-class DatePages:
-    """The forms, and their parts of the page."""
+class RebookingPart:
+    """The parts of the registration's page that offer another occurrence, or a refund."""
 
-    def __init__(
-        self,
-        core: Core,
-        pages: Pages,
-        single: Registrations,
-        own_page: RegistrationPages,
-        changes: DateChanges,
-    ) -> None:
+    def __init__(self, core: Core, pages: Pages, changes: DateChanges, refunds: RefundStatus) -> None:
         self._core = core
         self._pages = pages
-        self._single = single
-        self._own_page = own_page
         self._changes = changes
-        own_page.add_part("other_dates", self.part)
-        own_page.add_part("money_back", self.money_part)
+        self._refunds = refunds
 
     async def part(self, call: Call, subject: Subject) -> dict[str, Any] | None:
         """The `dates` to choose from: event, when, and how many places are left, with what is `due` there
@@ -106,30 +97,50 @@ class DatePages:
 
     async def money_part(self, call: Call, subject: Subject) -> str:
         """What somebody can have back for a cancelled date; empty if nothing."""
-        minor = await self._claim_minor(subject)
+        minor = await self.claim_minor(subject)
         return (
             amount(minor, subject.registration.seats[0].currency, self._pages.language(call)) if minor else ""
         )
 
-    async def _claim_minor(self, subject: Subject) -> int:
+    async def claim_minor(self, subject: Subject) -> int:
         """The same in minor units. The organizer decides about tickets that were used or given back before,
         and where a bank has taken money back."""
-        found, event, left_by_bank = subject.registration, subject.entry.event, self._own_page.left_by_bank
+        found, event = subject.registration, subject.entry.event
         if subject.seat is not None or event.status is not EventStatus.CANCELLED or not event.spec.is_date:
             return 0
         used = any(seat.checked_in_ms is not None for seat in found.seats)
         if used or found.status not in ACTIVE or undecided_minor(found):
             return 0
-        if left_by_bank is not None and await left_by_bank(subject) is not None:
+        if await self._refunds.left_by_bank(subject) is not None:
             return 0
         return returnable_minor(found, cancelled=True)
+
+
+class DatePages:
+    """Handlers of the forms."""
+
+    def __init__(
+        self,
+        core: Core,
+        pages: Pages,
+        single: Registrations,
+        own_page: RegistrationPages,
+        changes: DateChanges,
+        part: RebookingPart,
+    ) -> None:
+        self._core = core
+        self._pages = pages
+        self._single = single
+        self._own_page = own_page
+        self._changes = changes
+        self._part = part
 
     @html_page("POST", "/r/{link}/money-back", "moneyBackForm", Who.CONTACT)
     async def take_money(self, call: Call) -> Answer:
         """Let the money for a cancelled date go back, as if the organizer had decided it."""
         _, subject = await self._pages.submitted(call)
         core, found, done = self._core, subject.registration, ""
-        if await self._claim_minor(subject):
+        if await self._part.claim_minor(subject):
             command, name = ReturnMoney(found.id), f"{found.id}/{found.version}"
             await core.rules.require(subject.entry.partition, VERSION_7)
             await core.announce(subject.entry.event.organizer, found, command)

@@ -42,7 +42,7 @@ async def reader(admin: _Admin) -> AsyncIterator[Reader]:
     brokers = MockBrokers({"t": 1})
     brokers.fill("t", 0, COUNT)
     asked: Any = admin
-    reader = Reader(KafkaSettings((brokers.address,)), asked, "t", 1)
+    reader = Reader(KafkaSettings((brokers.address,)), asked, "t", 1, lambda: None)
     yield reader
     await reader.close()
 

@@ -390,7 +390,7 @@ async def test_the_team_is_warned_once_of_dates_that_few_have_booked():
         await settled(house, series)
         second = (await dates(house, series))[1]["event"]
         await house.register(second)
-        maker = house.service.series
+        maker = house.service.features.series.generator
         for _ in range(2):
             await maker.tend(await maker.store.find("acme", series))
         ((_, mail),) = mails(house)

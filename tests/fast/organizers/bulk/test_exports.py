@@ -52,7 +52,7 @@ async def test_files_are_deleted_when_somebody_is_erased(monkeypatch):
         assert (gone.status_code, gone.json()["type"]) == (404, "urn:veltrix:problem:unknown_file")
         monkeypatch.setattr(job_files.limits, "JOB_RETRY_MAX_S", 0.0)
         monkeypatch.setattr(job_files.limits, "JOB_POLL_S", 0.01)
-        files, inner = house.service._files, house.service._files._erased
+        files, inner = house.service.features.jobs.files, house.service.features.jobs.files._erased
         rounds = []
 
         async def erased_meanwhile(organizer, of):

@@ -101,7 +101,7 @@ async def test_the_notice_of_a_known_payment_costs_no_request():
         payment = await begun(house, link)
         provider.pay(payment["id"])
         await house.public.get(f"/r/{link}/paid")
-        records = house.service._online_payments.records
+        records = house.service.features.online_payments.records
         before = await records.get("acme", payment["id"])
         provider.look = None  # whoever asks fails
         await noticed(house, payment["id"])
@@ -121,7 +121,7 @@ async def test_whoever_waited_for_an_hour_can_still_pay():
         _, link = await bought(house, event)
         provider.busy = 1
         payment = (await begun(house, link))["id"]
-        records = house.service._online_payments.records
+        records = house.service.features.online_payments.records
         waiting = await records.get("acme", payment)
         waiting.value.closes_ms = house.clock.now_ms()
         assert await records.change(waiting, waiting.value)
@@ -509,7 +509,7 @@ async def test_a_notice_at_the_same_moment_hides_no_payment(monkeypatch):
     async with a_shop() as (house, provider, event):
         _, link = await bought(house, event)
         payment = await begun(house, link)
-        records, noticed_too = house.service._online_payments.records, []
+        records, noticed_too = house.service.features.online_payments.records, []
         change = records.change
 
         async def interrupted(record, value, **fields):
@@ -519,7 +519,9 @@ async def test_a_notice_at_the_same_moment_hides_no_payment(monkeypatch):
 
         monkeypatch.setattr(records, "change", interrupted)
         provider.pay(payment["id"])
-        record = await house.service._online_payments.advance(await records.get("acme", payment["id"]))
+        record = await house.service.features.online_payments.advance(
+            await records.get("acme", payment["id"])
+        )
         assert noticed_too
         assert record.value.stage is Stage.PAID
 

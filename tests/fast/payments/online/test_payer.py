@@ -171,7 +171,7 @@ async def test_a_refund_is_not_made_of_money_that_a_ticket_took_along_just_befor
         provider.pay(payment)
         await house.public.get(f"/r/{link}/paid")
         (seat,) = (await house.organizer.get(path)).json()["registration"]["seats"]
-        refunds = house.service._online_payments.refunds
+        refunds = house.service.features.online_payments.refunds
         submit = refunds._submit
 
         async def overtaken(*command):

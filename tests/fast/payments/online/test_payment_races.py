@@ -8,7 +8,7 @@ from veltrix.ports.errors import Unavailable
 async def test_an_outage_delays_each_payment_once():
     """Payments that fail in the same second are not left alone for longer than one."""
     async with a_shop() as (house, _, event):
-        service = house.service._online_payments
+        service = house.service.features.online_payments
         records = []
         for name in "Ada", "Bo", "Cy":
             _, link = await bought(house, event, name)
@@ -37,7 +37,7 @@ async def test_no_page_opens_for_places_that_were_given_up():
         assert released.status_code == 200
 
         async def closed():
-            service = house.service._online_payments
+            service = house.service.features.online_payments
             found = await service.advance(await service.records.get("acme", payment["id"]))
             return found.value.stage == "closed"
 
@@ -53,7 +53,7 @@ async def test_places_stay_held_while_the_provider_fails(monkeypatch):
         registration, link = await bought(house, event)
         provider.busy = 3
         payment = await begun(house, link)
-        service, deadlines = house.service._online_payments, []
+        service, deadlines = house.service.features.online_payments, []
         for _ in range(2):
             await service.advance(await service.records.get("acme", payment["id"]))
             shown = (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
@@ -69,7 +69,7 @@ async def test_what_the_organizer_gives_back_is_not_returned_twice():
         payment = (await begun(house, link))["id"]
         provider.pay(payment)
         await house.organizer.post(f"/v1/registrations/{registration}/release", json={})
-        purchases = house.service._online_payments.purchases
+        purchases = house.service.features.online_payments.purchases
         paid = purchases.paid
 
         async def paid_and_refunded(*args):

@@ -29,7 +29,7 @@ async def test_seats_are_pushed_as_they_change():
         one.leave()
         async with asyncio.timeout(30):
             await one.task  # the next heartbeat finds that nobody is there
-        assert len(house.service._hub) == 0
+        assert len(house.service.base.hub) == 0
 
 
 async def test_what_is_unchanged_is_not_told_again():
@@ -128,7 +128,7 @@ async def test_who_is_stuck_is_dropped():
         async with asyncio.timeout(30):
             await asyncio.wait([stuck.task])
         assert stuck.task.cancelled()
-        assert len(house.service._hub) == 0
+        assert len(house.service.base.hub) == 0
 
 
 async def test_a_place_in_line_moves_up():
@@ -219,7 +219,7 @@ async def test_a_head_of_a_stream_ends():
         async with asyncio.timeout(30):
             await one.task
         assert (one.status, one.text) == (200, "")
-        await until(lambda: not len(house.service._hub))
+        await until(lambda: not len(house.service.base.hub))
 
 
 async def test_a_failing_ledger_is_asked_again():

@@ -108,10 +108,10 @@ async def test_facts_that_were_lost_on_the_way_are_read_from_the_ledger():
         event = await house.open_event(pools=[{"key": "main", "capacity": 50}])
         screen = Screen(house, f"/v1/events/{event}/stream")
         await screen.until(lambda: screen.events)
-        taken = house.service._apply
-        house.service._apply = lambda _: None  # what is published now never comes
+        taken = house.service._facts._apply
+        house.service._facts._apply = lambda _: None  # what is published now never comes
         await house.register(event, person("Ada"))
-        house.service._apply = taken
+        house.service._facts._apply = taken
         await house.register(event, person("Bob"))
         await screen.until(lambda: len(kinds(screen)) == 2)
         assert [data["data"]["registration"]["version"] for _, _, data in screen.events[1:]] == [1, 1]
@@ -262,8 +262,8 @@ async def test_a_holder_sees_the_registration_as_it_changes():
         await again.until(lambda: ": beat" in again.text)
         assert again.events == []
         await gone(holder, again)
-        assert house.service._changes._by_registration == {}
-        assert house.service._changes._by_event == {}
+        assert house.service.features.registrations.changes._by_registration == {}
+        assert house.service.features.registrations.changes._by_event == {}
 
 
 async def test_a_holder_sees_how_notices_stand(monkeypatch: pytest.MonkeyPatch):

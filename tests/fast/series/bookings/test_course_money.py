@@ -83,7 +83,7 @@ async def test_what_is_kept_names_the_days_that_somebody_had(monkeypatch):
         await given_back(house, own)
         await move(house, ids[0], "2031-03-19")
         await move(house, ids[1], "2031-03-26")
-        together = house.service.invoices.together
+        together = house.service.features.invoices.together
         booking = await together._booking(await queries.registration(ids[0]))
         await together.bill(booking)
         assert [line.day for line in (await invoiced(house, ids[0], 7500)).lines] == days

@@ -1,0 +1,47 @@
+"""Announces a command that may lead to a refund, or return a visit to a pass, before it is submitted.
+
+Normally the command's fact triggers that work. The announcement is stored, so a crash cannot delay it.
+"""
+
+from __future__ import annotations
+
+from typing import Protocol
+
+from veltrix.domain.commands import Cancel, Command, Move, RecordPayment, ReleaseHold, ReturnMoney, Withdraw
+from veltrix.domain.registration import Registration
+
+_MAY_REFUND = Cancel | Move | RecordPayment | ReleaseHold | ReturnMoney | Withdraw
+"""After these, a registration may have more money than its seats cost."""
+_MAY_RETURN_VISIT = Cancel | ReleaseHold | Withdraw
+
+
+class RefundScheduler(Protocol):
+    """Implemented by `payments.online.refund_checks.RefundChecks`."""
+
+    async def expect_refund(self, organizer: str, registration: Registration, told: bool) -> None:
+        """Schedule a check of the registration's online payments. `told`: the refund needs no own mail."""
+
+
+class VisitScheduler(Protocol):
+    """Implemented by `series.passes.visits.VisitStore`."""
+
+    async def expect(self, organizer: str, registration: Registration) -> None:
+        """Schedule a check of the registration's visit, or of all visits of its pass."""
+
+
+class Announcer:
+    """Passes each announcement to the features that it concerns."""
+
+    def __init__(self, refunds: RefundScheduler, visits: VisitScheduler) -> None:
+        self._refunds = refunds
+        self._visits = visits
+
+    async def announce(
+        self, organizer: str, registration: Registration, command: Command, *, told: bool = False
+    ) -> None:
+        """Call this before submitting `command`. `told`: a mail about several occurrences names the
+        refund."""
+        if isinstance(command, _MAY_REFUND):
+            await self._refunds.expect_refund(organizer, registration, told)
+        if (registration.visit or registration.card) and isinstance(command, _MAY_RETURN_VISIT):
+            await self._visits.expect(organizer, registration)

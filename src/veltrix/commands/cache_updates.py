@@ -1,0 +1,41 @@
+"""Applies facts to the caches of events and waitlists, and calls whoever watches an event."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.waitlist_positions import WaitlistPositions
+from veltrix.domain.facts import NumberedFact
+
+
+class CacheUpdates:
+    """Facts may arrive twice: with a reply, and from the feed."""
+
+    def __init__(self, event_cache: EventCache, waitlists: WaitlistPositions) -> None:
+        self._event_cache = event_cache
+        self._waitlists = waitlists
+        self._watchers: dict[str, Callable[[], None]] = {}
+
+    def apply(self, fact: NumberedFact) -> None:
+        """Update the caches, then call the event's watcher."""
+        event = fact.fact.event
+        if fact.fact.event_after is not None:
+            self._event_cache.apply(fact)
+        elif event in self._waitlists.lines:
+            self._waitlists.apply(fact)
+        if event in self._watchers:
+            self._watchers[event]()
+
+    def forget(self, partition: int) -> None:
+        """Discard what is cached of a partition, because facts were lost."""
+        self._event_cache.forget(partition)
+        self._waitlists.forget(partition)
+
+    def watch(self, event: str, on_fact: Callable[[], None]) -> None:
+        """Call `on_fact` after each fact about the event. An event has at most one watcher."""
+        self._watchers[event] = on_fact
+
+    def unwatch(self, event: str) -> None:
+        """Remove the event's watcher."""
+        del self._watchers[event]

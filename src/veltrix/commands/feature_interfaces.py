@@ -1,0 +1,37 @@
+"""What lower packages need to know about series and online payments, which they may not import."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Protocol
+
+from veltrix.domain.event import Event
+
+
+class SeriesReader(Protocol):
+    """Implemented by `series.records.SeriesStore`. A course is a series that is sold only as a whole."""
+
+    async def has(self, organizer: str, series: str) -> bool:
+        """Whether the series exists. Events still name a series that was dissolved."""
+
+    async def dates(self, organizer: str) -> dict[str, str]:
+        """The series of each of the organizer's events that belongs to one, by event id."""
+
+    async def sold_together(self, event: Event, *, most: int = 0) -> Mapping[str, Event]:
+        """The occurrences of the event's course by id, or the `most` earliest; empty without a course."""
+
+    async def first_of_course(self, event: Event) -> Event | None:
+        """The first occurrence of the event's course; None if the event is sold alone."""
+
+    async def is_alone(self, event: Event) -> bool:
+        """Whether the public can book or cancel the event alone."""
+
+
+class OnlineSales(Protocol):
+    """Implemented by `payments.online.accounts.AccountStore`."""
+
+    async def sells_online(self, organizer: str) -> bool:
+        """Whether the organizer has an account for online payments, even if only in practice mode."""
+
+    async def takes_money(self, event: Event) -> bool:
+        """Whether buyers can pay for the event online with real money."""

@@ -1,0 +1,13 @@
+"""Whether the registration service has started, and whether it is stopping."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+
+@dataclass(slots=True)
+class ServiceState:
+    """Only `server.service.RegistrationService` changes it."""
+
+    started: bool = False
+    stopping: bool = False

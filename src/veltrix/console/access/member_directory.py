@@ -1,0 +1,25 @@
+"""Looks up members for the audit log, notes and door devices, which do not know the console."""
+
+from __future__ import annotations
+
+from veltrix.console.common.api import key_of
+from veltrix.console.common.sessions import SignIns
+from veltrix.ports.access import ApiKey
+
+
+class ConsoleMembers:
+    """Implements `records.actors.MemberDirectory`."""
+
+    def __init__(self, sign_ins: SignIns) -> None:
+        self._sign_ins = sign_ins
+
+    async def member_name(self, member: str) -> str:
+        """A member's name, or else their address; empty if the member was removed."""
+        stored = await self._sign_ins.members.member(member)
+        profile = None if stored is None else self._sign_ins.profile(stored)
+        return "" if profile is None else profile.name or profile.email
+
+    async def session_key(self, session: str) -> ApiKey | None:
+        """The key with which a session's member uses the API; None after the session has ended."""
+        member = await self._sign_ins.member_in(session)
+        return None if member is None else key_of(member)

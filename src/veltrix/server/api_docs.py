@@ -1,0 +1,49 @@
+"""Serves the API's description, as OpenAPI and as a page."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import cached_property
+from typing import Any
+
+import msgspec
+
+from veltrix.server.openapi import Description
+from veltrix.site.common.pages import Pages
+from veltrix.site.common.registration_view import group_operations
+from veltrix.web.authorization import Who
+from veltrix.web.operations import Operation, html_page
+from veltrix.web.requests import Answer, Call
+
+
+class ApiDocs:
+    """Builds the description at the first request, because most processes never need it."""
+
+    def __init__(self, pages: Pages, operations: Sequence[Operation], version: str, base_url: str) -> None:
+        self._pages = pages
+        self._operations = operations
+        self._version = version
+        self._base_url = base_url
+
+    @cached_property
+    def description(self) -> dict[str, Any]:
+        """The OpenAPI document."""
+        return Description(self._operations, self._version, self._base_url).build()
+
+    @cached_property
+    def _json(self) -> bytes:
+        return msgspec.json.encode(self.description)
+
+    @cached_property
+    def _groups(self) -> list[tuple[str, list[dict[str, Any]]]]:
+        return group_operations(self.description)
+
+    @Operation("GET", "/openapi.json", "openapi", "The description", documented=False, open_to=Who.EVERYBODY)
+    async def openapi(self, call: Call) -> Answer:
+        """Return the OpenAPI description."""
+        return Answer(200, self._json, [(b"cache-control", b"no-cache")], private=False)
+
+    @html_page("GET", "/docs", "docsPage", Who.EVERYBODY)
+    async def docs(self, call: Call) -> Answer:
+        """The page to read and try the API."""
+        return self._pages.page(call, "docs.html", groups=self._groups)
