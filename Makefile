@@ -19,7 +19,6 @@ TYPED := $(wildcard src benchmarks)
 ALONGSIDE = -n $(or $(JOBS),3) --dist loadfile --no-loadscope-reorder
 # Tests start hundreds of Python processes. Without bytecode, each would compile everything anew.
 PYTEST := PYTHONDONTWRITEBYTECODE= $(BIN)/pytest
-SYSTEM_TESTS = $(PYTEST) tests/system $(ALONGSIDE) --durations=10 -m "not slow"
 
 # After the checkout was moved or its Python removed, the stamps below are no longer valid.
 ifneq ($(shell .venv/bin/python -c 'print("runs")' 2>/dev/null) $(shell cat .venv/.home 2>/dev/null),runs $(shell pwd -P))
@@ -85,18 +84,14 @@ lint-types: $(DEV)
 lint-imports: $(DEV)
 	$(BIN)/lint-imports --no-logo
 
-# A new machine installs the tools of the system suite while the fast suite runs.
-test: $(DEV) ## both suites, as in continuous integration (JOBS=1: in one process instead of three)
-	@$(MAKE) --no-print-directory tools SOME=--quick & tools=$$!; \
-		$(MAKE) --no-print-directory test-fast; status=$$?; wait $$tools || status=$$?; exit $$status
-	$(SYSTEM_TESTS)
+test: test-fast test-system ## both suites, as in continuous integration (JOBS=1: in one process instead of three)
 
 test-fast: lint ## lint, types and all tests that need no browser, engine or other process
 	$(PYTEST) tests/fast $(ALONGSIDE) --durations=10 -m "not slow"
 
 test-system: $(DEV) ## the tests that need a browser, an engine or another process; installs the engines
 	@$(MAKE) --no-print-directory tools SOME=--quick
-	$(SYSTEM_TESTS)
+	$(PYTEST) tests/system $(ALONGSIDE) --durations=10 -m "not slow"
 
 test-full: tools ## all tests, slow ones too, with every planted bug and fault and more examples (about an hour)
 	$(PYTEST) tests $(ALONGSIDE) --durations=10 --full

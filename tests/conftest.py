@@ -95,11 +95,11 @@ def full(pytestconfig: pytest.Config) -> bool:
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Leaves out cases that are like another one. Files whose tests may take long come first, so that no
     process is left with one of them at the end."""
-    items[:] = [item for item in items if _belongs_to_its_suite(item)]
+    left_out = {item for item in items if not _belongs_to_its_suite(item)}
     if not config.getoption("--full"):
-        left_out = set(_left_out(items))
-        config.hook.pytest_deselected(items=[*left_out])
-        items[:] = [item for item in items if item not in left_out]
+        left_out |= set(_left_out([item for item in items if item not in left_out]))
+    config.hook.pytest_deselected(items=[*left_out])
+    items[:] = [item for item in items if item not in left_out]
     allowed_s: dict[Path, float] = defaultdict(float)
     for item in items:
         for marker in item.iter_markers("timeout"):

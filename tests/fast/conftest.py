@@ -6,6 +6,7 @@ import threading
 from multiprocessing.process import BaseProcess
 
 import pytest
+import uvloop
 
 from tests.support.shared_engines import THREAD_NAME, Engines
 
@@ -31,6 +32,9 @@ def pytest_runtest_setup():
         patch.setattr(subprocess.Popen, "__init__", _guarded_popen)
         patch.setattr(BaseProcess, "start", _refuse)
         patch.setattr(os, "fork", _refuse)
+        patch.setattr(os, "system", _refuse)
+        patch.setattr(uvloop.Loop, "subprocess_exec", _refuse)
+        patch.setattr(uvloop.Loop, "subprocess_shell", _refuse)
         patch.setattr(Engines, "port", _refuse)
         return (yield)
 
