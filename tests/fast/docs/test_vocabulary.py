@@ -18,7 +18,7 @@ LISTS: list[tuple[str, Iterable[str]]] = [
     ("Of an event", EventStatus),
     ("Of a registration", RegistrationStatus),
     ("Of a notice", NoticeStatus),
-    ("Of a record", Outcome),
+    ("Of a log record", Outcome),
     ("Commands", KINDS),
     ("Facts", FactKind),
 ]

@@ -64,28 +64,10 @@ def test_domain_calls_nothing_that_differs_between_processes(source):
     assert list(rules.outside_world_findings(source, at("processing/processor.py"))) == []
 
 
-@pytest.mark.parametrize(
-    ("path", "source", "findings"),
-    [
-        ("wire.py", "", 1),
-        ("wire.py", "x = 1", 1),
-        ("wire.py", "'''Says.'''\ndef f(): ...\nclass C: ...", 2),
-        ("wire.py", "'''Says.'''\nasync def f(): ...", 1),
-        ("wire.py", "'''Says.'''\ndef _f(): ...\nclass C:\n    '''Says.'''\n    def m(self): ...", 1),
-        ("wire.py", "'''Says.'''\nclass C:\n    '''Says.'''\n    def append(self): ...", 1),
-        ("adapters/kafka/log.py", "'''Says.'''\nclass C:\n    '''Says.'''\n    def append(self): ...", 0),
-        ("adapters/kafka/log.py", "'''Says.'''\nclass C:\n    '''Says.'''\n    def other(self): ...", 1),
-        ("adapters/kafka/log.py", "'''Says.'''\ndef append(): ...", 1),
-        ("wire.py", "'''Says.'''\n@typing.overload\ndef f(): ...", 0),
-        ("ports/log.py", "'''Says.'''\nclass Log:\n    '''Says.'''\n    def append(self): ...", 1),
-        ("ports/log.py", "'''Says.'''\nclass Log:\n    '''Says.'''\n    def __len__(self): ...", 0),
-    ],
-)
-def test_missing_docstrings_are_found(path, source, findings):
-    """Public definitions without a docstring are found. Private ones, overloads, and what an adapter has from
-    its port are ignored."""
-    of_ports = rules.port_methods(["class Log(Protocol):\n    def append(self): ..."])
-    assert len(list(rules.docstring_findings(source, at(path), of_ports))) == findings
+@pytest.mark.parametrize(("source", "findings"), [("", 1), ("x = 1", 1), ("'Purpose.'\ndef f(): ...", 0)])
+def test_a_module_without_a_docstring_is_found(source, findings):
+    """Classes and functions need none."""
+    assert len(list(rules.docstring_findings(source))) == findings
 
 
 def test_long_functions_are_found():

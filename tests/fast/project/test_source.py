@@ -17,10 +17,6 @@ SRC = ROOT / "src"
 FILE_MAX_BYTES = 500_000
 SUITES = ("fast", "system")
 
-PORT_METHODS = rules.port_methods(
-    path.read_text(encoding="utf-8") for path in (SRC / "veltrix" / "ports").rglob("*.py")
-)
-
 # A file or function that is longer than the rules allow, and why that is right. Keys are paths below the
 # checkout, for a function with its name: "src/veltrix/cli/app.py:run". An entry that is not needed fails.
 LONG_FILES: dict[str, str] = {}
@@ -64,7 +60,7 @@ def rules_for(path: Path) -> Iterator[tuple[str, Iterator[str]]]:
         module = PurePosixPath(path.relative_to(SRC).as_posix())
         yield "late binding", rules.late_binding_findings(source)
         yield "outside world", rules.outside_world_findings(source, module)
-        yield "docstrings", rules.docstring_findings(source, module, PORT_METHODS)
+        yield "docstrings", rules.docstring_findings(source)
     if path.is_relative_to(ROOT / "tests"):
         yield "claims", rules.claim_findings(source)
     else:
@@ -79,7 +75,7 @@ def found(pytestconfig: pytest.Config) -> Mapping[str, list[str]]:
     Reading 1,300 files takes ten seconds, so what was found in a file is kept until it or the rules change.
     """
     ours = b"".join(Path(module).read_bytes() for module in (__file__, rules.__file__))
-    with_rules = blake2b(ours + repr(sorted(PORT_METHODS)).encode())
+    with_rules = blake2b(ours)
     before, now = pytestconfig.cache.get("veltrix/project", {}), {}
     findings = defaultdict(list)
     for path in python_files("src", "benchmarks", "tests"):
@@ -106,8 +102,8 @@ def test_the_outside_world_comes_through_ports(found):
     report(found["outside world"])
 
 
-def test_public_things_have_docstrings(found):
-    """Every module, public class, function and method says what it is for, or its port does."""
+def test_modules_have_docstrings(found):
+    """Every module says what it is for."""
     report(found["docstrings"])
 
 

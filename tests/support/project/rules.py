@@ -8,7 +8,7 @@ import ast
 import io
 import re
 import tokenize
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from functools import lru_cache
 from pathlib import PurePosixPath
 from typing import NamedTuple
@@ -164,46 +164,10 @@ def dotted(node: ast.expr, known: dict[str, str]) -> str:
     return "?"
 
 
-def port_methods(sources: Iterable[str]) -> frozenset[str]:
-    """Return the names of all methods of the ports with these sources."""
-    return frozenset(
-        method.name
-        for source in sources
-        for port in ast.parse(source).body
-        if isinstance(port, ast.ClassDef) and "Protocol" in {ast.unparse(base) for base in port.bases}
-        for method in port.body
-        if isinstance(method, Function)
-    )
-
-
-def docstring_findings(
-    source: str, path: PurePosixPath, of_ports: frozenset[str] = frozenset()
-) -> Iterator[str]:
-    """Find public modules, classes, functions and methods without a docstring. Adapters need none for the
-    methods `of_ports`, whose contract is the port's."""
-    tree = parsed(source)
-    if not ast.get_docstring(tree):
+def docstring_findings(source: str) -> Iterator[str]:
+    """Find a module that does not say what it is for."""
+    if not ast.get_docstring(parsed(source)):
         yield "1: the module has no docstring"
-    described = of_ports if package_of(module_of(path)).startswith("adapters") else frozenset()
-    for node in tree.body:
-        if not isinstance(node, Function | ast.ClassDef) or node.name.startswith("_") or is_overload(node):
-            continue
-        if not ast.get_docstring(node):
-            yield f"{node.lineno}: {node.name} has no docstring"
-        for method in node.body if isinstance(node, ast.ClassDef) else ():
-            if (
-                isinstance(method, Function)
-                and not method.name.startswith("_")
-                and method.name not in described
-                and not is_overload(method)
-                and not ast.get_docstring(method)
-            ):
-                yield f"{method.lineno}: {node.name}.{method.name} has no docstring"
-
-
-def is_overload(node: Function | ast.ClassDef) -> bool:
-    """Whether a function only declares one of several signatures, or is the setter of a property."""
-    return any(ast.unparse(decorator).endswith(("overload", ".setter")) for decorator in node.decorator_list)
 
 
 def long_functions(source: str) -> Iterator[tuple[str, int]]:
