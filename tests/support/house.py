@@ -153,7 +153,7 @@ class House:
         )
         ports = Ports(
             log=self.log,
-            queries=changes.pop("queries", None) or self.ledger,
+            queries=changes.pop("wrap_ledger", lambda ledger: ledger)(self.ledger),
             vault=self.vault,
             feed=self.feed,
             replies=self.replies,

@@ -50,9 +50,8 @@ def _with_clock(metrics: Metrics, clock: Clock) -> Metrics:
 
 def watch_registration(metrics: Metrics, service: RegistrationService) -> None:
     """Register gauges for held requests, reserved keys, limits and readiness of registration."""
-    core = service.core
-    metrics.reads("held_requests", lambda: core.gateway.held)
-    metrics.reads("keys_reserved", lambda: len(core.reserve))
+    metrics.reads("held_requests", lambda: service.base.submitter.gateway.held)
+    metrics.reads("keys_reserved", lambda: len(service.base.submitter.reserve))
     metrics.readiness(service.readiness)
     watch_bounds(metrics, service.bounded())
 

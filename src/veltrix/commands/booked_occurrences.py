@@ -7,7 +7,10 @@ from typing import Final, NamedTuple
 
 from msgspec import UNSET
 
-from veltrix.commands.core import Core
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.feature_interfaces import SeriesReader
+from veltrix.commands.rules_versions import RulesInForce
+from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.money.course_fees import course_fees
 from veltrix.domain.money.refunds import back_minor, may_return, sure_minor, undecided_minor
@@ -15,6 +18,8 @@ from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.domain.rules.version_10 import VERSION_10
 from veltrix.encoding.encryption import Person
 from veltrix.formatting.email_addresses import same_email
+from veltrix.ports.registration import Ports
+from veltrix.ports.vault import Vault
 from veltrix.records.bookings import Booking, booking_records, taken_dates
 from veltrix.records.store import Record
 from veltrix.schemas.personal_data import decrypt_payloads
@@ -49,16 +54,25 @@ class DateTogether(NamedTuple):
 class DatesTogether:
     """Reads which dates belong together."""
 
-    def __init__(self, core: Core) -> None:
-        ports = core.ports
-        self._core = core
-        self._bookings = booking_records(ports.documents, core.signer, ports.entropy)
-        self._taken = taken_dates(ports.documents, core.signer, ports.entropy)
+    def __init__(
+        self,
+        ports: Ports,
+        signer: Signer,
+        event_cache: EventCache,
+        rules: RulesInForce,
+        series_reader: SeriesReader,
+    ) -> None:
+        self._ports = ports
+        self._event_cache = event_cache
+        self._rules = rules
+        self._series_reader = series_reader
+        self._bookings = booking_records(ports.documents, signer, ports.entropy)
+        self._taken = taken_dates(ports.documents, signer, ports.entropy)
 
     async def of(self, found: Registration) -> list[DateTogether]:
         """The dates that were booked with a registration, and itself, the earliest first. Somebody who got a
         date from its first holder has only that one."""
-        event = (await self._core.event_cache.find(found.event)).event
+        event = (await self._event_cache.find(found.event)).event
         own = [DateTogether(found, event)]
         if found.booking is UNSET or found.is_passed_on:
             return own
@@ -68,10 +82,14 @@ class DatesTogether:
         dates = dict[str, DateTogether]()
         for each in booking.value.registrations():
             other = await self.present(event.organizer, each.registration)
-            if other is None or other.is_passed_on or not await is_same_person(self._core, found, other):
+            if (
+                other is None
+                or other.is_passed_on
+                or not await is_same_person(self._ports.vault, found, other)
+            ):
                 continue
             registration = found if other.id == found.id else other
-            other_event = (await self._core.event_cache.find(registration.event)).event
+            other_event = (await self._event_cache.find(registration.event)).event
             dates[registration.id] = DateTogether(registration, other_event)
         dates.setdefault(found.id, own[0])
         return sorted(dates.values(), key=lambda date: date.event.spec.starts_ms())
@@ -80,7 +98,7 @@ class DatesTogether:
         """The dates whose money people read of as one sum: this one, and if it was given back, the others of
         which that is true, as far as their refunds are decided alike. Of a course that nobody has a date of
         any more, these are all: it does not matter for which of them the money was recorded."""
-        own = DateTogether(found, (await self._core.event_cache.find(found.event)).event)
+        own = DateTogether(found, (await self._event_cache.find(found.event)).event)
         if found.status is not RegistrationStatus.CANCELLED:
             return [own]
         dates = await self.of(found)
@@ -91,7 +109,11 @@ class DatesTogether:
             and each.registration.seats[0].currency == found.seats[0].currency
         ]
         paid = [each for each in gone if was_paid(each.registration)]
-        if paid and not any(each.stands for each in dates) and not await self._core.is_alone(own.event):
+        if (
+            paid
+            and not any(each.stands for each in dates)
+            and not await self._series_reader.is_alone(own.event)
+        ):
             return gone
         undecided = bool(undecided_minor(found))
         alike = [each for each in paid if bool(undecided_minor(each.registration)) == undecided]
@@ -100,17 +122,19 @@ class DatesTogether:
     async def fees(self, dates: Sequence[DateTogether], now_ms: int) -> dict[str, int]:
         """What each of these dates bears of the fee if they are given back now: see `course_fees`. Empty
         unless they are a course whose rules know of that."""
-        core = self._core
         fees = course_fees([(each.event.spec, each.registration) for each in dates], now_ms)
-        if not fees or await core.is_alone(dates[0].event) or not await self.have_rules(dates, VERSION_10):
+        if (
+            not fees
+            or await self._series_reader.is_alone(dates[0].event)
+            or not await self.have_rules(dates, VERSION_10)
+        ):
             return {}
         return fees
 
     async def have_rules(self, dates: Sequence[DateTogether], version: int) -> bool:
         """Whether all these dates are decided by this rules version, or a newer one."""
-        core = self._core
-        partitions = {(await core.event_cache.find(each.event.id)).partition for each in dates}
-        return all([await core.rules.adopted(each, version) for each in sorted(partitions)])
+        partitions = {(await self._event_cache.find(each.event.id)).partition for each in dates}
+        return all([await self._rules.adopted(each, version) for each in sorted(partitions)])
 
     async def ever_with(self, organizer: str, found: Registration) -> list[str]:
         """The ids of a registration, of those that were booked with it, and of all taken instead."""
@@ -132,9 +156,9 @@ class DatesTogether:
 
     async def look_again(self, found: Registration) -> None:
         """Have the dates of a booking confirmed soon, if all are paid."""
-        organizer = (await self._core.event_cache.find(found.event)).event.organizer
+        organizer = (await self._event_cache.find(found.event)).event.organizer
         while found.booking is not UNSET and (booking := await self._bookings.get(organizer, found.booking)):
-            now_ms = self._core.ports.clock.now_ms()
+            now_ms = self._ports.clock.now_ms()
             if not booking.document.due_ms or await self._bookings.change(
                 booking, booking.value, due_ms=now_ms
             ):
@@ -144,10 +168,10 @@ class DatesTogether:
         """A registration, or the one that somebody took instead."""
         found = None
         for _ in range(_FOLLOWED):
-            found = await self._core.ports.queries.registration(registration)
+            found = await self._ports.queries.registration(registration)
             if found is None:
                 return None
-            if DateTogether(found, (await self._core.event_cache.find(found.event)).event).stands:
+            if DateTogether(found, (await self._event_cache.find(found.event)).event).stands:
                 return found
             taken = await self._taken.get(organizer, found.id)
             if taken is None or not taken.value.registration:
@@ -161,27 +185,27 @@ def was_paid(found: Registration) -> bool:
     return found.payment is not UNSET and bool(found.payment.paid_minor or found.payment.returned)
 
 
-async def not_called_off(core: Core, dates: Sequence[Registration]) -> list[Registration]:
+async def not_called_off(event_cache: EventCache, dates: Sequence[Registration]) -> list[Registration]:
     """These dates without those that the organizer cancelled."""
     return [
         each
         for each in dates
-        if (await core.event_cache.find(each.event)).event.status is not EventStatus.CANCELLED
+        if (await event_cache.find(each.event)).event.status is not EventStatus.CANCELLED
     ]
 
 
-async def contact_of(core: Core, found: Registration) -> Person | None:
+async def contact_of(vault: Vault, found: Registration) -> Person | None:
     """The personal data of whoever has a registration; None if they were erased."""
-    (person,) = await decrypt_payloads(core.ports.vault, found.event, [found.box])
+    (person,) = await decrypt_payloads(vault, found.event, [found.box])
     return person
 
 
-async def is_same_person(core: Core, one: Registration, other: Registration) -> bool:
+async def is_same_person(vault: Vault, one: Registration, other: Registration) -> bool:
     """Whether two registrations that were booked together still have the same address, so that the link of
     one may lead to the other. Addresses are corrected one after the other."""
     if one.id == other.id or one.holder == other.holder == 1:
         return True
-    first, second = await contact_of(core, one), await contact_of(core, other)
+    first, second = await contact_of(vault, one), await contact_of(vault, other)
     return first is not None and second is not None and same_email(first.email, second.email)
 
 

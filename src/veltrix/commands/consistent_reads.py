@@ -11,6 +11,7 @@ from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
 from veltrix.ports.queries import Queries
+from veltrix.web.problems import invalid_query
 
 T = TypeVar("T")
 
@@ -18,7 +19,7 @@ T = TypeVar("T")
 class ConsistentReads:
     """Repeats reads that found nothing, after a barrier."""
 
-    def __init__(self, queries: Callable[[], Queries]) -> None:
+    def __init__(self, queries: Queries) -> None:
         self._queries = queries
         self._under_way: asyncio.Task[None] | None = None
         self._next: asyncio.Task[None] | None = None
@@ -41,4 +42,15 @@ class ConsistentReads:
         if before is not None:
             await asyncio.wait([before])
         self._under_way, self._next = self._next, None
-        await self._queries().barrier()
+        await self._queries.barrier()
+
+
+async def wait_for_consistency(queries: Queries, query: dict[str, str]) -> None:
+    """With `consistency=strong` in the query, wait until following reads are linearizable. Raises
+    `Problem`."""
+    consistency = query.get("consistency")
+    if consistency is None:
+        return
+    if consistency != "strong":
+        raise invalid_query("consistency", "wrong_value", expected="strong")
+    await queries.barrier()

@@ -52,14 +52,10 @@ class EventCache:
     """The most recently used events, by id."""
 
     def __init__(
-        self,
-        queries: Queries,
-        vault: Vault,
-        most: int = limits.EVENTS_CACHED,
-        fresh: ConsistentReads | None = None,
+        self, queries: Queries, vault: Vault, fresh: ConsistentReads, most: int = limits.EVENTS_CACHED
     ) -> None:
         self._queries = queries
-        self._fresh = fresh or ConsistentReads(lambda: self._queries)
+        self._fresh = fresh
         self._vault = vault
         self._most = most
         self._entries: OrderedDict[str, CachedEvent] = OrderedDict()

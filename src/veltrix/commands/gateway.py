@@ -14,7 +14,7 @@ from typing import Final
 from veltrix.commands.append_health import AppendHealth
 from veltrix.commands.intake import Intake, Standing
 from veltrix.commands.progress import Progress
-from veltrix.commands.settings import Settings
+from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.commands import Envelope, Register
 from veltrix.domain.facts import NumberedFact
@@ -67,7 +67,7 @@ class CommandGateway:
         self,
         ports: Ports,
         links: Links,
-        settings: Settings,
+        settings: LiveSettings,
         meters: Meters,
         tracer: Tracer,
         on_fact: Callable[[NumberedFact], None],
@@ -82,7 +82,7 @@ class CommandGateway:
         self._replies = replies
         self._clock = clock
         self._links = links
-        self.settings = settings
+        self._settings = settings
         self._meters = meters
         self._tracer = tracer
         self.appends = AppendHealth(clock, log.identity.partitions)
@@ -144,7 +144,7 @@ class CommandGateway:
         began_s = self._clock.monotonic_s()
         key = envelope.id + envelope.fingerprint
         awaited, due = None, _NOBODY
-        if wait_s > 0 and self.held < self.settings.held_requests_max:
+        if wait_s > 0 and self.held < self._settings.current.held_requests_max:
             awaited = self._expect(key)
             due = self._deadlines.at(began_s, TICK_S if buggify("desk.give_up") else wait_s)
             due[awaited] = None
@@ -189,7 +189,7 @@ class CommandGateway:
         New registrations get a share of the limit. The rest is kept for commands that are rarer and matter
         more: confirm, cancel, expire, and changes of events.
         """
-        settings, progress = self.settings, self.progress[partition]
+        settings, progress = self._settings.current, self.progress[partition]
         if partition in settings.halted:
             raise Problem("unavailable").retry_after(_RETRY_AFTER_HALT_S)
         undecided = progress.end_offset - progress.next_offset + progress.appending
@@ -232,6 +232,11 @@ class CommandGateway:
             due.pop(awaited, None)
 
     @property
+    def wait_default_s(self) -> float:
+        """How long a request waits for its decision, unless it asks for another time."""
+        return self._settings.current.wait_default_s
+
+    @property
     def waiting(self) -> bool:
         """Whether any request waits by receipt; another process may have appended its command."""
         return bool(self._watchers)
@@ -249,7 +254,7 @@ class CommandGateway:
             await asyncio.sleep(SWEEP_S)
             now_s = self._clock.monotonic_s()
             self._meters.gauge("held_requests", self.held)
-            self.appends.checked(self.settings.log_problem())
+            self.appends.checked(self._settings.current.log_problem())
             for progress in self.progress:
                 progress.tidy(now_s, crowded=self.intake.waiting)
                 self._meters.line(progress.partition, progress.undecided, progress.oldest_s)

@@ -73,3 +73,10 @@ class Settings:
         """The wallets of phones for which there are tickets."""
         known = {"apple": self.apple_passes, "google": self.google_passes}
         return [name for name, passes in known.items() if passes is not None]
+
+
+@dataclass(slots=True)
+class LiveSettings:
+    """The settings in force. Some change while the service runs, so read `current` at each use."""
+
+    current: Settings

@@ -17,14 +17,15 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import Meta
 
-from veltrix.commands.core import Core
-from veltrix.commands.event_cache import CachedEvent
+from veltrix.commands.event_cache import CachedEvent, EventCache
+from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.door.ticket_list import tickets_of
+from veltrix.door.ticket_list import DoorTicketReader
 from veltrix.events.operations import owned
 from veltrix.ports.access import Scope
 from veltrix.ports.registration import Ports
+from veltrix.records.actors import Actors
 from veltrix.records.store import Record, Records
 from veltrix.schemas.registration_requests import Key, check_line, instant
 from veltrix.schemas.registration_responses import time_of
@@ -166,14 +167,23 @@ class DoorDevices:
 class DoorAccess:
     """Links, devices, and the operations to manage them."""
 
-    def __init__(self, core: Core) -> None:
-        self._core = core
-        ports = core.ports
-        self.links = Records(ports.documents, core.signer, ports.entropy, "door_link", DoorLink)
-        self.devices = DoorDevices(ports, core.signer).records
-        self.conflicts = Records(
-            ports.documents, core.signer, ports.entropy, "door_conflict", OfflineConflict
-        )
+    def __init__(
+        self,
+        ports: Ports,
+        settings: LiveSettings,
+        signer: Signer,
+        event_cache: EventCache,
+        actors: Actors,
+        tickets: DoorTicketReader,
+    ) -> None:
+        self._ports = ports
+        self._settings = settings
+        self._event_cache = event_cache
+        self._actors = actors
+        self._tickets = tickets
+        self.links = Records(ports.documents, signer, ports.entropy, "door_link", DoorLink)
+        self.devices = DoorDevices(ports, signer).records
+        self.conflicts = Records(ports.documents, signer, ports.entropy, "door_conflict", OfflineConflict)
 
     @Operation(
         "GET",
@@ -188,9 +198,9 @@ class DoorAccess:
     )
     async def listed(self, call: Call) -> Answer:
         """Links, devices and conflicts of an event."""
-        entry = await owned(self._core, call)
+        entry = await owned(self._event_cache, call)
         organizer, event = entry.event.organizer, entry.event.id
-        now_ms = self._core.ports.clock.now_ms()
+        now_ms = self._ports.clock.now_ms()
         links = await self.links.page(organizer, limits.DOOR_LINKS_MAX, event=event)
         devices = await self.devices.page(organizer, limits.DOOR_DEVICES_MAX, event=event)
         conflicts = await self.conflicts.page(organizer, limits.DOOR_CONFLICTS_SHOWN, event=event)
@@ -218,7 +228,7 @@ class DoorAccess:
     async def links_of_all(self, call: Call) -> Answer:
         """The valid links of all events."""
         call.query()
-        key, now_ms = call.organizer_key, self._core.ports.clock.now_ms()
+        key, now_ms = call.organizer_key, self._ports.clock.now_ms()
         found = await self.links.page(key.organizer, limits.PAGE_MAX_ROWS)
         valid = [each for each in found if each.value.until_ms > now_ms and key.sees(each.document.event)]
         return json_answer(DoorLinkList([self._shown(each) for each in valid]))
@@ -238,15 +248,15 @@ class DoorAccess:
     )
     async def create(self, call: Call) -> Answer:
         """Make a link."""
-        body = await call.json(_link, self._core.settings.body_max_bytes, b"{}")
-        entry = await owned(self._core, call)
-        event, now_ms = entry.event, self._core.ports.clock.now_ms()
+        body = await call.json(_link, self._settings.current.body_max_bytes, b"{}")
+        entry = await owned(self._event_cache, call)
+        event, now_ms = entry.event, self._ports.clock.now_ms()
         until_ms = _until_ms(body, entry, now_ms)
         existing = await self.links.page(event.organizer, limits.DOOR_LINKS_MAX, event=event.id)
         if len(existing) == limits.DOOR_LINKS_MAX:
             raise Problem("too_many_doors", params={"most": limits.DOOR_LINKS_MAX})
         secret = self._secret()
-        made_by = await self._core.actors.name(call.organizer_key.id)
+        made_by = await self._actors.name(call.organizer_key.id)
         value = DoorLink(body.label, body.lists, until_ms, secret, made_by)
         made = self.links.new(
             event.organizer, _id(LINK, secret), value, now_ms, event=event.id, expires_ms=until_ms
@@ -269,7 +279,7 @@ class DoorAccess:
     )
     async def remove(self, call: Call) -> Answer:
         """Lock out one device, or all of a link."""
-        entry = await owned(self._core, call)
+        entry = await owned(self._event_cache, call)
         organizer, event, door = entry.event.organizer, entry.event.id, call.params["door"]
         devices = await self.devices.page(organizer, limits.DOOR_DEVICES_MAX, event=event)
         link = await self.links.get(organizer, door) if door.startswith(LINK) else None
@@ -297,7 +307,7 @@ class DoorAccess:
         found = await self.links.get(entry.event.organizer, _id(LINK, secret))
         if found is None or found.document.event != entry.event.id:
             return None
-        return found if found.value.until_ms > self._core.ports.clock.now_ms() else None
+        return found if found.value.until_ms > self._ports.clock.now_ms() else None
 
     async def join(self, entry: CachedEvent, link: Record[DoorLink], name: str, browser: str) -> str:
         """Make a device a door; returns its secret. Raises `Problem`."""
@@ -323,7 +333,7 @@ class DoorAccess:
         known = await self.devices.page(organizer, limits.DOOR_DEVICES_MAX, event=event)
         if len(known) == limits.DOOR_DEVICES_MAX:
             raise Problem("too_many_doors", params={"most": limits.DOOR_DEVICES_MAX})
-        secret, now_ms = self._secret(), self._core.ports.clock.now_ms()
+        secret, now_ms = self._secret(), self._ports.clock.now_ms()
         value = DoorDevice(
             name, lists, until_ms, link, browser[: limits.TEXT_MAX_CHARS], now_ms, session=session
         )
@@ -343,7 +353,7 @@ class DoorAccess:
         """Whether a device was locked out, or belongs to a member who may not check people in any more."""
         if device.value.revoked or not device.value.session:
             return device.value.revoked
-        key = await self._core.actors.session_key(device.value.session)
+        key = await self._actors.session_key(device.value.session)
         return (
             key is None
             or not has_scope(key, Scope.DOOR)
@@ -354,7 +364,7 @@ class DoorAccess:
     async def device(self, entry: CachedEvent, secret: str) -> Record[DoorDevice] | None:
         """The device with this secret, unless it has ended or its link has expired."""
         found = await self.devices.get(entry.event.organizer, _id(DEVICE, secret)) if secret else None
-        now_ms = self._core.ports.clock.now_ms()
+        now_ms = self._ports.clock.now_ms()
         if found is None or found.document.event != entry.event.id:
             return None
         if found.value.until_ms <= now_ms or await self._has_ended(found):
@@ -370,7 +380,7 @@ class DoorAccess:
 
     async def report(self, entry: CachedEvent, scan: str, conflict: OfflineConflict) -> None:
         """Keep a conflict for the organizer; that of a repeated scan once."""
-        now_ms = self._core.ports.clock.now_ms()
+        now_ms = self._ports.clock.now_ms()
         made = self.conflicts.new(
             entry.event.organizer, _id("dcf_", f"{entry.event.id}/{scan}"), conflict, now_ms,
             event=entry.event.id, about=conflict.registration, expires_ms=now_ms + _KEPT_MS,
@@ -379,19 +389,19 @@ class DoorAccess:
 
     async def _people(self, registrations: Iterable[str]) -> dict[int, str]:
         """The names of the people of these registrations, by seat."""
-        queries = self._core.ports.queries
+        queries = self._ports.queries
         found = [each for each in [await queries.registration(key) for key in registrations] if each]
-        tickets = await tickets_of(self._core, found)
+        tickets = await self._tickets.tickets_of(found)
         return {ticket.seat: ticket.name for each in tickets for ticket in each}
 
     def _shown(self, link: Record[DoorLink]) -> DoorLinkOut:
         value, event = link.value, link.document.event
-        url = f"{self._core.settings.base_url}/door/{event}/join/{value.secret}"
+        url = f"{self._settings.current.base_url}/door/{event}/join/{value.secret}"
         until = time_of(value.until_ms)
         return DoorLinkOut(link.id, event, value.label, value.lists, until, url, value.made_by or None)
 
     def _secret(self) -> str:
-        return base64.urlsafe_b64encode(self._core.ports.entropy.token(_SECRET_BYTES)).decode()
+        return base64.urlsafe_b64encode(self._ports.entropy.token(_SECRET_BYTES)).decode()
 
 
 def _id(prefix: str, secret: str) -> str:

@@ -9,9 +9,11 @@ import msgspec
 from msgspec import UNSET, Meta
 
 from veltrix.commands.booked_occurrences import cash_to_take_back, owed_together
-from veltrix.commands.core import Core, content_of
-from veltrix.commands.event_cache import CachedEvent
+from veltrix.commands.consistent_reads import ConsistentReads
+from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.gateway import Queued
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import CommandSubmitter, content_of
 from veltrix.domain import limits
 from veltrix.domain.commands import RecordPayment
 from veltrix.domain.event import EventSpec
@@ -22,6 +24,7 @@ from veltrix.domain.rules.version_6 import MONEY_SOURCES
 from veltrix.domain.rules.version_7 import VERSION_7
 from veltrix.events.operations import owned
 from veltrix.ports.access import Scope
+from veltrix.ports.queries import Queries
 from veltrix.schemas.registration_requests import check_line
 from veltrix.series.bookings.booking_actions import AllDates, SharedPayment
 from veltrix.web.operations import ORGANIZER, Operation, Shape
@@ -62,8 +65,20 @@ _decoder = msgspec.json.Decoder(DoorPaymentIn)
 class DoorPayments:
     """The handler for cash at the door."""
 
-    def __init__(self, core: Core, all_dates: AllDates) -> None:
-        self._core = core
+    def __init__(
+        self,
+        queries: Queries,
+        settings: LiveSettings,
+        event_cache: EventCache,
+        submitter: CommandSubmitter,
+        reads: ConsistentReads,
+        all_dates: AllDates,
+    ) -> None:
+        self._queries = queries
+        self._settings = settings
+        self._event_cache = event_cache
+        self._submitter = submitter
+        self._reads = reads
         self._all_dates = all_dates
 
     @Operation(
@@ -92,37 +107,36 @@ class DoorPayments:
     )
     async def record(self, call: Call) -> Answer:
         """Record cash, or take that back."""
-        core = self._core
-        body = await call.json(_decoder, core.settings.body_max_bytes)
+        body = await call.json(_decoder, self._settings.current.body_max_bytes)
         faults = list(check_line("/scan_id", body.scan_id))
         if faults:
             raise invalid_body(*faults)
-        entry = await owned(core, call)
+        entry = await owned(self._event_cache, call)
         event = entry.event
-        await core.rules.require(entry.partition, MONEY_SOURCES)
-        found = await core.reads.find(lambda: core.ports.queries.registration(body.registration))
+        await self._submitter.rules.require(entry.partition, MONEY_SOURCES)
+        found = await self._reads.find(lambda: self._queries.registration(body.registration))
         if found is None or found.event != event.id:
             raise Problem("unknown_registration")
         if body.all_dates:
             return json_answer(await self._for_all(call, entry, found, body))
         command = command_id((event.organizer, _ROUTE, event.id, "scan", body.scan_id))
         if not (body.offline or _fits(event.spec, found, body)) and (
-            await core.ports.queries.decision(command) is None
+            await self._queries.decision(command) is None
         ):
             raise Problem(Refusal.PAYMENT_REFUSED.value)
         amount_minor = -body.amount_minor if body.undo else body.amount_minor
         made = RecordPayment(found.id, found.person, amount_minor, source=MoneySource.AT_DOOR)
         if body.undo:
-            await core.rules.require(entry.partition, VERSION_7)
+            await self._submitter.rules.require(entry.partition, VERSION_7)
             made = replace(made, mistaken=True)
-        await core.announce(event.organizer, found, made)
-        request = core.request(call, _ROUTE)
+        await self._submitter.announcer.announce(event.organizer, found, made)
+        request = self._submitter.request(call, _ROUTE)
         # Without a network, the phone repeats it as `offline`: that is the same payment.
         content = content_of((_ROUTE, found.id, str(amount_minor)))
-        envelope = core.envelope(request, entry, made, content, command)
+        envelope = self._submitter.envelope(request, entry, made, content, command)
         try:
-            settled = await core.gateway.append_and_wait(
-                envelope, entry.partition, core.settings.wait_default_s, call.trace
+            settled = await self._submitter.gateway.append_and_wait(
+                envelope, entry.partition, self._submitter.gateway.wait_default_s, call.trace
             )
         except Problem as problem:
             if problem.code == "key_reused":
@@ -131,7 +145,7 @@ class DoorPayments:
         if isinstance(settled, Queued):
             raise Problem("overloaded").retry_after(5)
         if settled.decision.outcome is not Outcome.ACCEPTED:
-            raise core.refused(call, settled)
+            raise self._submitter.refused(call, settled)
         own = settled.own
         after = found if own is None or own.fact.registration is None else own.fact.registration
         return json_answer(_out(after))
@@ -153,7 +167,7 @@ class DoorPayments:
             await self._all_dates.pay(call.organizer_key, found, payment, once)
         except Problem as problem:
             raise Problem("scan_reused") if problem.code == "key_reused" else problem from None
-        return _out(await self._core.ports.queries.registration(found.id) or found)
+        return _out(await self._queries.registration(found.id) or found)
 
 
 def _out(after: Registration) -> DoorPaymentOut:

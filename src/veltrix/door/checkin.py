@@ -8,18 +8,20 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
-from veltrix.commands.core import Core, content_of
-from veltrix.commands.event_cache import CachedEvent
+from veltrix.commands.event_cache import CachedEvent, EventCache
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import CommandSubmitter, content_of
 from veltrix.domain.commands import CheckIn
 from veltrix.domain.identifiers import KEY, command_id
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.door import CHECK_IN_LISTS
 from veltrix.events.operations import owned
 from veltrix.ports.access import Scope
+from veltrix.ports.queries import Queries
 from veltrix.schemas.registration_requests import Key, SeatNumber, check_line, instant
 from veltrix.schemas.registration_responses import CheckedIn, time_of
 from veltrix.web.authentication import require_scope
-from veltrix.web.links import TicketClaim, read_scan
+from veltrix.web.links import Links, TicketClaim, read_scan
 from veltrix.web.operations import ORGANIZER, Operation, Shape
 from veltrix.web.problems import EarlierCheckIn, FaultAt, OtherEvent, Problem, invalid_body
 from veltrix.web.requests import Answer, Call
@@ -52,8 +54,19 @@ _check_in = msgspec.json.Decoder(CheckInBody)
 class CheckIns:
     """The handler for check-ins."""
 
-    def __init__(self, core: Core) -> None:
-        self._core = core
+    def __init__(
+        self,
+        queries: Queries,
+        settings: LiveSettings,
+        links: Links,
+        event_cache: EventCache,
+        submitter: CommandSubmitter,
+    ) -> None:
+        self._queries = queries
+        self._settings = settings
+        self._links = links
+        self._event_cache = event_cache
+        self._submitter = submitter
 
     @Operation(
         "POST",
@@ -84,20 +97,19 @@ class CheckIns:
     )
     async def check_in(self, call: Call) -> Answer:
         """Check a ticket in, or undo that."""
-        core = self._core
-        body = await call.json(_check_in, core.settings.body_max_bytes)
-        entry = await owned(core, call)
+        body = await call.json(_check_in, self._settings.current.body_max_bytes)
+        entry = await owned(self._event_cache, call)
         scanned_at_ms = _checked(body, entry)
         proof = await self._ticket(call, entry, body)
         # The scan identifies the request, whichever scanner or key sends it.
         event = entry.event
         command = command_id((event.organizer, _CHECK_IN, event.id, "scan", body.scan_id))
-        request = core.request(call, _CHECK_IN)
+        request = self._submitter.request(call, _CHECK_IN)
         request.made_key = False
         # A repeated scan may have another time, but must have the same ticket, direction and list.
         content = [_CHECK_IN, str(proof.seat), str(proof.holder), str(body.undo)]
         if body.list:
-            await core.rules.require(entry.partition, CHECK_IN_LISTS)
+            await self._submitter.rules.require(entry.partition, CHECK_IN_LISTS)
             content.append(body.list)
         made = CheckIn(
             proof.seat,
@@ -108,9 +120,9 @@ class CheckIns:
             body.list or UNSET,
             await self._device(call, entry),
         )
-        envelope = core.envelope(request, entry, made, content_of(content), command)
+        envelope = self._submitter.envelope(request, entry, made, content_of(content), command)
         try:
-            return await core.submit(call, request, envelope, entry.partition)
+            return await self._submitter.submit(call, request, envelope, entry.partition)
         except Problem as problem:
             if problem.code == "key_reused":
                 raise Problem("scan_reused") from None
@@ -121,7 +133,9 @@ class CheckIns:
     async def _device(self, call: Call, entry: CachedEvent) -> str | UnsetType:
         """The device or member at the door. Scanners with an API key are not told apart."""
         by = call.organizer_key.id
-        known = not by.startswith(KEY) and await self._core.rules.adopted(entry.partition, CHECK_IN_LISTS)
+        known = not by.startswith(KEY) and await self._submitter.rules.adopted(
+            entry.partition, CHECK_IN_LISTS
+        )
         return by if known else UNSET
 
     async def _ticket(self, call: Call, entry: CachedEvent, body: CheckInBody) -> TicketClaim:
@@ -130,7 +144,7 @@ class CheckIns:
             require_scope(call.key, Scope.DOOR)  # others must have seen the ticket
             assert body.seat is not UNSET and body.holder is not UNSET, "checked before"
             return TicketClaim(body.seat, body.holder)
-        links, scan = self._core.links, read_scan(body.ticket)
+        links, scan = self._links, read_scan(body.ticket)
         proof = (
             links.prove_ticket(entry.event.id, scan.ticket) if scan.event in ("", entry.event.id) else None
         )
@@ -138,7 +152,7 @@ class CheckIns:
             return proof
         problem = Problem("invalid_ticket")
         # Only the organizer's own events: others do not exist for them.
-        queries, organizer = self._core.ports.queries, entry.event.organizer
+        queries, organizer = self._queries, entry.event.organizer
         views = (
             [await queries.event(scan.event)]
             if scan.event

@@ -15,14 +15,17 @@ import msgspec
 from msgspec import UNSET
 
 from veltrix.commands.booked_occurrences import DatesTogether, cash_to_take_back, owed_together
-from veltrix.commands.core import Core
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.feature_interfaces import SeriesReader
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.registration import SEATED, Registration, RegistrationStatus, Seat
 from veltrix.events.operations import owned
 from veltrix.ports.access import Scope
-from veltrix.ports.queries import Filter
+from veltrix.ports.queries import Filter, Queries
+from veltrix.ports.system import Clock
+from veltrix.ports.vault import Vault
 from veltrix.registrations.live.fact_position import FollowedEvent
 from veltrix.schemas.personal_data import RegistrationData, decrypt_registrations
 from veltrix.schemas.registration_responses import CheckInsOut, attendee_of, check_ins_out, time_of
@@ -81,8 +84,9 @@ class DoorList(msgspec.Struct):
 class EventTickets(FollowedEvent):
     """The latest changes of one event's registrations: all after the fact `floor`, up to `last`."""
 
-    def __init__(self, core: Core, event: str) -> None:
-        super().__init__(core, event)
+    def __init__(self, queries: Queries, reader: DoorTicketReader, event: str) -> None:
+        super().__init__(queries, event)
+        self._reader = reader
         self.asked_s = 0.0
         self.erased = 0
         self._changed: OrderedDict[str, tuple[int, Registration]] = OrderedDict()
@@ -121,7 +125,7 @@ class EventTickets(FollowedEvent):
     async def tickets(self, registrations: Sequence[Registration]) -> list[DoorTicket]:
         """Their tickets, which are made once for all doors."""
         missing = [each for each in registrations if self._made.get(each.id, (0,))[0] != each.version]
-        made = dict(zip((each.id for each in missing), await tickets_of(self._core, missing), strict=True))
+        made = dict(zip((each.id for each in missing), await self._reader.tickets_of(missing), strict=True))
         found = [
             ticket
             for each in registrations
@@ -137,8 +141,19 @@ class EventTickets(FollowedEvent):
 class DoorLists:
     """The handler for the doors' list of tickets."""
 
-    def __init__(self, core: Core) -> None:
-        self._core = core
+    def __init__(
+        self,
+        queries: Queries,
+        clock: Clock,
+        signer: Signer,
+        event_cache: EventCache,
+        reader: DoorTicketReader,
+    ) -> None:
+        self._queries = queries
+        self._clock = clock
+        self._signer = signer
+        self._event_cache = event_cache
+        self._reader = reader
         self._by_event: dict[str, EventTickets] = {}
 
     @Operation(
@@ -157,24 +172,24 @@ class DoorLists:
     async def listed(self, call: Call) -> Answer:
         """A page of tickets, or those that changed since the last request."""
         query = call.query("cursor", "limit")
-        entry = await owned(self._core, call)
+        entry = await owned(self._event_cache, call)
         event, limit = entry.event.id, page_size(query)
         updates = self._updates(event)
         await updates.begin()
         arrival, seq = _place(read_cursor(query, "door", event, str), updates.last)
-        made = DoorList(event, door_key(self._core.signer, event).hex(), False, None, [])
+        made = DoorList(event, door_key(self._signer, event).hex(), False, None, [])
         if seq < updates.erased:
             return json_answer(made)
         if arrival is not None:
             wanted = Filter(event, _STATUSES)
-            found = await self._core.ports.queries.registrations(wanted, arrival, limit)
+            found = await self._queries.registrations(wanted, arrival, limit)
             made.tickets = await updates.tickets(found)
             place = f"{found[-1].arrival}.{seq}" if len(found) == limit else f".{seq}"
         elif seq >= updates.floor:
             place, made.complete = f".{updates.last}", True
             made.tickets = await updates.after(seq)
         else:
-            facts = await self._core.ports.queries.facts(updates.partition, seq, limits.PAGE_MAX_ROWS)
+            facts = await self._queries.facts(updates.partition, seq, limits.PAGE_MAX_ROWS)
             if any(each.fact.event == event and each.fact.kind is FactKind.PERSON_ERASED for each in facts):
                 return json_answer(made)
             changed = {
@@ -202,10 +217,10 @@ class DoorLists:
                 updates.lose()
 
     def _updates(self, event: str) -> EventTickets:
-        now_s = self._core.ports.clock.monotonic_s()
+        now_s = self._clock.monotonic_s()
         for idle in [key for key, each in self._by_event.items() if each.asked_s < now_s - _IDLE_S]:
             del self._by_event[idle]
-        updates = self._by_event.setdefault(event, EventTickets(self._core, event))
+        updates = self._by_event.setdefault(event, EventTickets(self._queries, self._reader, event))
         updates.asked_s = now_s
         return updates
 
@@ -228,29 +243,48 @@ def door_key(signer: Signer, event: str) -> bytes:
     return hmac.digest(key, event.encode(), "sha256")
 
 
-async def tickets_of(core: Core, registrations: Sequence[Registration]) -> list[list[DoorTicket]]:
-    """The tickets of each registration. Only those that may come in have a name."""
-    if not registrations:
-        return []
-    keys = {event: door_key(core.signer, event) for event in {each.event for each in registrations}}
-    named = [each for each in registrations if each.status in SEATED]
-    opened = dict(
-        zip((each.id for each in named), await decrypt_registrations(core.ports.vault, named), strict=True)
-    )
-    together, found = DatesTogether(core), []
-    for each in registrations:
-        made = list(_tickets(core.signer, keys[each.event], each, opened.get(each.id)))
-        if each.booking is not UNSET and any(ticket.due_minor or ticket.cash_minor for ticket in made):
-            dates = await together.of(each)
-            dates_due_minor, dates_cash_minor = owed_together(dates), cash_to_take_back(dates)
-            for ticket in made:
-                if dates_cash_minor > ticket.cash_minor > 0:
-                    ticket.dates_cash_minor = dates_cash_minor
-                if dates_due_minor > ticket.due_minor > 0:
-                    ticket.dates_due_minor = dates_due_minor
-                    ticket.whole = not await core.is_alone((await core.event_cache.find(each.event)).event)
-        found.append(made)
-    return found
+class DoorTicketReader:
+    """Builds the tickets that doors see."""
+
+    def __init__(
+        self,
+        vault: Vault,
+        signer: Signer,
+        event_cache: EventCache,
+        series_reader: SeriesReader,
+        booked_occurrences: DatesTogether,
+    ) -> None:
+        self._vault = vault
+        self._signer = signer
+        self._event_cache = event_cache
+        self._series_reader = series_reader
+        self._booked_occurrences = booked_occurrences
+
+    async def tickets_of(self, registrations: Sequence[Registration]) -> list[list[DoorTicket]]:
+        """The tickets of each registration. Only those that may come in have a name."""
+        if not registrations:
+            return []
+        keys = {event: door_key(self._signer, event) for event in {each.event for each in registrations}}
+        named = [each for each in registrations if each.status in SEATED]
+        opened = dict(
+            zip((each.id for each in named), await decrypt_registrations(self._vault, named), strict=True)
+        )
+        found = []
+        for each in registrations:
+            made = list(_tickets(self._signer, keys[each.event], each, opened.get(each.id)))
+            if each.booking is not UNSET and any(ticket.due_minor or ticket.cash_minor for ticket in made):
+                dates = await self._booked_occurrences.of(each)
+                dates_due_minor, dates_cash_minor = owed_together(dates), cash_to_take_back(dates)
+                for ticket in made:
+                    if dates_cash_minor > ticket.cash_minor > 0:
+                        ticket.dates_cash_minor = dates_cash_minor
+                    if dates_due_minor > ticket.due_minor > 0:
+                        ticket.dates_due_minor = dates_due_minor
+                        ticket.whole = not await self._series_reader.is_alone(
+                            (await self._event_cache.find(each.event)).event
+                        )
+            found.append(made)
+        return found
 
 
 def _tickets(

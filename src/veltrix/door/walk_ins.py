@@ -8,9 +8,10 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import UNSET, Meta
 
-from veltrix.commands.core import Core, content_of
-from veltrix.commands.event_cache import CachedEvent
+from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.gateway import Queued, Settled
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import CommandSubmitter, content_of
 from veltrix.domain import limits
 from veltrix.domain.commands import (
     Cancel,
@@ -32,6 +33,7 @@ from veltrix.events.operations import owned
 from veltrix.formatting.email_addresses import cleaned_email
 from veltrix.formatting.formats import language_of
 from veltrix.ports.access import Scope
+from veltrix.ports.queries import Queries
 from veltrix.schemas.registration_requests import (
     Email,
     Key,
@@ -73,8 +75,13 @@ _decoder = msgspec.json.Decoder(WalkInBody)
 class WalkIns:
     """The handler for people who come without a ticket."""
 
-    def __init__(self, core: Core) -> None:
-        self._core = core
+    def __init__(
+        self, queries: Queries, settings: LiveSettings, event_cache: EventCache, submitter: CommandSubmitter
+    ) -> None:
+        self._queries = queries
+        self._settings = settings
+        self._event_cache = event_cache
+        self._submitter = submitter
 
     @Operation(
         "POST",
@@ -109,18 +116,17 @@ class WalkIns:
     )
     async def sell(self, call: Call) -> Answer:
         """Register somebody, record the payment, and check them in."""
-        core = self._core
-        body = await call.json(_decoder, core.settings.body_max_bytes)
-        entry = await owned(core, call)
+        body = await call.json(_decoder, self._settings.current.body_max_bytes)
+        entry = await owned(self._event_cache, call)
         self._check(body, entry)
-        await core.rules.require(entry.partition, CHECK_IN_LISTS)
+        await self._submitter.rules.require(entry.partition, CHECK_IN_LISTS)
         terms = entry.event.spec.payment
         if body.paid and not body.undo and terms is not None and not terms.cash_at_door:
             raise Problem(Refusal.PAYMENT_REFUSED.value)
-        sale = _Sale(core, call, entry, body)
+        sale = _Sale(self._queries, self._submitter, call, entry, body)
         if body.undo:
-            await core.rules.require(entry.partition, VERSION_7)
-            return await core.decided(call, await sale.undo())
+            await self._submitter.rules.require(entry.partition, VERSION_7)
+            return await self._submitter.decided(call, await sale.undo())
         registration = await sale.register()
         due_minor = 0
         if registration.payment is not UNSET:
@@ -132,7 +138,7 @@ class WalkIns:
             await sale.decide("pay", command)
         elif registration.status is RegistrationStatus.HELD:  # nobody at the door waits for a confirmation
             await sale.decide("confirm", ConfirmHold(registration.id))
-        return await core.decided(call, await sale.check_in(registration))
+        return await self._submitter.decided(call, await sale.check_in(registration))
 
     def _check(self, body: WalkInBody, entry: CachedEvent) -> None:
         """Raise `Problem` for an invalid body. Hidden tickets are for people with a code."""
@@ -141,7 +147,7 @@ class WalkIns:
         if body.name:
             faults += check_line("/name", body.name)
         if body.email:
-            faults += check_email("/email", body.email, self._core.settings.private_domains)
+            faults += check_email("/email", body.email, self._settings.current.private_domains)
         offered = [each.key for each in spec.categories if each.addon_to is None and not each.hidden]
         if body.category not in offered:
             faults.append(FaultAt("/category", "wrong_value", {"expected": ", ".join(offered)}))
@@ -155,16 +161,19 @@ class WalkIns:
 class _Sale:
     """The commands of one sale. Their ids follow from the scan, so that none has an effect twice."""
 
-    def __init__(self, core: Core, call: Call, entry: CachedEvent, body: WalkInBody) -> None:
-        self._core = core
+    def __init__(
+        self, queries: Queries, submitter: CommandSubmitter, call: Call, entry: CachedEvent, body: WalkInBody
+    ) -> None:
+        self._queries = queries
+        self._submitter = submitter
         self._call = call
         self._entry = entry
         self._body = body
-        self._request = core.request(call, _ROUTE)
+        self._request = submitter.request(call, _ROUTE)
 
     async def register(self) -> Registration:
         """The new registration. Raises `Problem`, also if there is only a place on the waitlist."""
-        core, entry, body = self._core, self._entry, self._body
+        entry, body = self._entry, self._body
         event, spec = entry.event, entry.event.spec
         language = language_of(spec.title.default)
         person = Person(body.name.strip() or texts(language, "documents")["door"]["nameless"], "", language)
@@ -173,8 +182,8 @@ class _Sale:
         if body.email:
             person.email = cleaned_email(body.email)
             who = entry.hashes.person(email_spellings("/email", body.email)[0])
-        key_id, key = core.reserve.take_now() or await core.reserve.take()
-        nonce, version = core.random_bytes.token(NONCE_BYTES), spec.form.version
+        key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
+        nonce, version = self._submitter.random_bytes.token(NONCE_BYTES), spec.form.version
         box = seal(person, key, nonce, event.id, command, key_id, version)
         made = Register(who, box, (body.category,) * body.count, version, None, Source.ORGANIZER)
         method = _method(spec)
@@ -202,7 +211,7 @@ class _Sale:
 
     async def undo(self) -> Settled:
         """Take back the check-ins, then the cash and the tickets. Returns the first decision."""
-        queries = self._core.ports.queries
+        queries = self._queries
         known = await queries.decision(self._command("register"))
         made = None if known is None or known[1] is None else known[1].fact.registration
         if made is None:
@@ -221,13 +230,15 @@ class _Sale:
 
     async def decide(self, step: str, command: Command) -> Settled:
         """Append a command and wait for its decision. Raises `Problem` for a refusal."""
-        core, entry = self._core, self._entry
-        envelope: Envelope = core.envelope(
+        entry = self._entry
+        envelope: Envelope = self._submitter.envelope(
             self._request, entry, command, content_of((_ROUTE, step), self._body), self._command(step)
         )
-        wait_s = core.settings.wait_default_s
+        wait_s = self._submitter.gateway.wait_default_s
         try:
-            settled = await core.gateway.append_and_wait(envelope, entry.partition, wait_s, self._call.trace)
+            settled = await self._submitter.gateway.append_and_wait(
+                envelope, entry.partition, wait_s, self._call.trace
+            )
         except Problem as problem:
             if problem.code == "key_reused":
                 raise Problem("scan_reused") from None
@@ -235,7 +246,7 @@ class _Sale:
         if isinstance(settled, Queued):
             raise Problem("overloaded").retry_after(5)
         if settled.decision.outcome is not Outcome.ACCEPTED:
-            raise core.refused(self._call, settled)
+            raise self._submitter.refused(self._call, settled)
         return settled
 
     def _command(self, step: str) -> str:

@@ -7,14 +7,17 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta
 
-from veltrix.commands.core import Core
-from veltrix.commands.event_cache import CachedEvent
+from veltrix.commands.code_lookup import TypedCodes
+from veltrix.commands.event_cache import CachedEvent, EventCache
+from veltrix.commands.settings import LiveSettings
 from veltrix.commands.single_use_codes import codes_of
 from veltrix.domain.codes import locked_categories, times_used
 from veltrix.domain.event import AccessCode, EventStatus
 from veltrix.domain.outcomes import Refusal
 from veltrix.events.operations import owned
 from veltrix.ports.access import Scope
+from veltrix.ports.queries import Queries
+from veltrix.ports.system import Clock
 from veltrix.schemas.registration_responses import Price
 from veltrix.web.authorization import Who
 from veltrix.web.operations import EVENTS, PUBLIC, Operation, Shape
@@ -63,8 +66,19 @@ _code = msgspec.json.Decoder(CodeBody)
 class Codes:
     """Handlers of codes."""
 
-    def __init__(self, core: Core) -> None:
-        self._core = core
+    def __init__(
+        self,
+        queries: Queries,
+        clock: Clock,
+        settings: LiveSettings,
+        event_cache: EventCache,
+        typed_codes: TypedCodes,
+    ) -> None:
+        self._queries = queries
+        self._clock = clock
+        self._settings = settings
+        self._event_cache = event_cache
+        self._typed_codes = typed_codes
 
     @Operation(
         "GET",
@@ -79,7 +93,7 @@ class Codes:
     )
     async def listed(self, call: Call) -> Answer:
         """All codes of a batch."""
-        entry = await owned(self._core, call)
+        entry = await owned(self._event_cache, call)
         batch = next(
             (each for each in entry.event.spec.code_batches if each.batch == call.params["batch"]), None
         )
@@ -111,8 +125,8 @@ class Codes:
     )
     async def check(self, call: Call) -> Answer:
         """What a code is good for."""
-        body = await call.json(_code, self._core.settings.body_max_bytes)
-        entry = await self._core.event_cache.find(call.params["event"])
+        body = await call.json(_code, self._settings.current.body_max_bytes)
+        entry = await self._event_cache.find(call.params["event"])
         if entry.event.status is EventStatus.DRAFT:
             raise Problem("unknown_event")
         code = self.find(call, entry, body.code)
@@ -132,12 +146,12 @@ class Codes:
     def find(self, call: Call, entry: CachedEvent, text: str) -> AccessCode:
         """The event's code that somebody entered. Raises `Problem` if there is none, if it is not valid now,
         or if the address has tried too many wrong ones."""
-        code = self._core.typed_codes.find(call, entry, text)
-        now_ms = self._core.ports.clock.now_ms()
+        code = self._typed_codes.find(call, entry, text)
+        now_ms = self._clock.now_ms()
         if code is None or (code.valid is not None and not code.valid.contains(now_ms)):
             raise Problem(Refusal.ACCESS_CODE_INVALID.value)
         return code
 
     async def _uses(self, entry: CachedEvent) -> dict[str, int]:
-        view = await self._core.ports.queries.event(entry.event.id)
+        view = await self._queries.event(entry.event.id)
         return {} if view is None else dict(view.code_uses or {})

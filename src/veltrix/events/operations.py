@@ -8,8 +8,11 @@ from typing import Any, Final, Protocol
 
 import msgspec
 
-from veltrix.commands.core import Core, content_of
-from veltrix.commands.event_cache import CachedEvent
+from veltrix.commands.consistent_reads import wait_for_consistency
+from veltrix.commands.event_cache import CachedEvent, EventCache
+from veltrix.commands.feature_interfaces import SeriesReader
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import CommandSubmitter, content_of
 from veltrix.domain import limits
 from veltrix.domain.commands import (
     CancelEvent,
@@ -32,6 +35,7 @@ from veltrix.encoding.encryption import KeyedHashes
 from veltrix.formatting.name_matching import folded
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.queries import EventView, Filter
+from veltrix.ports.registration import Ports
 from veltrix.schemas.events import (
     EventIn,
     EventOut,
@@ -50,6 +54,7 @@ from veltrix.web.authorization import Who
 from veltrix.web.cursors import page_size, read_cursor, write_cursor
 from veltrix.web.form_merging import merge_patch
 from veltrix.web.headers import etag
+from veltrix.web.links import Links
 from veltrix.web.metadata_filter import METADATA, wanted_entry
 from veltrix.web.operations import CURSOR, EVENTS, LIMIT, STRONG, Operation, Param, Shape
 from veltrix.web.problems import Problem, invalid_body, invalid_query
@@ -135,8 +140,22 @@ class OccurrenceListener(Protocol):
 class Events:
     """Handlers of events."""
 
-    def __init__(self, core: Core, occurrences: OccurrenceListener) -> None:
-        self._core = core
+    def __init__(
+        self,
+        ports: Ports,
+        settings: LiveSettings,
+        links: Links,
+        event_cache: EventCache,
+        submitter: CommandSubmitter,
+        series_reader: SeriesReader,
+        occurrences: OccurrenceListener,
+    ) -> None:
+        self._ports = ports
+        self._settings = settings
+        self._links = links
+        self._event_cache = event_cache
+        self._submitter = submitter
+        self._series_reader = series_reader
         self._occurrences = occurrences
 
     @Operation(
@@ -156,25 +175,24 @@ class Events:
     )
     async def create(self, call: Call) -> Answer:
         """Create a draft."""
-        core = self._core
-        body = await call.json(_decoder, core.settings.body_max_bytes)
-        request = core.request(call, _CREATE)
+        body = await call.json(_decoder, self._settings.current.body_max_bytes)
+        request = self._submitter.request(call, _CREATE)
         organizer = call.organizer_key.organizer
         command = command_id((organizer, _CREATE, "", request.credential, request.key))
-        printed = core.links.fingerprint(content_of((_CREATE,), body))
+        printed = self._links.fingerprint(content_of((_CREATE,), body))
         # With another slug, the request may go to another partition, which does not know the first one.
-        before = await core.gateway.first_decision(command, printed)
+        before = await self._submitter.gateway.first_decision(command, printed)
         if before is not None:
-            return await core.decided(call, before)
-        key_id, key = core.reserve.take_now() or await core.reserve.take()
+            return await self._submitter.decided(call, before)
+        key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
         spec, faults = spec_of(body, KeyedHashes(key))
         faults += faults_in_body(check_spec(spec), body)
-        faults = faults or check_plausible(spec, core.ports.clock.now_ms())
+        faults = faults or check_plausible(spec, self._ports.clock.now_ms())
         if faults:
             raise invalid_body(*faults)
         spec = replace(spec, series=call.series)
         # An existing event with this slug decides the partition, also after partitions were added.
-        taken = await core.ports.queries.event_by_slug(organizer, spec.slug)
+        taken = await self._ports.queries.event_by_slug(organizer, spec.slug)
         partition = self._partition(organizer, spec.slug) if taken is None else partition_of(taken.event.id)
         spec = await self._readable(partition, spec)
         envelope = Envelope(
@@ -183,10 +201,10 @@ class Events:
             "",
             CreateEvent(spec, key_id),
             request.actor,
-            core.ports.clock.now_ms(),
+            self._ports.clock.now_ms(),
             printed,
         )
-        return await core.submit(call, request, envelope, partition)
+        return await self._submitter.submit(call, request, envelope, partition)
 
     @Operation(
         "GET",
@@ -208,7 +226,7 @@ class Events:
         if query.keys() & {"status", "order", "metadata", "series"}:
             return await self._selected(call, query, limit)
         after = read_cursor(query, "events", organizer, str) or ""
-        views = await self._core.ports.queries.events(organizer, after, limit + 1)
+        views = await self._ports.queries.events(organizer, after, limit + 1)
         page = views[:limit]
         following = write_cursor("events", organizer, page[-1].event.id) if len(views) > limit else None
         seen = [self._out(view, full=True) for view in page if call.organizer_key.sees(view.event.id)]
@@ -244,7 +262,7 @@ class Events:
 
     async def _all(self, organizer: str) -> list[EventView]:
         views, after = list[EventView](), ""
-        while page := await self._core.ports.queries.events(organizer, after, limits.PAGE_MAX_ROWS):
+        while page := await self._ports.queries.events(organizer, after, limits.PAGE_MAX_ROWS):
             after = page[-1].event.id
             views += page
         return views
@@ -252,8 +270,8 @@ class Events:
     async def _in_series(self, key: ApiKey, series: str) -> list[EventView]:
         """The dates of a series; or the events that belong to none that the key sees, without reading all the
         others."""
-        queries, core, organizer = self._core.ports.queries, self._core, key.organizer
-        dates = await core.series_reader.dates(organizer)
+        queries, organizer = self._ports.queries, key.organizer
+        dates = await self._series_reader.dates(organizer)
         if series == "none":
             dates = {event: of for event, of in dates.items() if key.sees(of)}
         wanted = "" if series == "none" else series
@@ -316,17 +334,16 @@ class Events:
     )
     async def change(self, call: Call) -> Answer:
         """Change an event by a merge patch."""
-        core = self._core
-        patch = whole_to_int(await call.json(_patch_decoder, core.settings.body_max_bytes))
-        entry = await owned(self._core, call)
-        request = core.request(call, _CHANGE)
+        patch = whole_to_int(await call.json(_patch_decoder, self._settings.current.body_max_bytes))
+        entry = await owned(self._event_cache, call)
+        request = self._submitter.request(call, _CHANGE)
         accepted = call.if_match()
         content = content_of((_CHANGE, *map(str, sorted(accepted or ()))), patch)
-        before = await core.gateway.first_decision(
-            core.command_id(request, entry), entry.hashes.request(content)
+        before = await self._submitter.gateway.first_decision(
+            self._submitter.command_id(request, entry), entry.hashes.request(content)
         )
         if before is not None:
-            return await core.decided(call, before)
+            return await self._submitter.decided(call, before)
         view = await self.view(call)
         event = view.event
         if accepted is not None and event.version not in accepted:
@@ -344,12 +361,12 @@ class Events:
         if published and not faults and "full_refund_until" not in patch:
             spec = await self._with_full_refund(entry.partition, event, spec)
         faults += faults_in_body(check_change(event.spec, spec, published=published), body)
-        faults = faults or check_plausible(spec, core.ports.clock.now_ms(), event.spec)
+        faults = faults or check_plausible(spec, self._ports.clock.now_ms(), event.spec)
         if faults:
             raise invalid_body(*faults)
         spec = await self._readable(entry.partition, spec)
-        envelope = core.envelope(request, entry, ChangeEvent(spec, event.version), content)
-        answer = await core.submit(call, request, envelope, entry.partition)
+        envelope = self._submitter.envelope(request, entry, ChangeEvent(spec, event.version), content)
+        answer = await self._submitter.submit(call, request, envelope, entry.partition)
         if kept is not None and call.series is None:
             await self._occurrences.date_changed(replace(event, spec=spec))
         return answer
@@ -357,9 +374,9 @@ class Events:
     @_status_operation("open", "Open or reopen registration")
     async def open(self, call: Call) -> Answer:
         """Open a draft, or reopen a closed event."""
-        core, answer = self._core, await self._command(call, "open", OpenEvent())
+        answer = await self._command(call, "open", OpenEvent())
         if answer.status == 200:
-            await self._occurrences.date_changed((await owned(core, call)).event)
+            await self._occurrences.date_changed((await owned(self._event_cache, call)).event)
         return answer
 
     @_status_operation("close", "Close registration")
@@ -370,9 +387,9 @@ class Events:
     @_status_operation("cancel", "Cancel the event and notify everybody")
     async def cancel(self, call: Call) -> Answer:
         """Cancel an event."""
-        core, answer = self._core, await self._command(call, "cancel", CancelEvent())
+        answer = await self._command(call, "cancel", CancelEvent())
         if answer.status == 200:
-            event = (await owned(core, call)).event
+            event = (await owned(self._event_cache, call)).event
             await self._occurrences.date_changed(replace(event, status=EventStatus.CANCELLED))
         return answer
 
@@ -391,8 +408,8 @@ class Events:
     )
     async def delete(self, call: Call) -> Answer:
         """Delete an event that nobody needs."""
-        entry = await owned(self._core, call)
-        await self._core.rules.require(entry.partition, VERSION_7)
+        entry = await owned(self._event_cache, call)
+        await self._submitter.rules.require(entry.partition, VERSION_7)
         return await self._command(call, "delete", DeleteEvent())
 
     @Operation(
@@ -415,45 +432,47 @@ class Events:
         if view.event.status is EventStatus.DRAFT and not ours:
             raise Problem("unknown_event")
         if ours:
-            seats.in_line = max(0, self._core.gateway.progress[view.partition].undecided)
+            seats.in_line = max(0, self._submitter.gateway.progress[view.partition].undecided)
         return json_answer(seats)
 
     async def view(self, call: Call) -> EventView:
         """The event as it is in the ledger. Raises `Problem` unknown_event."""
         event = call.params["event"]
-        await self._core.consistent(call.query("consistency"))
-        view = await self._core.ports.queries.event(event) if is_id(EVENT, event) else None
+        await wait_for_consistency(self._ports.queries, call.query("consistency"))
+        view = await self._ports.queries.event(event) if is_id(EVENT, event) else None
         if view is None:
             raise Problem("unknown_event")
         return view
 
     async def _command(self, call: Call, name: str, command: Command) -> Answer:
-        entry = await owned(self._core, call)
-        await call.no_body(self._core.settings.body_max_bytes)
+        entry = await owned(self._event_cache, call)
+        await call.no_body(self._settings.current.body_max_bytes)
         route = f"POST /v1/events/{{event}}/{name}"
-        request = self._core.request(call, route)
-        envelope = self._core.envelope(request, entry, command, content_of((route,)))
-        return await self._core.submit(call, request, envelope, entry.partition)
+        request = self._submitter.request(call, route)
+        envelope = self._submitter.envelope(request, entry, command, content_of((route,)))
+        return await self._submitter.submit(call, request, envelope, entry.partition)
 
     def _out(self, view: EventView, *, full: bool) -> Any:
-        url = self._core.links.event_page(view.event.id)
+        url = self._links.event_page(view.event.id)
         return event_out(view.event, url, None if view.code_uses is None else dict(view.code_uses), full=full)
 
     async def _readable(self, partition: int, spec: EventSpec) -> EventSpec:
         """The specification as all running processes can read it. Raises `Problem` upgrade_in_progress."""
         questions = spec.form.questions
         if needs_version_7(spec):
-            await self._core.rules.require(partition, VERSION_7)
+            await self._submitter.rules.require(partition, VERSION_7)
         if any(each.kind is QuestionKind.PERMISSION for each in questions):
-            await self._core.rules.require(partition, NEWEST)
-        if any(each.former for each in questions) and not await self._core.rules.adopted(partition, NEWEST):
+            await self._submitter.rules.require(partition, NEWEST)
+        if any(each.former for each in questions) and not await self._submitter.rules.adopted(
+            partition, NEWEST
+        ):
             questions = tuple(replace(each, former=None) for each in questions)
             spec = replace(spec, form=replace(spec.form, questions=questions))
         if spec.check_in_lists:
-            await self._core.rules.require(partition, CHECK_IN_LISTS)
+            await self._submitter.rules.require(partition, CHECK_IN_LISTS)
         elif needs_ticketing(spec):
-            await self._core.rules.require_ticketing(partition)
-        elif spec.codes_by_category and not await self._core.rules.ticketing(partition):
+            await self._submitter.rules.require_ticketing(partition)
+        elif spec.codes_by_category and not await self._submitter.rules.ticketing(partition):
             return replace(spec, codes_by_category=False)
         return spec
 
@@ -463,24 +482,24 @@ class Events:
         before = event.spec
         if spec.payment is None or check_change(before, spec, published=True):
             return spec
-        now_ms = self._core.ports.clock.now_ms()
+        now_ms = self._ports.clock.now_ms()
         until_ms = min(now_ms + limits.FULL_REFUND_DAYS * limits.DAY_MS, spec.starts_ms())
         moved = spec.starts_ms() != before.starts_ms() or spec.venue != before.venue
-        if not moved or until_ms <= now_ms or not await self._core.rules.adopted(partition, VERSION_7):
+        if not moved or until_ms <= now_ms or not await self._submitter.rules.adopted(partition, VERSION_7):
             return spec
-        if not await self._core.ports.queries.registrations(Filter(event.id), -1, 1):
+        if not await self._ports.queries.registrations(Filter(event.id), -1, 1):
             return spec
         return replace(spec, full_refund=FullRefund(until_ms))
 
     def _partition(self, organizer: str, slug: str) -> int:
         """The partition for new events with this slug. One decider then sees which came first."""
         digest = hashlib.blake2b(f"{organizer}\0{slug}".encode(), digest_size=8).digest()
-        return int.from_bytes(digest, "big") % self._core.ports.log.identity.partitions
+        return int.from_bytes(digest, "big") % self._ports.log.identity.partitions
 
 
-async def owned(core: Core, call: Call) -> CachedEvent:
+async def owned(event_cache: EventCache, call: Call) -> CachedEvent:
     """The organizer's event, with all changes so far. Raises `Problem` unknown_event for another's."""
-    entry = await core.event_cache.latest(call.params["event"])
+    entry = await event_cache.latest(call.params["event"])
     if entry.event.organizer != call.organizer_key.organizer:
         raise Problem("unknown_event")
     return entry

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Final
 
-from veltrix.commands.core import Core
 from veltrix.commands.event_cache import CachedEvent
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Envelope, Register
@@ -13,7 +12,8 @@ from veltrix.domain.outcomes import Decision
 from veltrix.domain.registration import ACTIVE, EncryptedPayload, Registration, RegistrationStatus, Source
 from veltrix.domain.state import EventState, PartitionState, Person, Pool
 from veltrix.imports.duplicates import Wanted
-from veltrix.ports.queries import Filter
+from veltrix.ports.queries import Filter, Queries
+from veltrix.ports.system import Clock
 from veltrix.web.problems import Problem
 
 _NOTHING: Final = EncryptedPayload("", "", 1, b"")
@@ -22,16 +22,18 @@ _NOTHING: Final = EncryptedPayload("", "", 1, b"")
 class DryRun:
     """A copy of the event's state, changed by each row that is decided."""
 
-    def __init__(self, core: Core, entry: CachedEvent, state: PartitionState, event: EventState) -> None:
-        self._core = core
+    def __init__(
+        self, queries: Queries, clock: Clock, entry: CachedEvent, state: PartitionState, event: EventState
+    ) -> None:
+        self._queries = queries
+        self._clock = clock
         self._entry = entry
         self._state = state
         self._event = event
 
-    @classmethod
-    async def of(cls, core: Core, entry: CachedEvent) -> DryRun:
+    @staticmethod
+    async def of(queries: Queries, clock: Clock, entry: CachedEvent) -> DryRun:
         """Load the event with its waitlist."""
-        queries = core.ports.queries
         view, head = await queries.event(entry.event.id), await queries.head(entry.partition)
         if view is None:
             raise Problem("unknown_event")
@@ -53,13 +55,13 @@ class DryRun:
             rules_version=NEWEST_RULES if head is None else head.rules_version,
             events={view.event.id: event},
         )
-        return cls(core, entry, state, event)
+        return DryRun(queries, clock, entry, state, event)
 
     async def decide(self, row: Wanted, form_version: int) -> tuple[Decision, Registration | None]:
         """The decision about a row, and its registration if accepted."""
         if row.person not in self._event.people:
             self._event.people[row.person] = await self._has(row.person)
-        event, now_ms = self._entry.event, self._core.ports.clock.now_ms()
+        event, now_ms = self._entry.event, self._clock.now_ms()
         body = Register(row.person, _NOTHING, row.categories, form_version, None, Source.IMPORT)
         envelope = Envelope(
             row.command, event.organizer, event.id, body, Actor.ORGANIZER, now_ms, row.command
@@ -75,5 +77,5 @@ class DryRun:
         if not self._event.event.spec.limits_people:
             return Person()
         of_person = Filter(self._event.event.id, frozenset(ACTIVE), person)
-        found = await self._core.ports.queries.registrations(of_person, -1, limits.PAGE_MAX_ROWS)
+        found = await self._queries.registrations(of_person, -1, limits.PAGE_MAX_ROWS)
         return Person(len(found), sum(len(each.tickets()) for each in found))

@@ -10,14 +10,15 @@ from typing import Final
 
 from msgspec import UNSET
 
-from veltrix.commands.core import Core
 from veltrix.commands.event_cache import CachedEvent
+from veltrix.commands.gateway import CommandGateway
 from veltrix.domain import limits
 from veltrix.domain.identifiers import REGISTRATION
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.formatting.name_matching import same
 from veltrix.ports.queries import Filter
+from veltrix.ports.registration import Ports
 from veltrix.schemas.personal_data import decrypt_payloads
 from veltrix.web.problems import Problem
 
@@ -52,8 +53,11 @@ class EarlierRegistrations:
     a person may get another ticket later, and two equal rows are two registrations.
     """
 
-    def __init__(self, core: Core, entry: CachedEvent, wanted: Iterable[Wanted]) -> None:
-        self._core = core
+    def __init__(
+        self, ports: Ports, gateway: CommandGateway, entry: CachedEvent, wanted: Iterable[Wanted]
+    ) -> None:
+        self._ports = ports
+        self._gateway = gateway
         self._entry = entry
         self._groups: dict[str, list[Wanted]] = defaultdict(list)
         for each in wanted:
@@ -62,14 +66,14 @@ class EarlierRegistrations:
 
     async def caught_up(self) -> None:
         """Wait until everything appended so far is decided. Raises `Problem` when that takes too long."""
-        core, partition = self._core, self._entry.partition
-        _, end_offset = await core.ports.log.bounds(partition)
-        until_s = core.ports.clock.monotonic_s() + core.settings.wait_default_s
+        partition = self._entry.partition
+        _, end_offset = await self._ports.log.bounds(partition)
+        until_s = self._ports.clock.monotonic_s() + self._gateway.wait_default_s
         while True:
-            head = await core.ports.queries.head(partition)
+            head = await self._ports.queries.head(partition)
             if head is not None and head.next_offset >= end_offset:
                 return
-            if core.ports.clock.monotonic_s() >= until_s:
+            if self._ports.clock.monotonic_s() >= until_s:
                 raise Problem("event_busy")
             await asyncio.sleep(_LOOK_AGAIN_S)
 
@@ -89,7 +93,7 @@ class EarlierRegistrations:
         """The registration of this event with the id in a list that we exported."""
         if not registration.startswith(REGISTRATION):
             return None
-        found = await self._core.ports.queries.registration(registration)
+        found = await self._ports.queries.registration(registration)
         return found if found is not None and found.event == self._entry.event.id else None
 
     def close(self) -> None:
@@ -117,7 +121,7 @@ class EarlierRegistrations:
 
     async def _earlier(self, person: str) -> list[_Earlier]:
         """The person's registrations, active ones first. Expired holds do not count."""
-        queries, event = self._core.ports.queries, self._entry.event.id
+        queries, event = self._ports.queries, self._entry.event.id
         facts, after = [], -1
         while True:
             page = await queries.history(event, person, after, limits.PAGE_MAX_ROWS)
@@ -135,7 +139,7 @@ class EarlierRegistrations:
         if not facts:
             return []
         boxes = [first.box for _, first in facts]
-        people = await decrypt_payloads(self._core.ports.vault, event, boxes)
+        people = await decrypt_payloads(self._ports.vault, event, boxes)
         has = await queries.registrations(Filter(event, None, person), -1, limits.PAGE_MAX_ROWS)
         now = {registration.id: registration for registration in has}
         found = [

@@ -13,16 +13,19 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
-from veltrix.commands.core import Core, Request
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import Request
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor
+from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, QuestionKind
 from veltrix.domain.registration import RegistrationStatus
 from veltrix.events.operations import owned
 from veltrix.imports.file_reader import ImportList, look_at_spreadsheet, read_order, read_spreadsheet
 from veltrix.imports.operations import NDJSON, ROUTE, TYPES
 from veltrix.imports.report import RowReport
-from veltrix.imports.run import ImportRun, Options
+from veltrix.imports.run import Importer, ImportOrder, Options
 from veltrix.jobs.api_requests import JobRequests
 from veltrix.jobs.files import Files, StoredFile, files_of
 from veltrix.jobs.runner import PREVIEWED, JobContext, JobKind, Jobs
@@ -30,8 +33,8 @@ from veltrix.organizers.bulk.job_operations import JobOut, job_out
 from veltrix.organizers.bulk.job_reports import JobReports, ReportProgress, Result
 from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
+from veltrix.ports.registration import Ports
 from veltrix.records.store import Records
-from veltrix.registrations.register import RegisterHandler
 from veltrix.spreadsheets.date_parsing import DayMonth
 from veltrix.spreadsheets.reader_protocol import Overview, SeenColumn
 from veltrix.web.disconnects import unless_gone
@@ -111,21 +114,27 @@ class ImportJobs:
 
     def __init__(
         self,
-        core: Core,
+        ports: Ports,
+        settings: LiveSettings,
+        signer: Signer,
+        event_cache: EventCache,
         jobs: Jobs,
         files: Files,
         reports: JobReports,
         requests: JobRequests,
         isolation: Isolation,
+        importer: Importer,
     ) -> None:
-        self._core = core
+        self._ports = ports
+        self._settings = settings
+        self._event_cache = event_cache
         self._jobs = jobs
         self._files = files
         self._reports = reports
         self._requests = requests
         self._isolation = isolation
-        self._register = RegisterHandler(core)
-        self._uploads = Records(core.ports.documents, core.signer, core.ports.entropy, "upload", _Upload)
+        self._importer = importer
+        self._uploads = Records(ports.documents, signer, ports.entropy, "upload", _Upload)
         self.job_kind = JobKind("import", ImportParams, ImportProgress, self.step)
 
     @Operation(
@@ -143,18 +152,18 @@ class ImportJobs:
     )
     async def upload(self, call: Call) -> Answer:
         """Store a list and look at its columns."""
-        core, organizer = self._core, call.organizer_key.organizer
+        organizer = call.organizer_key.organizer
         kind = require_type(call.headers.get(b"content-type"), _TYPES)
-        event = (await owned(core, call)).event
-        raw = await call.body(core.settings.import_max_bytes, _BODY_TIMEOUT_S)
-        order = read_order(event.spec, core.settings.import_max_rows)
+        event = (await owned(self._event_cache, call)).event
+        raw = await call.body(self._settings.current.import_max_bytes, _BODY_TIMEOUT_S)
+        order = read_order(event.spec, self._settings.current.import_max_rows)
         seen = await unless_gone(call, look_at_spreadsheet(self._isolation, raw, order))
 
         async def content() -> AsyncIterator[bytes]:
             yield raw
 
         file = await self._files.write(organizer, event.id, "list", kind, content())
-        upload, now_ms = UPLOAD + core.ports.entropy.token(16).hex(), core.ports.clock.now_ms()
+        upload, now_ms = UPLOAD + self._ports.entropy.token(16).hex(), self._ports.clock.now_ms()
         record = self._uploads.new(
             organizer, upload, _Upload(file, seen), now_ms,
             event=event.id, about=files_of(event.id), expires_ms=file.expires_ms,
@@ -175,7 +184,7 @@ class ImportJobs:
     )
     async def read(self, call: Call) -> Answer:
         """The columns again."""
-        event = (await owned(self._core, call)).event
+        event = (await owned(self._event_cache, call)).event
         found = await self._find(event.organizer, event.id, call.params["upload"])
         return json_answer(_out(call.params["upload"], found.seen, event))
 
@@ -195,8 +204,8 @@ class ImportJobs:
     )
     async def preview(self, call: Call) -> Answer:
         """Start a job that checks the rows and waits for its beginning."""
-        body = await call.json(_decoder, self._core.settings.body_max_bytes)
-        event = (await owned(self._core, call)).event
+        body = await call.json(_decoder, self._settings.current.body_max_bytes)
+        event = (await owned(self._event_cache, call)).event
         upload = call.params["upload"]
         found = await self._find(event.organizer, event.id, upload)
         if faults := list(_faults(body, event, found.seen)):
@@ -211,12 +220,12 @@ class ImportJobs:
 
     async def step(self, context: _Context) -> int | None:
         """Check all rows, or import them."""
-        core, job, reports = self._core, context.job, self._reports
+        job, reports = context.job, self._reports
         params = context.params
         reports.begin_again(context)
         found = await self._list(context)
         job.total = len(found.rows)
-        entry, path = await core.event_cache.latest(context.event), f"/v1/events/{context.event}/imports"
+        entry, path = await self._event_cache.latest(context.event), f"/v1/events/{context.event}/imports"
         call = self._requests.call(context, "POST", path, b"", {"accept-language": job.language})
         request = Request(ROUTE, job.by, context.id, False, Actor.ORGANIZER)
         options = Options(
@@ -225,8 +234,8 @@ class ImportJobs:
             incomplete=params.incomplete is True,
             quiet=params.quiet is True,
         )
-        importing = ImportRun(core, self._register, call, entry, request, found, options)
-        self._jobs.requests += core.settings.import_in_flight
+        importing = self._importer.prepare(ImportOrder(call, entry, request, found, options))
+        self._jobs.requests += self._settings.current.import_in_flight
         rows: list[Result] = []
         try:
             async with aclosing(importing.report()) as lines:
@@ -240,7 +249,7 @@ class ImportJobs:
                     if not line.startswith(_SUMMARY):
                         rows.append(_result(_row.decode(line)))
         finally:
-            self._jobs.requests -= core.settings.import_in_flight
+            self._jobs.requests -= self._settings.current.import_in_flight
             await reports.add(context, rows)
         context.progress.mails = importing.mails
         if any(each in job.counts for each in _UNSETTLED) and job.attempts <= _AGAIN_MAX:
@@ -252,8 +261,8 @@ class ImportJobs:
         params = context.params
         upload = await self._find(context.organizer, context.event, params.upload)
         raw = b"".join([part async for part in self._files.read(context.organizer, upload.file)])
-        entry = await self._core.event_cache.latest(context.event)
-        reading = read_order(entry.event.spec, self._core.settings.import_max_rows)
+        entry = await self._event_cache.latest(context.event)
+        reading = read_order(entry.event.spec, self._settings.current.import_max_rows)
         reading.columns, reading.category, reading.dates = params.columns, params.category, params.dates or ""
         return await read_spreadsheet(self._isolation, raw, reading)
 

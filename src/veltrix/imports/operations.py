@@ -6,18 +6,19 @@ from collections import Counter
 from email.message import Message
 from typing import Final
 
-from veltrix.commands.core import Core
-from veltrix.commands.event_cache import CachedEvent
+from veltrix.commands.event_cache import CachedEvent, EventCache
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import CommandSubmitter
 from veltrix.events.operations import owned
 from veltrix.imports.file_reader import ImportList, is_ndjson, read_ndjson, read_order, read_spreadsheet
 from veltrix.imports.report import RowReport
-from veltrix.imports.run import ImportRun, Options
+from veltrix.imports.run import Importer, ImportOrder, Options
 from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
-from veltrix.registrations.register import RegisterHandler
 from veltrix.spreadsheets.date_parsing import DayMonth
 from veltrix.spreadsheets.xlsx_export import XLSX
 from veltrix.web.disconnects import unless_gone
+from veltrix.web.meters import Meters
 from veltrix.web.operations import ORGANIZER, Operation, Param, Shape
 from veltrix.web.problems import Problem, invalid_query
 from veltrix.web.requests import Call, StreamedAnswer, require_type
@@ -52,9 +53,20 @@ _CHOICES: Final = {
 class Imports:
     """The handler for imports."""
 
-    def __init__(self, core: Core, intake: RegisterHandler, isolation: Isolation) -> None:
-        self._core = core
-        self._intake = intake
+    def __init__(
+        self,
+        settings: LiveSettings,
+        event_cache: EventCache,
+        submitter: CommandSubmitter,
+        meters: Meters,
+        importer: Importer,
+        isolation: Isolation,
+    ) -> None:
+        self._settings = settings
+        self._event_cache = event_cache
+        self._submitter = submitter
+        self._meters = meters
+        self._importer = importer
         self._isolation = isolation
         self._running: Counter[str] = Counter()
 
@@ -110,15 +122,15 @@ class Imports:
     )
     async def run(self, call: Call) -> StreamedAnswer:
         """Read the file, then register row by row. The report is streamed as decisions come."""
-        core, settings = self._core, self._core.settings
+        settings = self._settings.current
         options = _options(call)
         kind = require_type(call.headers.get(b"content-type"), (*TYPES, _ALSO_TAKEN))
-        entry = await owned(core, call)
-        request = core.request(call, ROUTE)
+        entry = await owned(self._event_cache, call)
+        request = self._submitter.request(call, ROUTE)
         organizer, most = entry.event.organizer, settings.imports_at_once
         # One organizer cannot use all slots.
         if self._running.total() >= most or (most > 1 and self._running[organizer] >= most - 1):
-            core.meters.turned_away("imports_busy")
+            self._meters.turned_away("imports_busy")
             raise Problem("imports_busy").retry_after(5)
         self._running[organizer] += 1
 
@@ -133,13 +145,13 @@ class Imports:
         except BaseException:
             ended()
             raise
-        importing = ImportRun(core, self._intake, call, entry, request, found, options)
+        importing = self._importer.prepare(ImportOrder(call, entry, request, found, options))
         return StreamedAnswer(importing.report, NDJSON.encode(), closed=ended)
 
     async def _read(
         self, call: Call, raw: bytes, kind: str, entry: CachedEvent, options: Options
     ) -> ImportList:
-        most = self._core.settings.import_max_rows
+        most = self._settings.current.import_max_rows
         if is_ndjson(raw, labelled=kind in (NDJSON, _ALSO_TAKEN)):
             return read_ndjson(raw, most)
         order = read_order(entry.event.spec, most, _charset(call), options.unknown_columns, options.dates)

@@ -6,14 +6,16 @@ import asyncio
 from collections import deque
 from collections.abc import AsyncGenerator
 from dataclasses import dataclass, field, replace
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 from msgspec import UNSET
 
-from veltrix.commands.core import Core, Request
 from veltrix.commands.event_cache import CachedEvent
 from veltrix.commands.gateway import Queued, Settled
+from veltrix.commands.service_state import ServiceState
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import CommandSubmitter, Request
 from veltrix.domain.commands import Envelope
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import Registration, RegistrationStatus, Source
@@ -30,10 +32,12 @@ from veltrix.imports.report import (
 )
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
-from veltrix.records.locks import Turn
+from veltrix.ports.registration import Ports
+from veltrix.records.locks import Turn, Turns
 from veltrix.registrations.register import RegisterHandler, validated
 from veltrix.schemas.registration_requests import UNANSWERED, RegisterBody, check_answers
 from veltrix.schemas.registration_responses import arrival_text, decision_ref
+from veltrix.web.links import Links
 from veltrix.web.problem_codes import problem_words
 from veltrix.web.problems import FaultAt, Problem
 from veltrix.web.public_path import PublicPath
@@ -77,20 +81,72 @@ class _Checked:
     warnings: list[FaultAt] = field(default_factory=list)
 
 
+class ImportOrder(NamedTuple):
+    """What to import into which event, and the request that asks for it."""
+
+    call: Call
+    entry: CachedEvent
+    request: Request
+    rows: ImportList
+    options: Options
+
+
+class Importer:
+    """Makes the run of each import, for a request or a job."""
+
+    def __init__(
+        self,
+        ports: Ports,
+        settings: LiveSettings,
+        links: Links,
+        submitter: CommandSubmitter,
+        locks: Turns,
+        state: ServiceState,
+        intake: RegisterHandler,
+    ) -> None:
+        self._ports = ports
+        self._settings = settings
+        self._links = links
+        self._submitter = submitter
+        self._locks = locks
+        self._state = state
+        self._intake = intake
+
+    def prepare(self, order: ImportOrder) -> ImportRun:
+        """Nothing is imported until the run's report is read."""
+        return ImportRun(
+            self._ports,
+            self._settings,
+            self._links,
+            self._submitter,
+            self._locks,
+            self._state,
+            self._intake,
+            order,
+        )
+
+
 class ImportRun:
     """One import."""
 
     def __init__(
         self,
-        core: Core,
+        ports: Ports,
+        settings: LiveSettings,
+        links: Links,
+        submitter: CommandSubmitter,
+        locks: Turns,
+        state: ServiceState,
         intake: RegisterHandler,
-        call: Call,
-        entry: CachedEvent,
-        request: Request,
-        found: ImportList,
-        options: Options,
+        order: ImportOrder,
     ) -> None:
-        self._core = core
+        call, entry, request, found, options = order
+        self._ports = ports
+        self._settings = settings
+        self._links = links
+        self._submitter = submitter
+        self._locks = locks
+        self._state = state
         self._intake = intake
         self._call = call
         self._entry = entry
@@ -108,7 +164,7 @@ class ImportRun:
         self.mails = 0
         """How many people get a mail."""
         self._dry_run: DryRun | None = None
-        self._public_path = PublicPath(core.settings.base_url).path
+        self._public_path = PublicPath(settings.current.base_url).path
 
     async def report(self) -> AsyncGenerator[bytes, None]:
         """A line for each row, in order, then the summary.
@@ -116,10 +172,13 @@ class ImportRun:
         Imports of an event take turns, because each must see whom the previous one registered.
         """
         summary, event = Summary(len(self._list.rows)), self._entry.event
-        async with self._core.turns.take(event.organizer, f"import {event.id}") as turn:
+        async with self._locks.take(event.organizer, f"import {event.id}") as turn:
             rows = await self._checked()
             earlier = EarlierRegistrations(
-                self._core, self._entry, [row.wanted for row in rows if row.wanted is not None]
+                self._ports,
+                self._submitter.gateway,
+                self._entry,
+                [row.wanted for row in rows if row.wanted is not None],
             )
             try:
                 async for report in self._reports(rows, earlier, turn):
@@ -145,7 +204,7 @@ class ImportRun:
             try:
                 made.body = row.body()
                 body = cleaned(row.body())  # a copy, because the fingerprint is made of the original
-                form, private_domains = self._form, self._core.settings.private_domains
+                form, private_domains = self._form, self._settings.current.private_domains
                 email, made.version, categories = validated(
                     body, form, private_domains, incomplete=self._options.incomplete
                 )
@@ -153,7 +212,7 @@ class ImportRun:
                     self._entry.hashes.person(email),
                     same(body.contact.name),
                     tuple(sorted(categories)),
-                    self._core.command_id(self._request_of(row), self._entry),
+                    self._submitter.command_id(self._request_of(row), self._entry),
                 )
                 made.warnings = self._missing(body, made.version)
                 who, at = (made.wanted.person, made.wanted.name), row.sheet_row or row.number
@@ -180,9 +239,8 @@ class ImportRun:
         self, rows: list[_Checked], earlier: EarlierRegistrations, turn: Turn
     ) -> AsyncGenerator[RowReport, None]:
         """The result of each row. Rows are appended in order, with a limit on undecided ones."""
-        core = self._core
         blocked = await self._prepare(earlier) if any(row.wanted is not None for row in rows) else None
-        at_once = 1 if self._options.dry_run else core.settings.import_in_flight
+        at_once = 1 if self._options.dry_run else self._settings.current.import_in_flight
         in_flight = asyncio.Semaphore(at_once)
         tasks: deque[asyncio.Task[RowReport]] = deque()
         try:
@@ -215,7 +273,7 @@ class ImportRun:
         try:
             await earlier.caught_up()
             if self._options.dry_run:
-                self._dry_run = await DryRun.of(self._core, self._entry)
+                self._dry_run = await DryRun.of(self._ports.queries, self._ports.clock, self._entry)
         except PortError as error:
             _log.warning("port_failed", route=self._request.route, error=str(error))
             return Problem("unavailable")
@@ -277,13 +335,13 @@ class ImportRun:
         )  # fmt: skip
         outcome = await self._ask(envelope)
         if isinstance(outcome, Queued):
-            path = self._core.links.decision_path(
+            path = self._links.decision_path(
                 envelope.id, outcome.partition, outcome.offset, envelope.fingerprint
             )
             return RowReport(row=row.row.number, result="undecided", location=self._public_path + path)
         registration = outcome.own.fact.registration if outcome.own is not None else None
         if outcome.decision.refusal is not None or registration is None:
-            problem = self._core.refused(call, outcome)
+            problem = self._submitter.refused(call, outcome)
             return RowReport(
                 row=row.row.number,
                 result="refused",
@@ -304,13 +362,13 @@ class ImportRun:
 
     async def _ask(self, envelope: Envelope) -> Settled | Queued:
         """Append a command. When too many are undecided, retry later, as any client would."""
-        delay_s, core = _RETRY_S, self._core
+        delay_s = _RETRY_S
         while True:
-            if core.state.stopping:
+            if self._state.stopping:
                 raise Problem("stopping")
             try:
-                return await core.gateway.append_and_wait(
-                    envelope, self._entry.partition, core.settings.wait_default_s, self._call.trace
+                return await self._submitter.gateway.append_and_wait(
+                    envelope, self._entry.partition, self._submitter.gateway.wait_default_s, self._call.trace
                 )
             except Problem as problem:
                 if problem.status != 503 or delay_s > _RETRY_MAX_S:

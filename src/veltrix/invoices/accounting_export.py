@@ -15,8 +15,9 @@ from typing import Annotated, Any, Final
 import msgspec
 from msgspec import UNSET, Meta
 
-from veltrix.commands.core import Core
+from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.registration import Invoice, Registration, RegistrationStatus
 from veltrix.formatting.formats import language_of
@@ -33,6 +34,7 @@ from veltrix.organizers.bulk.job_operations import AccountingProgress, JobOut, j
 from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
 from veltrix.ports.queries import Filter
+from veltrix.ports.registration import Ports
 from veltrix.records.bookings import taken_dates
 from veltrix.registrations.history import facts_about
 from veltrix.schemas.personal_data import decrypt_registrations
@@ -58,14 +60,22 @@ class InvoiceBooks:
     """Starts the jobs that write the books, and does them."""
 
     def __init__(
-        self, core: Core, jobs: Jobs, files: Files, isolation: Isolation, operations: InvoiceOperations
+        self,
+        ports: Ports,
+        settings: LiveSettings,
+        signer: Signer,
+        jobs: Jobs,
+        files: Files,
+        isolation: Isolation,
+        operations: InvoiceOperations,
     ) -> None:
-        self._core = core
+        self._ports = ports
+        self._settings = settings
         self._jobs = jobs
         self._files = files
         self._isolation = isolation
         self._operations = operations
-        self._taken = taken_dates(core.ports.documents, core.signer, core.ports.entropy)
+        self._taken = taken_dates(ports.documents, signer, ports.entropy)
         self.job_kind = JobKind("invoice_books", BooksBody, AccountingProgress, self.step)
 
     @Operation(
@@ -83,7 +93,7 @@ class InvoiceBooks:
     )
     async def start(self, call: Call) -> Answer:
         """Start the job."""
-        body = await call.json(_decoder, self._core.settings.body_max_bytes)
+        body = await call.json(_decoder, self._settings.current.body_max_bytes)
         started = await self._jobs.start(
             call.organizer_key,
             self.job_kind,
@@ -118,7 +128,7 @@ class InvoiceBooks:
 
     async def read(self, organizer: str, month: str, context: _Context) -> Month:
         """All documents and movements of a month, by event and number."""
-        queries, found = self._core.ports.queries, Month(month)
+        queries, found = self._ports.queries, Month(month)
         after = ""
         while views := await queries.events(organizer, after, limits.PAGE_MAX_ROWS):
             for view in views:
@@ -136,7 +146,7 @@ class InvoiceBooks:
         payers = list({each.registration.id: each.registration for each in found.movements}.values())
         for begin in range(0, len(payers), limits.PAGE_MAX_ROWS):
             some = payers[begin : begin + limits.PAGE_MAX_ROWS]
-            opened = await decrypt_registrations(self._core.ports.vault, some)
+            opened = await decrypt_registrations(self._ports.vault, some)
             for each, data in zip(some, opened, strict=True):
                 found.names[each.id] = "" if data.person is None else data.person.name
             await context.give_way()
@@ -144,10 +154,10 @@ class InvoiceBooks:
 
     async def _add(self, found: Month, event: Event, page: Sequence[Registration]) -> None:
         invoiced = [each for each in page if each.invoices]
-        said = await read_texts(self._core.ports.vault, invoiced)
+        said = await read_texts(self._ports.vault, invoiced)
         texts = {each.id: theirs for each, theirs in zip(invoiced, said, strict=True)}
         for each in page:
-            facts = await facts_about(self._core.ports.queries, each) if needs_history(event, each) else []
+            facts = await facts_about(self._ports.queries, each) if needs_history(event, each) else []
             history = [then for numbered in facts if (then := numbered.fact.registration) is not None]
             found.add(event, each, texts.get(each.id, ()), history)
             gone = event.status is EventStatus.CANCELLED or each.status is RegistrationStatus.CANCELLED

@@ -12,8 +12,10 @@ from typing import Final, NamedTuple
 from msgspec import UNSET, UnsetType
 
 from veltrix.commands.booked_occurrences import is_same_person
-from veltrix.commands.core import Core
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.rules_versions import RulesInForce
 from veltrix.domain.commands import IssueInvoice
+from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventSpec
 from veltrix.domain.money.invoicing import (
     box_of,
@@ -44,6 +46,7 @@ from veltrix.invoices.content import asking_ends_ms
 from veltrix.invoices.other_occurrences import OtherDate, on_invoice
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.ports.access import ApiKey
+from veltrix.ports.registration import Ports
 from veltrix.records.bookings import Booking, BookingStage, booking_records
 from veltrix.registrations.actions import Subject
 from veltrix.schemas.personal_data import decrypt_registrations
@@ -121,24 +124,36 @@ def _repeats_the_past(spec: EventSpec, first: Registration, dates: Dates, others
 class Together:
     """Finds what belongs on an invoice for several dates."""
 
-    def __init__(self, core: Core) -> None:
-        self._core = core
-        self._commands = SystemCommands(core)
-        self._bookings = booking_records(core.ports.documents, core.signer, core.ports.entropy)
+    def __init__(
+        self,
+        ports: Ports,
+        signer: Signer,
+        event_cache: EventCache,
+        rules: RulesInForce,
+        system_commands: SystemCommands,
+    ) -> None:
+        self._ports = ports
+        self._signer = signer
+        self._event_cache = event_cache
+        self._rules = rules
+        self._commands = system_commands
+        self._bookings = booking_records(ports.documents, signer, ports.entropy)
 
     async def first(self, subject: Subject, key: ApiKey | None) -> Subject:
         """The registration that has the invoice, as far as whoever asks may see it."""
-        core, first = self._core, await self.first_of(subject.registration)
+        first = await self.first_of(subject.registration)
         if first is subject.registration or subject.seat is not None:
             return subject
         if subject.link is None and (key is None or not key.sees(first.event)):
             return subject
-        if subject.link is not None and not await is_same_person(core, subject.registration, first):
+        if subject.link is not None and not await is_same_person(
+            self._ports.vault, subject.registration, first
+        ):
             return subject
-        entry = await core.event_cache.latest(first.event)
+        entry = await self._event_cache.latest(first.event)
         if subject.link is None:
             return Subject(first, entry)
-        return Subject(first, entry, first.holder, core.signer.link(first.id, first.holder))
+        return Subject(first, entry, first.holder, self._signer.link(first.id, first.holder))
 
     async def first_of(self, found: Registration) -> Registration:
         """The registration that has the invoice: that for the first date, unless somebody else has one of
@@ -146,7 +161,7 @@ class Together:
         booking = await self._booking(found)
         if booking is None or found.is_passed_on:
             return found
-        first = await self._core.ports.queries.registration(booking.dates[0].registration)
+        first = await self._ports.queries.registration(booking.dates[0].registration)
         return found if first is None or first.is_passed_on or first.id == found.id else first
 
     async def others(self, first: Registration) -> Dates:
@@ -163,12 +178,12 @@ class Together:
         booking = await self._booking(found, found.from_booking)
         if booking is None:
             return False
-        first = await self._core.ports.queries.registration(booking.dates[0].registration)
+        first = await self._ports.queries.registration(booking.dates[0].registration)
         holds = None if first is None else open_invoice(first)
         if first is None or holds is None or first.held_since(holds.holder) != 1:
             return False
         is_buyers = not found.is_passed_on and found.from_booking is UNSET
-        if is_buyers and (first.is_passed_on or await is_same_person(self._core, found, first)):
+        if is_buyers and (first.is_passed_on or await is_same_person(self._ports.vault, found, first)):
             return False
         if first.id == found.id:
             return is_shared(first)
@@ -178,11 +193,11 @@ class Together:
         """What these dates cost on an invoice of the first one. What was paid too much is left out."""
         if not dates:
             return OtherLines()
-        partition = (await self._core.event_cache.find(first.event)).partition
-        rules_version = VERSION_9 if await self._core.rules.adopted(partition, VERSION_9) else VERSION_8
+        partition = (await self._event_cache.find(first.event)).partition
+        rules_version = VERSION_9 if await self._rules.adopted(partition, VERSION_9) else VERSION_8
         lines, paid_minor = list[InvoiceLine](), 0
         for other, numbers in dates:
-            event = (await self._core.event_cache.latest(other.event)).event
+            event = (await self._event_cache.latest(other.event)).event
             own = without_seats(invoice_lines(event, other, language, rules_version), passed_seats(other))
             paid_minor += min(payment_of(other).paid_minor, total_of(own))
             for line in own:
@@ -203,7 +218,7 @@ class Together:
         if holds is None:
             return Standing()
         others = await self.lines(first, await self.others(first), holds.language)
-        event = (await self._core.event_cache.latest(first.event)).event if is_shared(first) else None
+        event = (await self._event_cache.latest(first.event)).event if is_shared(first) else None
         if event is not None and _is_outdated(event, first, holds.language, others):
             return Standing(outdated=holds)
         return Standing(settled=holds if is_settled(first, others.paid_minor) else None)
@@ -211,7 +226,7 @@ class Together:
     async def names(self, dates: Dates) -> dict[int, str]:
         """Who comes to these dates, by the numbers that their seats have on the invoice."""
         theirs = [each for each in dates if each.registration.booking is not UNSET]
-        opened = await decrypt_registrations(self._core.ports.vault, [other for other, _ in theirs])
+        opened = await decrypt_registrations(self._ports.vault, [other for other, _ in theirs])
         names = {}
         for (other, numbers), data in zip(theirs, opened, strict=True):
             for index, seat in enumerate(other.seats):
@@ -223,7 +238,7 @@ class Together:
     async def bill(self, booking: Booking) -> int:
         """Write the invoice that somebody asked for with these dates, or correct it. Returns until when
         people can ask for one; 0 if they have not. Raises `Problem` if that is not decided yet."""
-        first = await self._core.ports.queries.registration(booking.dates[0].registration)
+        first = await self._ports.queries.registration(booking.dates[0].registration)
         if first is None or len(booking.dates) == 1:
             return 0
         wish, holds = first.invoice_wish, open_invoice(first)
@@ -237,7 +252,7 @@ class Together:
             return await self._asking_ends_ms(booking)
         else:
             prefix, language, box = wish.prefix, wish.language, wish.box
-        entry = await self._core.event_cache.latest(first.event)
+        entry = await self._event_cache.latest(first.event)
         dates = await self._others(booking, first)
         others = await self.lines(first, dates, language)
         event = entry.event
@@ -253,16 +268,16 @@ class Together:
         return await self._asking_ends_ms(booking)
 
     async def _asking_ends_ms(self, booking: Booking) -> int:
-        entries = [await self._core.event_cache.find(each.event) for each in booking.dates]
+        entries = [await self._event_cache.find(each.event) for each in booking.dates]
         return max(asking_ends_ms(each.event.spec) for each in entries)
 
     async def _others(self, booking: Booking, first: Registration) -> Dates:
         """All dates but the first, with the tickets that were passed on from them."""
         dates, holds, apart = Dates(), open_invoice(first), _numbers_apart(first)
         for index, each in enumerate(booking.dates[1:], 1):
-            other = await self._core.ports.queries.registration(each.registration)
+            other = await self._ports.queries.registration(each.registration)
             if other is not None:
-                dates += await on_invoice(self._core.ports.queries, other, index * apart, holds)
+                dates += await on_invoice(self._ports.queries, other, index * apart, holds)
         return dates
 
     async def _booking(self, found: Registration, otherwise: str | UnsetType = UNSET) -> Booking | None:
@@ -270,7 +285,7 @@ class Together:
         identity = found.booking or otherwise
         if identity is UNSET:
             return None
-        entry = await self._core.event_cache.find(found.event)
+        entry = await self._event_cache.find(found.event)
         booking = await self._bookings.get(entry.event.organizer, identity)
         if booking is None or booking.value.stage not in _TAKEN:
             return None

@@ -16,11 +16,12 @@ from typing import Final
 
 import msgspec
 
-from veltrix.commands.core import Core
-from veltrix.commands.event_cache import CachedEvent
+from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.gateway import Settled
+from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Envelope, IssueInvoice
+from veltrix.domain.credentials import Signer
 from veltrix.domain.event import EventStatus
 from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.identifiers import command_id
@@ -31,6 +32,7 @@ from veltrix.invoices.number_prefixes import Prefix, SeriesOperations
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
 from veltrix.ports.queries import Filter
+from veltrix.ports.registration import Ports
 from veltrix.records.store import Record, Records
 from veltrix.web.problems import Problem
 
@@ -47,11 +49,19 @@ class Reviewed(msgspec.Struct):
 class Reviews:
     """Looks after the invoices of events."""
 
-    def __init__(self, core: Core, series: SeriesOperations) -> None:
-        self._core = core
+    def __init__(
+        self,
+        ports: Ports,
+        signer: Signer,
+        event_cache: EventCache,
+        submitter: CommandSubmitter,
+        series: SeriesOperations,
+    ) -> None:
+        self._ports = ports
+        self._event_cache = event_cache
+        self._submitter = submitter
         self._series = series
-        ports = core.ports
-        self._reviewed = Records(ports.documents, core.signer, ports.entropy, "invoice_review", Reviewed)
+        self._reviewed = Records(ports.documents, signer, ports.entropy, "invoice_review", Reviewed)
         self._heard: set[tuple[str, str]] = set()
         self._wake = asyncio.Event()
 
@@ -81,7 +91,7 @@ class Reviews:
 
     async def sweep(self) -> int:
         """Look at some events that are due; how many there were."""
-        now_ms = self._core.ports.clock.now_ms()
+        now_ms = self._ports.clock.now_ms()
         due = await self._series.records.due(now_ms, limits.JOB_CHUNK)
         for each in due:  # another process may look at it, or this one may die
             claimed = await self._series.records.change(each, each.value, due_ms=now_ms + limits.DAY_MS)
@@ -90,11 +100,11 @@ class Reviews:
         return len(due)
 
     async def _look(self, record: Record[Prefix]) -> None:
-        entry = await self._core.event_cache.latest(record.document.event)
-        event, now_ms = entry.event, self._core.ports.clock.now_ms()
+        entry = await self._event_cache.latest(record.document.event)
+        event, now_ms = entry.event, self._ports.clock.now_ms()
         is_cancelled = event.status is EventStatus.CANCELLED
         is_new = await self._reviewed.get(event.organizer, event.id) is None
-        is_new = is_new and await self._core.rules.adopted(entry.partition, VERSION_9)
+        is_new = is_new and await self._submitter.rules.adopted(entry.partition, VERSION_9)
         if is_cancelled or is_new:
             await self._correct(entry)
         if is_new:
@@ -106,7 +116,7 @@ class Reviews:
 
     async def _correct(self, entry: CachedEvent) -> None:
         """Correct the invoices that say something else than what is charged."""
-        arrival, queries = -1, self._core.ports.queries
+        arrival, queries = -1, self._ports.queries
         while page := await queries.registrations(Filter(entry.event.id), arrival, limits.PAGE_MAX_ROWS):
             arrival = page[-1].arrival
             for found in page:
@@ -133,11 +143,11 @@ class Reviews:
             event.id,
             body,
             Actor.SYSTEM,
-            self._core.ports.clock.now_ms(),
+            self._ports.clock.now_ms(),
             "",
             version=found.version,
         )
-        gateway = self._core.gateway
+        gateway = self._submitter.gateway
         outcome = await gateway.append_and_wait(envelope, entry.partition, limits.WAIT_MAX_S, "")
         if not isinstance(outcome, Settled):
             raise Problem("unavailable")

@@ -8,11 +8,13 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import Meta
 
-from veltrix.commands.core import Core
+from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
 from veltrix.domain.outcomes import Refusal
 from veltrix.invoices.content import Party
 from veltrix.ports.access import Scope
+from veltrix.ports.registration import Ports
 from veltrix.records.cache import RecentRecords
 from veltrix.records.store import Records
 from veltrix.schemas.registration_requests import CountryCode, Line, check_lines
@@ -77,12 +79,10 @@ _SHOWN: Final = {200: Shape(InvoiceDetails, meaning="The details")}
 class DetailsOperations:
     """Handlers of the details, and the details for those who write invoices."""
 
-    def __init__(self, core: Core) -> None:
-        self._core = core
-        ports = core.ports
-        self._records = Records(
-            ports.documents, core.signer, ports.entropy, "invoice_details", InvoiceDetails
-        )
+    def __init__(self, ports: Ports, settings: LiveSettings, signer: Signer) -> None:
+        self._ports = ports
+        self._settings = settings
+        self._records = Records(ports.documents, signer, ports.entropy, "invoice_details", InvoiceDetails)
         self._recent = RecentRecords(self._records, ports.clock, InvoiceDetails(""))
 
     async def offered(self, organizer: str) -> InvoiceDetails | None:
@@ -125,11 +125,11 @@ class DetailsOperations:
     )
     async def save(self, call: Call) -> Answer:
         """Replace the details."""
-        body = await call.json(_decoder, self._core.settings.body_max_bytes)
+        body = await call.json(_decoder, self._settings.current.body_max_bytes)
         if faults := [*check_lines("", body), *_missing(body)]:
             raise invalid_body(*faults)
         body.vat_id = read_vat_id(body.vat_id, body.country) or ""
-        organizer, now_ms = call.organizer_key.organizer, self._core.ports.clock.now_ms()
+        organizer, now_ms = call.organizer_key.organizer, self._ports.clock.now_ms()
         known = await self._records.get(organizer, _ID)
         if not await self._records.put(organizer, _ID, known, body, now_ms):
             raise Problem(Refusal.VERSION_CONFLICT.value, status=409)

@@ -7,8 +7,10 @@ from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
 import msgspec
 from msgspec import UNSET
 
-from veltrix.commands.core import Core
-from veltrix.commands.event_cache import CachedEvent
+from veltrix.commands.event_cache import CachedEvent, EventCache
+from veltrix.commands.feature_interfaces import OnlineSales
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
 from veltrix.domain.codes import ordered_minor
 from veltrix.domain.commands import IssueInvoice, Register
@@ -39,12 +41,13 @@ from veltrix.invoices.content import (
     read_texts,
     read_wish,
 )
-from veltrix.invoices.corrections import Reviews
 from veltrix.invoices.issuer import DetailsOperations, InvoiceDetails
 from veltrix.invoices.number_prefixes import SeriesOperations
 from veltrix.invoices.retention import InvoiceKeys
 from veltrix.invoices.transferred_tickets import is_for_giver, parts_of
 from veltrix.organizers.privacy.data_export import PersonInvoice
+from veltrix.ports.registration import Ports
+from veltrix.records.brandings import BrandingStore
 from veltrix.registrations.actions import Subject
 from veltrix.registrations.transfers import received_from
 from veltrix.schemas.personal_data import decrypt_registrations
@@ -61,18 +64,36 @@ Submit = Callable[[IssueInvoice], Awaitable[object]]
 class Invoices:
     """Writes invoices and reads them."""
 
-    def __init__(self, core: Core) -> None:
-        self._core = core
-        self.details, self.series = DetailsOperations(core), SeriesOperations(core)
-        self.keys, self.reviews = InvoiceKeys(core), Reviews(core, self.series)
-        self.together = Together(core)
+    def __init__(
+        self,
+        ports: Ports,
+        settings: LiveSettings,
+        event_cache: EventCache,
+        submitter: CommandSubmitter,
+        online_sales: OnlineSales,
+        brandings: BrandingStore,
+        details: DetailsOperations,
+        series: SeriesOperations,
+        keys: InvoiceKeys,
+        together: Together,
+    ) -> None:
+        self._ports = ports
+        self._settings = settings
+        self._event_cache = event_cache
+        self._submitter = submitter
+        self._online_sales = online_sales
+        self._brandings = brandings
+        self.details = details
+        self.series = series
+        self.keys = keys
+        self.together = together
 
     async def write(self, subject: Subject, buyer: Buyer, language: str, submit: Submit) -> None:
         """Write an invoice for this buyer, unless the one that holds is theirs. Raises `Problem`.
 
         People get it in the `language` of their request, and from the organizer in that of their mails.
         """
-        core, found, entry = self._core, subject.registration, subject.entry
+        found, entry = subject.registration, subject.entry
         if await self.practises(subject):
             raise Problem("practice_invoice")
         if subject.link is not None and not await self.may_ask(subject):
@@ -85,8 +106,8 @@ class Invoices:
             raise invalid_body(*faults)
         if details.receipts and await self.together.is_unpaid(found):
             raise Problem("receipt_unpaid")
-        await core.rules.require(entry.partition, VERSION_7)
-        (data,) = await decrypt_registrations(core.ports.vault, [found])
+        await self._submitter.rules.require(entry.partition, VERSION_7)
+        (data,) = await decrypt_registrations(self._ports.vault, [found])
         if data.person is None:
             raise Problem("person_erased")
         texts = _texts(details, buyer, data.person.name)
@@ -97,7 +118,7 @@ class Invoices:
         dates = await self.together.others(found)
         texts.names |= await self.together.names(dates)
         texts.at_door = found.payment is not UNSET and found.payment.method is PaymentMethod.AT_DOOR
-        is_over = not dates and entry.event.spec.ends_ms() <= core.ports.clock.now_ms()
+        is_over = not dates and entry.event.spec.ends_ms() <= self._ports.clock.now_ms()
         by_transfer = found.payment is not UNSET and found.payment.method is PaymentMethod.TRANSFER
         if by_transfer or (texts.at_door and is_over):
             texts.account, texts.at_door = _account(entry.event.spec, payment_reference(found)), False
@@ -109,7 +130,7 @@ class Invoices:
             language = own if holds is None else holds.language
         others = await self.together.lines(found, dates, language_of(language))
         if holds is not None:
-            (known,) = await read_texts(core.ports.vault, [found])
+            (known,) = await read_texts(self._ports.vault, [found])
             charged = (*invoice_lines(entry.event, found, holds.language), *others.lines)
             is_theirs = known[-1] is not None and known[-1].buyer == texts.buyer
             is_present = has_present_days(holds, entry.event.spec, found, others)
@@ -117,12 +138,12 @@ class Invoices:
             if is_theirs and is_present and is_right and says_the_same(holds.lines, charged):
                 return  # it was neither moved nor cancelled since
         prefix = await self.series.of(entry.event)
-        key_id, key = core.reserve.take_now() or await core.reserve.take()
-        texts.look = await present_look(core.brandings, entry.event)
+        key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
+        texts.look = await present_look(self._brandings, entry.event)
         await self.keys.keep(entry.event.organizer, found, key_id, texts.look.logo)
-        nonce, plain = core.random_bytes.token(NONCE_BYTES), msgspec.json.encode(texts)
+        nonce, plain = self._submitter.random_bytes.token(NONCE_BYTES), msgspec.json.encode(texts)
         box = seal_content(plain, key, nonce, entry.event.id, found.id, key_id)
-        parts = await parts_of(core.ports.queries, found)
+        parts = await parts_of(self._ports.queries, found)
         rest = others.lines or UNSET, others.paid_minor + parts.paid_minor or UNSET, parts.elsewhere or UNSET
         await submit(IssueInvoice(found.id, prefix, language_of(language), box, *rest))
 
@@ -139,7 +160,7 @@ class Invoices:
         """The invoice that somebody asks for while they register, for so many dates. The decider writes it
         when there is something to pay for, and `Together` if it is for several. Whoever has `moved` from
         another date keeps their buyer as it is, and is asked later for what it lacks. Raises `Problem`."""
-        core, event = self._core, entry.event
+        event = entry.event
         details = await self.details.of(event.organizer)
         buyer, prices = body.invoice or Buyer(), ordered_minor(event.spec, made)
         currency = next((each.currency for each in event.spec.categories if each.may_cost), "")
@@ -154,10 +175,10 @@ class Invoices:
         for seat in body.seats:
             texts.places.append((seat.attendee or body.contact).name.strip())
         prefix = await self.series.of(event)
-        key_id, key = core.reserve.take_now() or await core.reserve.take()
-        texts.look = await present_look(core.brandings, event)
+        key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
+        texts.look = await present_look(self._brandings, event)
         await self.keys.keep_wish(event, command, key_id, texts.look.logo)
-        nonce, plain = core.random_bytes.token(NONCE_BYTES), msgspec.json.encode(texts)
+        nonce, plain = self._submitter.random_bytes.token(NONCE_BYTES), msgspec.json.encode(texts)
         box = seal_content(plain, key, nonce, event.id, command, key_id)
         return InvoiceWish(
             prefix, language_of(locale), box, receipt=details.receipts or UNSET, together=dates > 1 or UNSET
@@ -165,7 +186,7 @@ class Invoices:
 
     async def read(self, registration: Registration) -> list[tuple[Invoice, InvoiceTexts | None]]:
         """The registration's invoices with their texts."""
-        (said,) = await read_texts(self._core.ports.vault, [registration])
+        (said,) = await read_texts(self._ports.vault, [registration])
         return list(zip(registration.invoices or (), said, strict=True))
 
     async def of_holder(self, found: Registration) -> list[tuple[Invoice, InvoiceTexts | None]]:
@@ -173,7 +194,7 @@ class Invoices:
         passed on."""
         theirs = [each for each in await self.read(found) if found.is_theirs(each[0].holder)]
         keys = {invoice.box.key_id for invoice, _ in theirs if invoice.box is not UNSET}
-        for taker in await received_from(self._core.ports.queries, found) if theirs else ():
+        for taker in await received_from(self._ports.queries, found) if theirs else ():
             if taker.invoices and (box := taker.invoices[0].box) is not UNSET and box.key_id in keys:
                 written = (await self.read(taker))[1:]
                 theirs += [each for each in written if is_for_giver(each[0])]
@@ -185,7 +206,7 @@ class Invoices:
         return None if wished is None else wished.buyer
 
     async def _wish(self, registration: Registration) -> InvoiceTexts | None:
-        return None if registration.is_passed_on else await read_wish(self._core.ports.vault, registration)
+        return None if registration.is_passed_on else await read_wish(self._ports.vault, registration)
 
     async def buyer(self, registration: Registration) -> Buyer | None:
         """Whom the last invoice names, also if it is for several dates, or cancelled with its event. Before
@@ -201,7 +222,7 @@ class Invoices:
         """What is stored about its contact, for their own report."""
 
         def shown(invoice: Invoice | None, texts: InvoiceTexts | None) -> PersonInvoice:
-            years = self._core.settings.invoice_years
+            years = self._settings.current.invoice_years
             return PersonInvoice(
                 registration.id,
                 None if invoice is None else invoice.name,
@@ -220,7 +241,7 @@ class Invoices:
             for invoice, texts in await self.read(registration)
             if invoice.holder in holders and not invoice.received
         ]
-        wished = await read_wish(self._core.ports.vault, registration)
+        wished = await read_wish(self._ports.vault, registration)
         return [*found, shown(None, wished)] if wished is not None and 1 in holders else found
 
     async def total_minor(self, subject: Subject) -> int:
@@ -246,7 +267,7 @@ class Invoices:
         if found.payment is UNSET or found.is_practice or found.invoices:
             return found.is_practice
         waits = found.payment.method is PaymentMethod.ONLINE and found.status is RegistrationStatus.HELD
-        return waits and not await self._core.takes_money(subject.entry.event)
+        return waits and not await self._online_sales.takes_money(subject.entry.event)
 
     async def may_ask(self, subject: Subject) -> bool:
         """Whether people can get an invoice themselves: not long after the event, not in practice, not if
@@ -264,8 +285,8 @@ class Invoices:
         """Whether the event, or the last of several dates, was so long ago that only the organizer writes
         invoices."""
         others = await self.together.others(subject.registration)
-        entries = [subject.entry, *[await self._core.event_cache.find(each.event) for each, _ in others]]
-        return self._core.ports.clock.now_ms() >= max(asking_ends_ms(each.event.spec) for each in entries)
+        entries = [subject.entry, *[await self._event_cache.find(each.event) for each, _ in others]]
+        return self._ports.clock.now_ms() >= max(asking_ends_ms(each.event.spec) for each in entries)
 
 
 def _is_right(

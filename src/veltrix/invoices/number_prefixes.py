@@ -8,12 +8,15 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import Meta
 
-from veltrix.commands.core import Core
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event
 from veltrix.domain.state import invoices_counted
 from veltrix.events.operations import owned
 from veltrix.ports.access import Scope
+from veltrix.ports.registration import Ports
 from veltrix.records.store import Records
 from veltrix.web.operations import ORGANIZER, Operation, Shape
 from veltrix.web.problems import FaultAt, Problem, invalid_body
@@ -43,10 +46,11 @@ class SeriesOperations:
     due when somebody should look at the event's invoices: see `Reviews`.
     """
 
-    def __init__(self, core: Core) -> None:
-        self._core = core
-        ports = core.ports
-        self.records = Records(ports.documents, core.signer, ports.entropy, "invoice_prefix", Prefix)
+    def __init__(self, ports: Ports, settings: LiveSettings, signer: Signer, event_cache: EventCache) -> None:
+        self._ports = ports
+        self._settings = settings
+        self._event_cache = event_cache
+        self.records = Records(ports.documents, signer, ports.entropy, "invoice_prefix", Prefix)
 
     @Operation(
         "GET",
@@ -61,7 +65,7 @@ class SeriesOperations:
     async def read(self, call: Call) -> Answer:
         """The prefix; without one, the event takes one that is free."""
         call.query()
-        return json_answer(Prefix(await self.of((await owned(self._core, call)).event)))
+        return json_answer(Prefix(await self.of((await owned(self._event_cache, call)).event)))
 
     @Operation(
         "PUT",
@@ -78,16 +82,16 @@ class SeriesOperations:
     async def save(self, call: Call) -> Answer:
         """Take another prefix, and give back the old one."""
         try:
-            body = await call.json(_decoder, self._core.settings.body_max_bytes)
+            body = await call.json(_decoder, self._settings.current.body_max_bytes)
         except Problem as problem:
             if [each.code for each in problem.errors] != ["wrong_form"]:
                 raise
             raise invalid_body(FaultAt("/prefix", "invoice_prefix_form")) from None
-        event = (await owned(self._core, call)).event
+        event = (await owned(self._event_cache, call)).event
         before = await self.of(event)
         if body.prefix == before:
             return json_answer(body)
-        view = await self._core.ports.queries.event(event.id)
+        view = await self._ports.queries.event(event.id)
         if view is not None and invoices_counted(view.code_uses or {}):
             raise invalid_body(FaultAt("/prefix", "invoice_prefix_used"))
         if body.prefix.upper() != before.upper() and not await self._take(event, body.prefix):
@@ -115,11 +119,11 @@ class SeriesOperations:
     async def look_now(self, organizer: str, event: str) -> None:
         """Have its record fall due, because the event was cancelled."""
         for record in await self.records.page(organizer, 1, event=event):
-            await self.records.change(record, record.value, due_ms=self._core.ports.clock.now_ms())
+            await self.records.change(record, record.value, due_ms=self._ports.clock.now_ms())
 
     async def _take(self, event: Event, prefix: str) -> bool:
         """Whether the event has this prefix now, or had it already."""
-        now_ms, record = self._core.ports.clock.now_ms(), prefix.upper()
+        now_ms, record = self._ports.clock.now_ms(), prefix.upper()
         (added,) = await self.records.add(
             self.records.new(
                 event.organizer, record, Prefix(prefix), now_ms, event=event.id, due_ms=now_ms + limits.DAY_MS

@@ -9,7 +9,7 @@ from typing import Final
 import msgspec
 from msgspec import UNSET
 
-from veltrix.commands.core import Core
+from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.commands import IssueInvoice
 from veltrix.domain.event import Event
@@ -26,7 +26,9 @@ from veltrix.invoices.pdf import Drawing, Looks, draw
 from veltrix.organizers.images import Images
 from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
+from veltrix.ports.queries import Queries
 from veltrix.printing.typesetting import PDF, pdf_answer
+from veltrix.records.brandings import BrandingStore
 from veltrix.registrations.actions import Registrations, Subject
 from veltrix.schemas.registration_requests import Buyer
 from veltrix.web.authorization import Who
@@ -102,13 +104,17 @@ class InvoiceOperations:
 
     def __init__(
         self,
-        core: Core,
+        queries: Queries,
+        settings: LiveSettings,
+        brandings: BrandingStore,
         registrations: Registrations,
         invoices: Invoices,
         images: Images,
         isolation: Isolation,
     ) -> None:
-        self._core = core
+        self._queries = queries
+        self._settings = settings
+        self._brandings = brandings
         self._registrations = registrations
         self._invoices = invoices
         self._images = images
@@ -142,7 +148,7 @@ class InvoiceOperations:
     )
     async def write(self, call: Call) -> Answer:
         """Write an invoice."""
-        body = await call.json(_decoder, self._core.settings.body_max_bytes, empty=b"{}")
+        body = await call.json(_decoder, self._settings.current.body_max_bytes, empty=b"{}")
         subject = await self._subject(call)
 
         async def submit(command: IssueInvoice) -> None:
@@ -151,7 +157,7 @@ class InvoiceOperations:
                 raise Problem("unavailable").retry_after(1)
 
         await self._invoices.write(subject, body.buyer, call.language, submit)
-        after = await self._core.ports.queries.registration(subject.registration.id)
+        after = await self._queries.registration(subject.registration.id)
         subject.registration = after or subject.registration
         return json_answer(await self._list(subject))
 
@@ -222,11 +228,11 @@ class InvoiceOperations:
 
     async def looks(self, event: Event, drawings: Iterable[Drawing]) -> Looks:
         """How these invoices of an event look."""
-        return await looks_of(self._core.brandings, self._images.content, event, drawings)
+        return await looks_of(self._brandings, self._images.content, event, drawings)
 
     async def _list(self, subject: Subject) -> InvoiceList:
         found = await self._visible(subject)
-        years = self._core.settings.invoice_years
+        years = self._settings.current.invoice_years
         holds = open_invoice(subject.registration)
         standing = await self._invoices.together.standing(subject.registration)
         shown = [

@@ -10,16 +10,18 @@ from datetime import UTC, datetime
 
 from msgspec import UNSET
 
-from veltrix.commands.core import Core
-from veltrix.commands.event_cache import CachedEvent
+from veltrix.commands.event_cache import CachedEvent, EventCache
+from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.commands import AttributeKey, ErasePerson
+from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event
 from veltrix.domain.registration import Registration
 from veltrix.invoices.content import asking_ends_ms
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
+from veltrix.ports.registration import Ports
 from veltrix.records.invoice_keys import KeptKey, invoice_key_records
 from veltrix.records.store import Record
 from veltrix.web.problems import Problem
@@ -30,15 +32,23 @@ _log = get_logger("registration")
 class InvoiceKeys:
     """The keys of all invoices with their ends."""
 
-    def __init__(self, core: Core) -> None:
-        self._core = core
-        ports = core.ports
-        self._records = invoice_key_records(ports.documents, core.signer, ports.entropy)
-        self._commands = SystemCommands(core)
+    def __init__(
+        self,
+        ports: Ports,
+        settings: LiveSettings,
+        signer: Signer,
+        event_cache: EventCache,
+        system_commands: SystemCommands,
+    ) -> None:
+        self._ports = ports
+        self._settings = settings
+        self._event_cache = event_cache
+        self._records = invoice_key_records(ports.documents, signer, ports.entropy)
+        self._commands = system_commands
 
     async def keep(self, organizer: str, registration: Registration, key_id: str, logo: str) -> None:
         """Remember when the key of a new invoice ends, and the path of its logo."""
-        now_ms = self._core.ports.clock.now_ms()
+        now_ms = self._ports.clock.now_ms()
         year = datetime.fromtimestamp(now_ms / 1000, UTC).year
         record = self._records.new(
             organizer,
@@ -47,14 +57,14 @@ class InvoiceKeys:
             now_ms,
             event=registration.event,
             about=logo,
-            due_ms=_end_ms(year + self._core.settings.invoice_years),
+            due_ms=_end_ms(year + self._settings.current.invoice_years),
         )
         await self._records.add(record)
 
     async def keep_wish(self, event: Event, command: str, key_id: str, logo: str) -> None:
         """Remember the key of an invoice that is only written when there is something to pay for."""
         ends_ms = asking_ends_ms(event.spec)
-        value, now_ms = KeptKey(command=command), self._core.ports.clock.now_ms()
+        value, now_ms = KeptKey(command=command), self._ports.clock.now_ms()
         await self._records.add(
             self._records.new(
                 event.organizer, key_id, value, now_ms, event=event.id, about=logo, due_ms=ends_ms
@@ -64,7 +74,7 @@ class InvoiceKeys:
     async def forget_wish(self, registration: Registration) -> None:
         """Destroy the key of an invoice that was never written, because its buyer is erased."""
         if registration.invoice_wish is not UNSET:
-            entry = await self._core.event_cache.latest(registration.event)
+            entry = await self._event_cache.latest(registration.event)
             await self.destroy(entry, registration.invoice_wish.box.key_id)
 
     async def run(self) -> None:
@@ -82,12 +92,12 @@ class InvoiceKeys:
 
         As in an erasure, that goes through the log: a vault that is restored destroys them again.
         """
-        now_ms = self._core.ports.clock.now_ms()
+        now_ms = self._ports.clock.now_ms()
         due = await self._records.due(now_ms, limits.JOB_CHUNK)
         for record in due:
             if await self._is_needed(record, now_ms):
                 continue
-            entry = await self._core.event_cache.latest(record.document.event)
+            entry = await self._event_cache.latest(record.document.event)
             await self.destroy(entry, record.id)
         return len(due)
 
@@ -99,14 +109,14 @@ class InvoiceKeys:
         await self._records.remove(entry.event.organizer, key_id)
 
     async def _is_needed(self, record: Record[KeptKey], now_ms: int) -> bool:
-        queries, registration = self._core.ports.queries, record.value.registration
+        queries, registration = self._ports.queries, record.value.registration
         if not registration:
             decided = await queries.decision(record.value.command)
             registration = "" if decided is None else decided[0].subject
         found = await queries.registration(registration) if registration else None
         written = [] if found is None else found.invoices_under(record.id)
         years = [int(each.date[:4]) for each in written]
-        end_ms = _end_ms(max(years) + self._core.settings.invoice_years) if years else 0
+        end_ms = _end_ms(max(years) + self._settings.current.invoice_years) if years else 0
         if end_ms <= now_ms:
             return False
         await self._records.change(record, record.value, due_ms=end_ms)

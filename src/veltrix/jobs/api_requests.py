@@ -6,7 +6,7 @@ from typing import Any, Final
 
 import msgspec
 
-from veltrix.commands.core import Core
+from veltrix.commands.submitter import RandomBytes
 from veltrix.domain.event import OfSeries
 from veltrix.jobs.runner import AnyJobContext, Jobs
 from veltrix.observability.tracing import ENTROPY_BYTES
@@ -21,10 +21,15 @@ _UNDECIDED: Final = 202
 class JobRequests:
     """Sends requests with the permissions of whoever started the job."""
 
-    def __init__(self, core: Core, jobs: Jobs, router: InProcessRouter) -> None:
-        self._core = core
+    def __init__(self, random_bytes: RandomBytes, jobs: Jobs, router: InProcessRouter) -> None:
+        self._random_bytes = random_bytes
         self._jobs = jobs
         self._router = router
+
+    @property
+    def at_once(self) -> int:
+        """How many requests a job may send concurrently."""
+        return self._jobs.requests_at_once
 
     async def ask(
         self,
@@ -77,7 +82,7 @@ class JobRequests:
         async def receive() -> Any:
             return {"type": "http.request", "body": body, "more_body": False}
 
-        random = self._core.random_bytes.token(ENTROPY_BYTES).hex()
+        random = self._random_bytes.token(ENTROPY_BYTES).hex()
         params = self._router.find(path)[1]
         made = Call(scope, receive, params, random[:32], f"00-{random[:32]}-{random[32:]}-00")
         made.key = context.key

@@ -10,10 +10,11 @@ from typing import Final
 
 import msgspec
 
-from veltrix.commands.core import Core
 from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
 from veltrix.jobs.runner import Jobs
 from veltrix.ports.access import Scope
+from veltrix.ports.registration import Ports
 from veltrix.records.store import Records
 from veltrix.web.operations import ORGANIZER, Operation, Shape
 from veltrix.web.problems import Problem
@@ -43,11 +44,10 @@ class FileProgress(msgspec.Struct, omit_defaults=True):
 class Files:
     """The files of all events."""
 
-    def __init__(self, core: Core) -> None:
-        ports = core.ports
+    def __init__(self, ports: Ports, signer: Signer) -> None:
         self._documents, self._clock, self._entropy = ports.documents, ports.clock, ports.entropy
-        self._parts = Records(ports.documents, core.signer, ports.entropy, "file-part", bytes)
-        self._erasures = Records(ports.documents, core.signer, ports.entropy, "file-erasures", int)
+        self._parts = Records(ports.documents, signer, ports.entropy, "file-part", bytes)
+        self._erasures = Records(ports.documents, signer, ports.entropy, "file-erasures", int)
 
     async def write(
         self, organizer: str, event: str, name: str, content_type: str, content: AsyncIterator[bytes]

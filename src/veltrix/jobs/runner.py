@@ -22,12 +22,15 @@ from typing import Any, Final, Generic, TypeAlias, TypeVar
 
 import msgspec
 
-from veltrix.commands.core import Core, canonical
+from veltrix.commands.gateway import CommandGateway
+from veltrix.commands.submitter import canonical
 from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
 from veltrix.domain.identifiers import command_id
 from veltrix.observability.logging import get_logger
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.errors import PortError
+from veltrix.ports.registration import Ports
 from veltrix.records.store import Record, Records
 from veltrix.web.problems import Problem
 
@@ -176,9 +179,10 @@ def forget_search(context: AnyJobContext) -> None:
 class Jobs:
     """Starts jobs and works on those that are due."""
 
-    def __init__(self, core: Core) -> None:
-        self._core = core
-        self.records = Records(core.ports.documents, core.signer, core.ports.entropy, KIND, Job)
+    def __init__(self, ports: Ports, signer: Signer, gateway: CommandGateway) -> None:
+        self._ports = ports
+        self._gateway = gateway
+        self.records = Records(ports.documents, signer, ports.entropy, KIND, Job)
         self.requests = 0
         """Open requests of jobs, which do not count as a crowd."""
         self.kinds: dict[str, JobKind[Any, Any]] = {}
@@ -208,8 +212,8 @@ class Jobs:
 
         Raises `Problem` key_reused for other params under the same key.
         """
-        now_ms = self._core.ports.clock.now_ms()
-        job_id = self.id_of(key, kind, event, once or self._core.ports.entropy.token(16).hex())
+        now_ms = self._ports.clock.now_ms()
+        job_id = self.id_of(key, kind, event, once or self._ports.entropy.token(16).hex())
         order = msgspec.to_builtins(params)
         job = Job(kind.name, order, key.id, sorted(key.scopes), key.label, language, total=total)
         job.events, job.asked = sorted(key.events), blake2b(canonical(order), digest_size=16).hexdigest()
@@ -240,7 +244,7 @@ class Jobs:
                 raise Problem("unknown_job")
             if record.value.status is not JobStatus.PREVIEW:
                 return record
-            job, now_ms = deepcopy(record.value), self._core.ports.clock.now_ms()
+            job, now_ms = deepcopy(record.value), self._ports.clock.now_ms()
             job.begun, job.status = True, JobStatus.WAITING
             if quiet:
                 job.order["quiet"] = True
@@ -251,7 +255,7 @@ class Jobs:
 
     async def rested(self, record: Record[Job], wait_s: float) -> Record[Job]:
         """The job when it has a preview or has ended, or as it is after `wait_s`."""
-        now_s = self._core.ports.clock.monotonic_s
+        now_s = self._ports.clock.monotonic_s
         until_s = now_s() + wait_s
         while record.value.status in (JobStatus.WAITING, JobStatus.RUNNING) and now_s() < until_s:
             await asyncio.sleep(_PAUSE_S)  # another process may work on it
@@ -261,7 +265,7 @@ class Jobs:
     async def hurry(self, record: Record[Job], wait_s: float) -> Record[Job]:
         """Begin a job that was to begin later, and return it as `rested` does."""
         if record.value.status is JobStatus.WAITING:
-            now_ms = self._core.ports.clock.now_ms()
+            now_ms = self._ports.clock.now_ms()
             record = await self.records.change(record, record.value, due_ms=now_ms) or record
             self._wake.set()
         return await self.rested(record, wait_s)
@@ -312,13 +316,13 @@ class Jobs:
         await asyncio.gather(*working, return_exceptions=True)
         for record in list(self._claimed.values()):
             with suppress(PortError):
-                await self.records.change(record, record.value, due_ms=self._core.ports.clock.now_ms())
+                await self.records.change(record, record.value, due_ms=self._ports.clock.now_ms())
         self._claimed.clear()
 
     def courtesy(self) -> GiveWay:
         """A function for `JobContext.give_way`. While requests are open, a job rests as long as it worked.
         While many are, it waits, but only for some time, so that it ends under a steady load."""
-        gateway, now_s = self._core.gateway, self._core.ports.clock.monotonic_s
+        gateway, now_s = self._gateway, self._ports.clock.monotonic_s
         began_s = now_s()
 
         async def give_way() -> None:
@@ -334,14 +338,14 @@ class Jobs:
     @property
     def requests_at_once(self) -> int:
         """How many requests a job may send at once: few while others are open."""
-        alone = self._core.gateway.held <= self.requests
+        alone = self._gateway.held <= self.requests
         return limits.JOB_REQUESTS_AT_ONCE if alone else limits.JOB_REQUESTS_BESIDE_OTHERS
 
     async def _claim_due(self) -> None:
         """Claim due jobs, the longest waiting first, as long as this process has room."""
         if self._closing or len(self._working) >= limits.JOBS_AT_ONCE:
             return
-        for record in await self.records.due(self._core.ports.clock.now_ms(), _DUE_READ):
+        for record in await self.records.due(self._ports.clock.now_ms(), _DUE_READ):
             if len(self._working) >= limits.JOBS_AT_ONCE:
                 return
             if record.value.kind not in self.kinds:
@@ -351,7 +355,7 @@ class Jobs:
                 job.problem = job.problem or ("" if job.stopping else "internal")
                 await self._end(record, job, JobStatus.STOPPED if job.stopping else JobStatus.FAILED)
                 continue
-            job.claim = self._core.ports.entropy.token(8).hex()
+            job.claim = self._ports.entropy.token(8).hex()
             job.status, job.attempts = JobStatus.RUNNING, job.attempts + 1
             claimed = await self.records.change(record, job, due_ms=self._lease_ms())
             if claimed is not None:
@@ -360,7 +364,7 @@ class Jobs:
 
     async def _work(self, record: Record[Job]) -> None:
         """Do steps until the job ends or its turn is over."""
-        claim, now_s = record.value.claim, self._core.ports.clock.monotonic_s
+        claim, now_s = record.value.claim, self._ports.clock.monotonic_s
         until_s, give_way = now_s() + limits.JOB_TURN_S, self.courtesy()
         following: Record[Job] | None = record
         self._claimed[claim] = record
@@ -444,7 +448,7 @@ class Jobs:
         job = deepcopy(record.value)
         job.problem = problem
         pause_s = min(2.0**job.attempts, limits.JOB_RETRY_MAX_S)
-        due_ms = self._core.ports.clock.now_ms() + round(pause_s * 1000)
+        due_ms = self._ports.clock.now_ms() + round(pause_s * 1000)
         await self._save(record, job, JobStatus.WAITING, due_ms=due_ms)
 
     async def _save(
@@ -457,7 +461,7 @@ class Jobs:
                 saved = await self._end(record, job, status)
             else:
                 going_on = status is JobStatus.RUNNING
-                due = self._lease_ms() if going_on else due_ms or self._core.ports.clock.now_ms()
+                due = self._lease_ms() if going_on else due_ms or self._ports.clock.now_ms()
                 saved = await self.records.change(record, job, due_ms=due)
                 if saved is not None and going_on:
                     self._claimed[job.claim] = saved
@@ -478,20 +482,20 @@ class Jobs:
 
     async def _end(self, record: Record[Job], job: Job, status: JobStatus) -> Record[Job] | None:
         """Save a job that nobody has to work on."""
-        now_ms, previewed = self._core.ports.clock.now_ms(), status is JobStatus.PREVIEW
+        now_ms, previewed = self._ports.clock.now_ms(), status is JobStatus.PREVIEW
         job.status, job.ended_ms = status, 0 if previewed else now_ms
         expires_ms = now_ms + (limits.JOB_PREVIEW_DAYS if previewed else limits.JOB_KEPT_DAYS) * limits.DAY_MS
         return await self.records.change(record, job, due_ms=0, expires_ms=expires_ms)
 
     def _lease_ms(self) -> int:
-        return self._core.ports.clock.now_ms() + round(limits.JOB_LEASE_S * 1000)
+        return self._ports.clock.now_ms() + round(limits.JOB_LEASE_S * 1000)
 
     async def _expire(self) -> None:
         """Delete expired documents of all kinds now and then."""
-        clock = self._core.ports.clock
+        clock = self._ports.clock
         if clock.monotonic_s() < self._expired_s + limits.DOCUMENTS_EXPIRE_S:
             return
         self._expired_s = clock.monotonic_s()
         expired = _EXPIRED_AT_ONCE
         while expired == _EXPIRED_AT_ONCE:
-            expired = await self._core.ports.documents.expire(clock.now_ms(), _EXPIRED_AT_ONCE)
+            expired = await self._ports.documents.expire(clock.now_ms(), _EXPIRED_AT_ONCE)

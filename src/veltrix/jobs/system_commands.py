@@ -6,13 +6,13 @@ import asyncio
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from veltrix.commands.core import Core
 from veltrix.commands.event_cache import CachedEvent
-from veltrix.commands.gateway import Settled
+from veltrix.commands.gateway import CommandGateway, Settled
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Command, Envelope
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.outcomes import Outcome
+from veltrix.ports.system import Clock
 from veltrix.registrations.attendee_lookup import slices
 from veltrix.web.problems import Problem
 
@@ -22,8 +22,9 @@ _ROUTE: Final = "erase-attendee"
 class SystemCommands:
     """Appends commands about an event. A command that is repeated has one effect."""
 
-    def __init__(self, core: Core) -> None:
-        self._core = core
+    def __init__(self, clock: Clock, gateway: CommandGateway) -> None:
+        self._clock = clock
+        self._gateway = gateway
 
     async def ask(
         self, entry: CachedEvent, commands: Sequence[Command], trace: str = "", versions: Iterable[int] = ()
@@ -42,7 +43,6 @@ class SystemCommands:
         self, entry: CachedEvent, command: Command, version: int | None = None, trace: str = ""
     ) -> bool:
         """Append one command. Returns whether it was accepted."""
-        core = self._core
         box = getattr(command, "box", None)
         identity = box.command if box is not None else identity_of(entry, repr(command), "")
         envelope = Envelope(
@@ -51,11 +51,11 @@ class SystemCommands:
             entry.event.id,
             command,
             Actor.SYSTEM,
-            core.ports.clock.now_ms(),
+            self._clock.now_ms(),
             "",
             version=version,
         )
-        outcome = await core.gateway.append_and_wait(envelope, entry.partition, limits.WAIT_MAX_S, trace)
+        outcome = await self._gateway.append_and_wait(envelope, entry.partition, limits.WAIT_MAX_S, trace)
         if not isinstance(outcome, Settled):
             raise Problem("unavailable").retry_after(5)
         return outcome.decision.outcome is Outcome.ACCEPTED
@@ -63,22 +63,22 @@ class SystemCommands:
     async def settled(self, entry: CachedEvent, command: Command, about: str, name: str) -> Settled | None:
         """Append a command whose id is made of what it is `about` and its `name`. None if it is not decided
         yet: then repeat it."""
-        core, event = self._core, entry.event
+        event = entry.event
         envelope = Envelope(
             command_id((event.organizer, about, event.id, "system", name)),
             event.organizer,
             event.id,
             command,
             Actor.SYSTEM,
-            core.ports.clock.now_ms(),
+            self._clock.now_ms(),
             entry.hashes.request(name.encode()),
         )
-        outcome = await core.gateway.append_and_wait(envelope, entry.partition, limits.WAIT_DEFAULT_S, "")
+        outcome = await self._gateway.append_and_wait(envelope, entry.partition, limits.WAIT_DEFAULT_S, "")
         return outcome if isinstance(outcome, Settled) else None
 
     async def decided(self, partition: int, end: int) -> None:
         """Wait until everything before this offset is decided. Raises `Problem` unavailable after a while."""
-        gateway = self._core.gateway
+        gateway = self._gateway
         awaited = gateway.watch("")
         try:
             await gateway.wait_until_passed(partition, end - 1, awaited, limits.WAIT_MAX_S)

@@ -6,7 +6,8 @@ import asyncio
 from enum import StrEnum
 from typing import Final
 
-from veltrix.commands.core import Core
+from veltrix.commands.settings import LiveSettings
+from veltrix.domain.credentials import Signer
 from veltrix.messaging.suppressions import hashes_of, suppressions_of
 from veltrix.ports.errors import PortError
 from veltrix.ports.notification.settings import EVERY_CATEGORY, Reason
@@ -26,26 +27,29 @@ class MailTrouble(StrEnum):
 
 
 class MailReach:
-    """Whether an organizer's mail reaches addresses, asked for many people at once."""
+    """Whether an organizer's mail reaches addresses. `reaches` gathers the questions of many requests."""
 
-    def __init__(self, core: Core) -> None:
-        self._core = core
+    def __init__(
+        self, settings: LiveSettings, signer: Signer, notification: NotificationPorts | None
+    ) -> None:
+        self._settings = settings
+        self._signer = signer
+        self._notification = notification
         self._asked: dict[tuple[str, str], None] = {}
         self._answer: asyncio.Task[set[tuple[str, str]]] | None = None
 
     async def reaches(self, organizer: str, email: str) -> bool:
         """Whether nothing is known that keeps mail from this address."""
-        core = self._core
-        if core.notification is None or not core.settings.mail_leaves:
+        if self._notification is None or not self._settings.current.mail_leaves:
             return False
-        addresses = hashes_of(core.signer, organizer, email)
+        addresses = hashes_of(self._signer, organizer, email)
         if not addresses:
             return False
         asked = organizer, addresses[0]
         self._asked[asked] = None
         if self._answer is None:
             self._answer = asyncio.create_task(
-                self._kept(core.notification), name="registration/mail reaches"
+                self._kept(self._notification), name="registration/mail reaches"
             )
         try:
             return asked not in await asyncio.shield(self._answer)
@@ -60,25 +64,24 @@ class MailReach:
         stopped = {each for each, categories in suppressed.items() if EVERY_CATEGORY in categories}
         return stopped | await ports.deliveries.bounced(asked)
 
-
-async def mail_trouble(core: Core, organizer: str, email: str) -> MailTrouble:
-    """What is wrong with an organizer's mail to this address."""
-    ports = core.notification
-    if ports is None or not core.settings.mail_leaves:
-        return MailTrouble.UNSENT
-    addresses = hashes_of(core.signer, organizer, email)
-    if not addresses:
-        return MailTrouble.RETURNED
-    asked = organizer, addresses[0]
-    if asked in await ports.deliveries.bounced([asked]):
-        return MailTrouble.RETURNED
-    if asked not in await ports.notification_settings.suppressed([asked]):
-        return MailTrouble.NONE
-    reasons = {
-        each.reason
-        for each in await suppressions_of(ports, organizer, addresses[:1])
-        if each.category == EVERY_CATEGORY
-    }
-    if Reason.BOUNCE in reasons:
-        return MailTrouble.RETURNED
-    return MailTrouble.OFF if reasons else MailTrouble.NONE
+    async def mail_trouble(self, organizer: str, email: str) -> MailTrouble:
+        """What is wrong with an organizer's mail to this address."""
+        ports = self._notification
+        if ports is None or not self._settings.current.mail_leaves:
+            return MailTrouble.UNSENT
+        addresses = hashes_of(self._signer, organizer, email)
+        if not addresses:
+            return MailTrouble.RETURNED
+        asked = organizer, addresses[0]
+        if asked in await ports.deliveries.bounced([asked]):
+            return MailTrouble.RETURNED
+        if asked not in await ports.notification_settings.suppressed([asked]):
+            return MailTrouble.NONE
+        reasons = {
+            each.reason
+            for each in await suppressions_of(ports, organizer, addresses[:1])
+            if each.category == EVERY_CATEGORY
+        }
+        if Reason.BOUNCE in reasons:
+            return MailTrouble.RETURNED
+        return MailTrouble.OFF if reasons else MailTrouble.NONE

@@ -5,7 +5,8 @@ from __future__ import annotations
 
 import msgspec
 
-from veltrix.commands.core import Core
+from veltrix.commands.submitter import RandomBytes
+from veltrix.domain.credentials import Signer
 from veltrix.domain.event import EventSpec
 from veltrix.encoding.encryption import NONCE_BYTES, seal_secret
 from veltrix.formatting.email_addresses import mailable_email
@@ -15,7 +16,8 @@ from veltrix.messaging.suppressions import hashes_of
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind, one_off_mail_id
 from veltrix.ports.notification.notices import EMAIL, LETTER, NoticeStatus, Wanted
 from veltrix.ports.notification.previews import Letter
-from veltrix.ports.registration import NotificationPorts
+from veltrix.ports.registration import NotificationPorts, Ports
+from veltrix.records.brandings import BrandingStore
 
 
 def mail_language(locale: str, spec: EventSpec) -> str:
@@ -27,9 +29,19 @@ def mail_language(locale: str, spec: EventSpec) -> str:
 class Letters:
     """Asks notification to send them."""
 
-    def __init__(self, core: Core, ports: NotificationPorts) -> None:
-        self._core = core
+    def __init__(
+        self,
+        ports: Ports,
+        signer: Signer,
+        random_bytes: RandomBytes,
+        brandings: BrandingStore,
+        notification: NotificationPorts,
+    ) -> None:
         self._ports = ports
+        self._signer = signer
+        self._random_bytes = random_bytes
+        self._brandings = brandings
+        self._notification = notification
 
     async def send(
         self, organizer: str, email: str, name: str, mail: DirectMail, once: str = ""
@@ -42,8 +54,8 @@ class Letters:
         """
         if mailable_email(email) is None:
             return None
-        letter = render_mail(mail, name, await self._core.brandings.find(organizer, ""))
-        address = hashes_of(self._core.signer, organizer, email)[0]
+        letter = render_mail(mail, name, await self._brandings.find(organizer, ""))
+        address = hashes_of(self._signer, organizer, email)[0]
         request = f"{once} {organizer} {address}" if once else ""
         return await self.queue(organizer, email, letter, LETTER, "ltr", address, request)
 
@@ -62,20 +74,20 @@ class Letters:
         `kind` is that of its notice, and `id_prefix` begins its Message-ID. Erasure finds the mail by
         `address`, a keyed hash. No second mail is stored for the same `request`, unless that is empty.
         """
-        core, recipient, previews = self._core, mailable_email(email), self._ports.previews
+        recipient, previews = mailable_email(email), self._notification.previews
         if recipient is None or previews is None:
             return None
-        now_ms = core.ports.clock.now_ms()
-        identity = f"{id_prefix}_{core.ports.entropy.token(16).hex()}"
+        now_ms = self._ports.clock.now_ms()
+        identity = f"{id_prefix}_{self._ports.entropy.token(16).hex()}"
         message = previews.letter(letter, recipient, identity, now_ms)
         sealed = seal_secret(
             msgspec.msgpack.encode((recipient, message)),
-            self._ports.secret_key,
-            core.random_bytes.token(NONCE_BYTES),
+            self._notification.secret_key,
+            self._random_bytes.token(NONCE_BYTES),
             organizer,
             AdminActionKind.TEST_MAIL,
         )
-        return await self._ports.notification_settings.add_action(
+        return await self._notification.notification_settings.add_action(
             AdminAction(
                 AdminActionKind.TEST_MAIL,
                 organizer,
@@ -91,5 +103,7 @@ class Letters:
         """What became of the mail for which `send` returned this."""
         if number is None:
             return NoticeStatus.DEAD
-        found = await self._ports.deliveries.search(Wanted(ids=(one_off_mail_id(number, EMAIL),)), None, 1)
+        found = await self._notification.deliveries.search(
+            Wanted(ids=(one_off_mail_id(number, EMAIL),)), None, 1
+        )
         return found[0].status if found else NoticeStatus.PENDING

@@ -10,11 +10,13 @@ from typing import Final
 
 import msgspec
 
-from veltrix.commands.core import Core
+from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.facts import FactKind
 from veltrix.encoding.public_facts import CloudEvent, public_fact
 from veltrix.ports.access import Scope
+from veltrix.ports.log import Log
+from veltrix.ports.queries import Queries
 from veltrix.web.cursors import page_size
 from veltrix.web.operations import LIMIT, NOTICES, Operation, Param, Shape
 from veltrix.web.problems import Problem
@@ -63,8 +65,10 @@ _AFTER: Final = Param(
 class Facts:
     """The handler for facts."""
 
-    def __init__(self, core: Core) -> None:
-        self._core = core
+    def __init__(self, log: Log, queries: Queries, settings: LiveSettings) -> None:
+        self._log = log
+        self._queries = queries
+        self._settings = settings
 
     @Operation(
         "GET",
@@ -84,7 +88,7 @@ class Facts:
         query = call.query("after", "limit")
         limit = page_size(query)
         place = read_place(query.get("after"))
-        partitions = self._core.ports.log.identity.partitions
+        partitions = self._log.identity.partitions
         if len(place.seqs) > partitions:
             raise Problem("bad_cursor")
         items: list[CloudEvent] = []
@@ -107,7 +111,7 @@ class Facts:
 
         Only published facts are shown: a committed one may not have reached every replica yet.
         """
-        queries, key = self._core.ports.queries, call.organizer_key
+        queries, key = self._queries, call.organizer_key
         head = await queries.head(partition)
         last = 0 if head is None else head.relayed_seq
         seen = 0
@@ -128,7 +132,7 @@ class Facts:
                 fact = numbered.fact
                 theirs = fact.organizer == key.organizer and key.sees(fact.event)
                 if theirs and fact.kind is not FactKind.RULES_ADOPTED:
-                    items.append(public_fact(numbered, self._core.settings.base_url))
+                    items.append(public_fact(numbered, self._settings.current.base_url))
         return seen, False
 
 

@@ -7,8 +7,11 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
-from veltrix.commands.core import Core
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import CommandSubmitter, RandomBytes
 from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event
 from veltrix.domain.languages import spelled
 from veltrix.encoding.encryption import NONCE_BYTES, seal_secret
@@ -23,6 +26,8 @@ from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKin
 from veltrix.ports.notification.previews import Draft, Previews
 from veltrix.ports.notification.settings import NoticeTemplate
 from veltrix.ports.registration import NotificationPorts
+from veltrix.ports.system import Clock
+from veltrix.records.brandings import BrandingStore
 from veltrix.schemas.registration_requests import check_email
 from veltrix.schemas.registration_responses import time_of
 from veltrix.web.headers import etag
@@ -124,8 +129,23 @@ _TEMPLATE: Final = {200: Shape(TemplateOut, meaning="The template")}
 class TemplateHandlers:
     """Handlers of templates."""
 
-    def __init__(self, core: Core, notification_ports: NotificationPorts, previews: Previews) -> None:
-        self._core = core
+    def __init__(
+        self,
+        clock: Clock,
+        settings: LiveSettings,
+        signer: Signer,
+        event_cache: EventCache,
+        submitter: CommandSubmitter,
+        brandings: BrandingStore,
+        notification_ports: NotificationPorts,
+        previews: Previews,
+    ) -> None:
+        self._clock = clock
+        self._settings = settings
+        self._signer = signer
+        self._event_cache = event_cache
+        self._submitter = submitter
+        self._brandings = brandings
         self._notification_ports = notification_ports
         self._previews = previews
 
@@ -184,7 +204,7 @@ class TemplateHandlers:
     async def save(self, call: Call) -> Answer:
         """Save a template after checking that it renders for every kind of recipient."""
         call.query()
-        body = await call.json(_template, self._core.settings.body_max_bytes)
+        body = await call.json(_template, self._settings.current.body_max_bytes)
         draft = self._checked(call, body.subject, body.text, body.html)
         organizer = call.organizer_key.organizer
         notification_settings = self._notification_ports.notification_settings
@@ -203,7 +223,7 @@ class TemplateHandlers:
                 draft.subject,
                 draft.text,
                 draft.html,
-                self._core.ports.clock.now_ms(),
+                self._clock.now_ms(),
             )
             try:
                 await notification_settings.save_template(made)
@@ -247,7 +267,7 @@ class TemplateHandlers:
     async def preview(self, call: Call) -> Answer:
         """Render a mail as a preview."""
         call.query()
-        body = await call.json(_preview, self._core.settings.body_max_bytes, b"{}")
+        body = await call.json(_preview, self._settings.current.body_max_bytes, b"{}")
         draft, source = await self._meant(call, body)
         event = await self._event(call, body)
         preview = self._previews.preview(draft, event, await self._branding(call, event))
@@ -270,21 +290,28 @@ class TemplateHandlers:
     async def test(self, call: Call) -> Answer:
         """Send a test mail."""
         call.query()
-        body = await call.json(_test, self._core.settings.body_max_bytes)
-        faults = list(check_email("/to", body.to, self._core.settings.private_domains))
+        body = await call.json(_test, self._settings.current.body_max_bytes)
+        faults = list(check_email("/to", body.to, self._settings.current.private_domains))
         recipient = mailable_email(body.to)
         if faults or recipient is None:
             raise invalid_body(*faults)
         draft, _ = await self._meant(call, body)
         event = await self._event(call, body)
         organizer = call.organizer_key.organizer
-        request = self._core.request(call, f"POST /v1/templates/{draft.kind}/{draft.locale}/test")
+        request = self._submitter.request(call, f"POST /v1/templates/{draft.kind}/{draft.locale}/test")
         identity = request_id(organizer, request)
         message = self._previews.mail(
             draft, event, recipient, identity.replace("cmd_", "tst_"), await self._branding(call, event)
         )
         number = await send_test_mail(
-            self._core, self._notification_ports, call.organizer_key, recipient, message, identity
+            self._clock,
+            self._signer,
+            self._submitter.random_bytes,
+            self._notification_ports,
+            call.organizer_key,
+            recipient,
+            message,
+            identity,
         )
         return action_response(Ordered(number), request)
 
@@ -311,12 +338,12 @@ class TemplateHandlers:
             raise invalid_body(*(FaultAt(f"/{each.field}", each.code, each.params) for each in faults))
 
     async def _branding(self, call: Call, event: Event | None) -> Branding:
-        return await self._core.brandings.find(call.organizer_key.organizer, event.id if event else "")
+        return await self._brandings.find(call.organizer_key.organizer, event.id if event else "")
 
     async def _event(self, call: Call, body: PreviewBody) -> Event | None:
         if not isinstance(body.event, str):
             return None
-        event = (await self._core.event_cache.find(body.event)).event
+        event = (await self._event_cache.find(body.event)).event
         if event.organizer != call.organizer_key.organizer:
             raise Problem("unknown_event")
         return event
@@ -351,26 +378,33 @@ class TemplateHandlers:
 
 
 async def send_test_mail(
-    core: Core, ports: NotificationPorts, key: ApiKey, recipient: str, mail: bytes, request: str
+    clock: Clock,
+    signer: Signer,
+    random_bytes: RandomBytes,
+    notification: NotificationPorts,
+    key: ApiKey,
+    recipient: str,
+    mail: bytes,
+    request: str,
 ) -> int:
     """Have notification send a finished mail to an address of the organizer. Returns the action's number."""
     sealed = seal_secret(
         msgspec.msgpack.encode((recipient, mail)),
-        ports.secret_key,
-        core.random_bytes.token(NONCE_BYTES),
+        notification.secret_key,
+        random_bytes.token(NONCE_BYTES),
         key.organizer,
         AdminActionKind.TEST_MAIL,
     )
     action = AdminAction(
         AdminActionKind.TEST_MAIL,
         key.organizer,
-        core.ports.clock.now_ms(),
-        addresses=tuple(hashes_of(core.signer, key.organizer, recipient)[:1]),
+        clock.now_ms(),
+        addresses=tuple(hashes_of(signer, key.organizer, recipient)[:1]),
         payload=sealed,
         by=key.id,
         request=request,
     )
-    return await ports.notification_settings.add_action(action)
+    return await notification.notification_settings.add_action(action)
 
 
 def _place(call: Call) -> tuple[str, str]:

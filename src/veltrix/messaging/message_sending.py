@@ -14,8 +14,10 @@ from typing import Any, Final
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from veltrix.commands.core import Core
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.submitter import RandomBytes
 from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.notices import NoticeKind, everyone
 from veltrix.domain.registration import Registration
@@ -40,9 +42,10 @@ from veltrix.ports.notification.admin_actions import (
 from veltrix.ports.notification.notice_partitions import MESSAGE_PARTITION
 from veltrix.ports.notification.notices import WEBHOOK, Wanted
 from veltrix.ports.people_search import PeopleSearch
-from veltrix.ports.registration import NotificationPorts
+from veltrix.ports.registration import NotificationPorts, Ports
 from veltrix.records.store import Record, Records
 from veltrix.registrations.selections import selected
+from veltrix.web.links import Links
 from veltrix.web.problems import Problem
 
 KIND: Final = "message"
@@ -78,13 +81,26 @@ _Context = JobContext[MessageParams, MessageProgress]
 class MessageSender:
     """Begins, sends and stops messages. `records` has them."""
 
-    def __init__(self, core: Core, ports: NotificationPorts, people: PeopleSearch, jobs: Jobs) -> None:
-        self._core = core
+    def __init__(
+        self,
+        ports: Ports,
+        links: Links,
+        event_cache: EventCache,
+        random_bytes: RandomBytes,
+        notification: NotificationPorts,
+        people: PeopleSearch,
+        jobs: Jobs,
+        earlier: EarlierPeople,
+    ) -> None:
         self._ports = ports
+        self._links = links
+        self._event_cache = event_cache
+        self._random_bytes = random_bytes
+        self._notification = notification
         self._people = people
         self._jobs = jobs
-        self.earlier = EarlierPeople(core, ports, people)
-        self.records = Records(core.ports.documents, core.signer, core.ports.entropy, KIND, Message)
+        self.earlier = earlier
+        self.records = Records(ports.documents, links.signer, ports.entropy, KIND, Message)
         self.job_kind = JobKind(KIND, MessageParams, MessageProgress, self.step)
 
     async def scheduled(self, key: ApiKey, message_id: str, message: Message, event: Event) -> Message:
@@ -105,7 +121,7 @@ class MessageSender:
             with suppress(Problem):  # it ended long ago
                 await self._jobs.stop(record.document.organizer, message.job)
         if message.number:
-            await self._ports.notification_settings.forget_payload(message.number)
+            await self._notification.notification_settings.forget_payload(message.number)
 
     async def current(self, record: Record[Message]) -> Record[Message]:
         """The message, stopped if its job was: somebody stopped the job itself, or it failed."""
@@ -132,24 +148,24 @@ class MessageSender:
             return self._until_saved(context)
         if record.value.turn > params.turn:
             return None
-        event = (await self._core.event_cache.find(context.event)).event
+        event = (await self._event_cache.find(context.event)).event
         if record.value.status is MessageStatus.SCHEDULED:
             return await self._begin(record, event)
         if record.value.status is not MessageStatus.SENDING:
             return None
         if await self._others_wait(context):
-            return self._core.ports.clock.now_ms() + _PAUSE_MS
+            return self._ports.clock.now_ms() + _PAUSE_MS
         send = self._earlier_portion if record.value.body.earlier else self._portion
         return await send(context, record, event)
 
     def _until_saved(self, context: _Context) -> int | None:
         """Wait for a message that is just being saved. If its process died, there never will be one."""
         context.progress.polls += 1
-        return self._core.ports.clock.now_ms() + _PAUSE_MS if context.progress.polls < _LOOKS else None
+        return self._ports.clock.now_ms() + _PAUSE_MS if context.progress.polls < _LOOKS else None
 
     async def _begin(self, record: Record[Message], event: Event) -> int | None:
         """Give the text to notification when the message is due, unless it is not wanted any more."""
-        message, now_ms = record.value, self._core.ports.clock.now_ms()
+        message, now_ms = record.value, self._ports.clock.now_ms()
         send = message.body.send
         assert send is not None, "it has a time"
         reason = _why_not(message, event, now_ms)
@@ -166,21 +182,21 @@ class MessageSender:
         if await self.records.change(record, begun) is None:  # somebody changed or stopped it meanwhile
             found = await self.records.get(event.organizer, record.id)
             if found is None or found.value.number != number:
-                await self._ports.notification_settings.forget_payload(number)
+                await self._notification.notification_settings.forget_payload(number)
         return now_ms
 
     async def _give_text(self, record: Record[Message], event: Event) -> int:
         body = record.value.body
         drafts = drafts_of(body.texts)
         if body.earlier:
-            drafts = [about(event, self._core.links.event_page(event.id), each) for each in drafts]
+            drafts = [about(event, self._links.event_page(event.id), each) for each in drafts]
         texts = tuple(MessageText(each.locale, each.subject, each.text) for each in drafts)
         before_start = body.send is not None and body.send.when is When.BEFORE_START
         content = MessageContent(texts, event.spec.starts_ms() if before_start else 0)
         payload = seal_secret(
             msgspec.msgpack.encode(content),
-            self._ports.secret_key,
-            self._core.random_bytes.token(NONCE_BYTES),
+            self._notification.secret_key,
+            self._random_bytes.token(NONCE_BYTES),
             event.organizer,
             AdminActionKind.MESSAGE,
         )
@@ -191,7 +207,7 @@ class MessageSender:
     async def _portion(self, context: _Context, record: Record[Message], event: Event) -> int | None:
         """Send the message to the next people, in order of arrival."""
         progress, message = context.progress, record.value
-        ids = await selected(self._people, self._core.signer, event, group_of(message.body))
+        ids = await selected(self._people, self._links.signer, event, group_of(message.body))
         most = progress.portion or limits.MESSAGE_PORTION_MIN
         start = await self._first_after(ids, progress.last_arrival)
         context.job.total = context.job.done + len(ids) - start
@@ -201,7 +217,7 @@ class MessageSender:
         for place, each in enumerate(ids[start : start + most]):
             if place % _READ_AT_ONCE == 0:
                 await context.give_way()
-            registration = await self._core.ports.queries.registration(each)
+            registration = await self._ports.queries.registration(each)
             if registration is None:
                 continue
             theirs = _people_of(registration, guests=message.body.guests)
@@ -214,11 +230,11 @@ class MessageSender:
         wanted = Wanted(event=event.id, ids=tuple(registrations))
         progress.last_action = await self._give(event, wanted, str(message.number), tuple(people))
         progress.portion = min(2 * most, limits.MESSAGE_PORTION_MAX)
-        return self._core.ports.clock.now_ms() + _PAUSE_MS
+        return self._ports.clock.now_ms() + _PAUSE_MS
 
     async def _earlier_portion(self, context: _Context, record: Record[Message], event: Event) -> int | None:
         """Send the message to the next people of earlier events, one event after the other."""
-        progress, message, queries = context.progress, record.value, self._core.ports.queries
+        progress, message, queries = context.progress, record.value, self._ports.queries
         earlier = await self.earlier.events(context.key, event, message.body.earlier or ())
         place = progress.event_index
         if place == len(earlier):
@@ -229,7 +245,7 @@ class MessageSender:
         if not some:
             progress.event_index, progress.last_arrival = place + 1, -1
             return 0
-        entry = await self._core.event_cache.find(event.id)
+        entry = await self._event_cache.find(event.id)
         found = list[Agreed]()
         for begin in range(0, len(some), limits.EARLIER_READ_AT_ONCE):
             await context.give_way()
@@ -245,12 +261,12 @@ class MessageSender:
             people = tuple(each.person for each in registrations)
             progress.last_action = await self._give(event, wanted, str(message.number), people)
         progress.portion = min(2 * len(some), limits.MESSAGE_PORTION_MAX)
-        return self._core.ports.clock.now_ms() + _PAUSE_MS
+        return self._ports.clock.now_ms() + _PAUSE_MS
 
     async def _end(self, context: _Context, record: Record[Message]) -> int | None:
         """Everybody was handed to notification: count them."""
-        message, now_ms = record.value, self._core.ports.clock.now_ms()
-        counted = await self._ports.deliveries.statuses(MESSAGE_PARTITION, message.number)
+        message, now_ms = record.value, self._ports.clock.now_ms()
+        counted = await self._notification.deliveries.statuses(MESSAGE_PARTITION, message.number)
         sent = msgspec.structs.replace(
             message, status=MessageStatus.SENT, ended_ms=now_ms, people=sum(counted.values())
         )
@@ -258,14 +274,14 @@ class MessageSender:
 
     async def _others_wait(self, context: _Context) -> bool:
         """Whether the last portion is not planned yet, or any mail has waited for long."""
-        progress, carried_out = context.progress, self._ports.carried_out
+        progress, carried_out = context.progress, self._notification.carried_out
         assert carried_out is not None, "messages are only offered with it"
         waits = (await carried_out.progress()).seq < progress.last_action
         if not waits:
-            since_ms = self._core.ports.clock.now_ms() - _PATIENCE_MS
+            since_ms = self._ports.clock.now_ms() - _PATIENCE_MS
             waits = any(
                 each.channel != WEBHOOK and each.oldest_due_ms is not None and each.oldest_due_ms < since_ms
-                for each in await self._ports.deliveries.backlog()
+                for each in await self._notification.deliveries.backlog()
             )
         if waits and progress.portion:  # a slow mail server gets fewer at once
             progress.portion = max(progress.portion // 2, limits.MESSAGE_PORTION_MIN)
@@ -278,7 +294,7 @@ class MessageSender:
         low, high = 0, len(ids)
         while low < high:
             middle = (low + high) // 2
-            registration = await self._core.ports.queries.registration(ids[middle])
+            registration = await self._ports.queries.registration(ids[middle])
             if registration is not None and registration.arrival > arrival:
                 high = middle
             else:
@@ -296,14 +312,14 @@ class MessageSender:
         request: str = "",
     ) -> int:
         action = AdminAction(
-            AdminActionKind.MESSAGE, event.organizer, self._core.ports.clock.now_ms(), wanted, target,
+            AdminActionKind.MESSAGE, event.organizer, self._ports.clock.now_ms(), wanted, target,
             addresses, payload, KIND, request=request,
         )  # fmt: skip
-        return await self._ports.notification_settings.add_action(action)
+        return await self._notification.notification_settings.add_action(action)
 
     def _look_ms(self, due_ms: int) -> int:
         """When to look at a message that is due then. Its event may be moved meanwhile."""
-        return min(due_ms, self._core.ports.clock.now_ms() + round(limits.MESSAGE_LOOK_S * 1000))
+        return min(due_ms, self._ports.clock.now_ms() + round(limits.MESSAGE_LOOK_S * 1000))
 
 
 async def read_message(ports: NotificationPorts, organizer: str, number: int) -> MessageContent | None:
@@ -315,16 +331,18 @@ async def read_message(ports: NotificationPorts, organizer: str, number: int) ->
     return msgspec.msgpack.decode(opened, type=MessageContent)
 
 
-async def forget_address(core: Core, ports: NotificationPorts, event: Event, email: str) -> None:
+async def forget_address(
+    ports: Ports, signer: Signer, notification: NotificationPorts, event: Event, email: str
+) -> None:
     """Delete the messages about an event that name this address, in the text or in the choice of people."""
-    records = Records(core.ports.documents, core.signer, core.ports.entropy, KIND, Message)
+    records = Records(ports.documents, signer, ports.entropy, KIND, Message)
     whole = rf"(?<![\w.+-]){re.escape(email)}(?![\w-]|\.\w)"  # not as a part of another address
     named = re.compile(whole, re.IGNORECASE)
     for record in await records.page(event.organizer, limits.MESSAGES_PER_EVENT_MAX, event=event.id):
         if any(map(named.search, _texts_in(msgspec.to_builtins(record.value.body)))):
             await records.remove(event.organizer, record.id)
             if record.value.number:
-                await ports.notification_settings.forget_payload(record.value.number)
+                await notification.notification_settings.forget_payload(record.value.number)
 
 
 def _texts_in(content: Any) -> Iterator[str]:

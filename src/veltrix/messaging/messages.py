@@ -10,8 +10,9 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import Meta
 
-from veltrix.commands.core import Core, canonical
-from veltrix.commands.event_cache import CachedEvent
+from veltrix.commands.event_cache import CachedEvent, EventCache
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import CommandSubmitter, canonical
 from veltrix.domain import limits
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.identifiers import REGISTRATION, is_id
@@ -41,13 +42,15 @@ from veltrix.ports.access import Scope
 from veltrix.ports.notification.notice_partitions import MESSAGE_PARTITION
 from veltrix.ports.notification.previews import MailPreview, Previews, Reader
 from veltrix.ports.people_search import PeopleSearch
-from veltrix.ports.registration import NotificationPorts
+from veltrix.ports.registration import NotificationPorts, Ports
+from veltrix.records.brandings import BrandingStore
 from veltrix.records.store import Record
 from veltrix.registrations.selections import people_query
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_requests import check_email
 from veltrix.web.cursors import page_size, read_cursor, write_cursor
 from veltrix.web.headers import etag
+from veltrix.web.links import Links
 from veltrix.web.operations import CURSOR, LIMIT, MESSAGES, Operation, Shape
 from veltrix.web.problems import FaultAt, Problem, invalid_body
 from veltrix.web.requests import Answer, Call, json_answer
@@ -101,14 +104,24 @@ class MessageHandlers:
 
     def __init__(
         self,
-        core: Core,
-        ports: NotificationPorts,
+        ports: Ports,
+        settings: LiveSettings,
+        links: Links,
+        event_cache: EventCache,
+        submitter: CommandSubmitter,
+        brandings: BrandingStore,
+        notification: NotificationPorts,
         previews: Previews,
         people: PeopleSearch,
         sender: MessageSender,
     ) -> None:
-        self._core = core
         self._ports = ports
+        self._settings = settings
+        self._links = links
+        self._event_cache = event_cache
+        self._submitter = submitter
+        self._brandings = brandings
+        self._notification = notification
         self._previews = previews
         self._people = people
         self._sender = sender
@@ -131,10 +144,10 @@ class MessageHandlers:
     async def create(self, call: Call) -> Answer:
         """Save a message, and schedule it if it has a time."""
         call.query()
-        body = await call.json(_decoder, self._core.settings.body_max_bytes)
-        entry = await owned(self._core, call)
+        body = await call.json(_decoder, self._settings.current.body_max_bytes)
+        entry = await owned(self._event_cache, call)
         content = hashlib.blake2b(canonical(body), digest_size=16).hexdigest()
-        event, request = entry.event, self._core.request(call, f"{_CREATE} {entry.event.id}")
+        event, request = entry.event, self._submitter.request(call, f"{_CREATE} {entry.event.id}")
         message_id = MESSAGE + request_id(event.organizer, request).partition("_")[2]
         if await self._records.get(event.organizer, message_id) is None:
             message = await self._checked(call, entry, message_id, Message(body, 0, content))
@@ -165,7 +178,7 @@ class MessageHandlers:
     async def listed(self, call: Call) -> Answer:
         """A page of an event's messages."""
         query = call.query("cursor", "limit")
-        event = (await owned(self._core, call)).event
+        event = (await owned(self._event_cache, call)).event
         limit = page_size(query)
         cursor, before = read_cursor(query, "messages", event.id, str), None
         if cursor is not None:
@@ -195,7 +208,7 @@ class MessageHandlers:
     async def read(self, call: Call) -> Answer:
         """One message."""
         call.query()
-        event = (await owned(self._core, call)).event
+        event = (await owned(self._event_cache, call)).event
         return await self._shown(await self._sender.current(await self._found(call)), event)
 
     @Operation(
@@ -215,8 +228,8 @@ class MessageHandlers:
     async def change(self, call: Call) -> Answer:
         """Replace a message that waits."""
         call.query()
-        body = await call.json(_decoder, self._core.settings.body_max_bytes)
-        entry = await owned(self._core, call)
+        body = await call.json(_decoder, self._settings.current.body_max_bytes)
+        entry = await owned(self._event_cache, call)
         record = await self._expected(call)
         if record.value.status not in _WAITING:
             raise Problem("message_sent")
@@ -244,9 +257,9 @@ class MessageHandlers:
     async def stop(self, call: Call) -> Answer:
         """Stop a message that is being sent, or delete another."""
         call.query()
-        event = (await owned(self._core, call)).event
+        event = (await owned(self._event_cache, call)).event
         record = await self._expected(call)
-        counted = await self._ports.deliveries.statuses(MESSAGE_PARTITION, record.value.number)
+        counted = await self._notification.deliveries.statuses(MESSAGE_PARTITION, record.value.number)
         waiting = deliveries_out(counted).waiting
         sending = record.value.status is MessageStatus.SENDING
         if not sending and not (record.value.status is MessageStatus.SENT and waiting):
@@ -257,7 +270,7 @@ class MessageHandlers:
             await self._sender.stop(record)
             await self._records.remove(event.organizer, record.id)
             return Answer(204)
-        now_ms, people = self._core.ports.clock.now_ms(), sum(counted.values())
+        now_ms, people = self._ports.clock.now_ms(), sum(counted.values())
         stopped = msgspec.structs.replace(
             record.value, status=MessageStatus.STOPPED, ended_ms=now_ms, people=people
         )
@@ -281,24 +294,24 @@ class MessageHandlers:
     async def preview(self, call: Call) -> Answer:
         """Show a message as one person gets it."""
         call.query()
-        body = await call.json(_preview, self._core.settings.body_max_bytes)
-        entry = await owned(self._core, call)
+        body = await call.json(_preview, self._settings.current.body_max_bytes)
+        entry = await owned(self._event_cache, call)
         event = entry.event
         self._require(event, body.texts, body.to)
         drafts = drafts_of(body.texts)
         if body.earlier:
             earlier = await self._sender.earlier.events(call.organizer_key, event, body.earlier)
-            branding = await self._core.brandings.find(event.organizer, event.id)
-            draft = about(event, self._core.links.event_page(event.id), drafts[0])
+            branding = await self._brandings.find(event.organizer, event.id)
+            draft = about(event, self._links.event_page(event.id), drafts[0])
             mail = self._previews.preview(draft, earlier[0].event, branding)
             people, complete = await self._sender.earlier.count(entry, earlier)
             return json_answer(MessagePreview(mail.subject, mail.text, mail.html, people, complete))
         if body.registration is None:
-            branding = await self._core.brandings.find(event.organizer, event.id)
+            branding = await self._brandings.find(event.organizer, event.id)
             mail = self._previews.preview(drafts[0], event, branding)
         else:
             mail = await self._to_one(body.registration, event, body)
-        query = people_query(self._core.signer, event, group_of(MessageIn(body.texts, body.to)))
+        query = people_query(self._links.signer, event, group_of(MessageIn(body.texts, body.to)))
         found = await self._people.find(replace(query, limit=1))
         return json_answer(MessagePreview(mail.subject, mail.text, mail.html, found.total, found.complete))
 
@@ -318,42 +331,51 @@ class MessageHandlers:
     async def test(self, call: Call) -> Answer:
         """Send a test mail."""
         call.query()
-        body = await call.json(_test, self._core.settings.body_max_bytes)
-        event = (await owned(self._core, call)).event
-        faults = list(check_email("/email", body.email, self._core.settings.private_domains))
+        body = await call.json(_test, self._settings.current.body_max_bytes)
+        event = (await owned(self._event_cache, call)).event
+        faults = list(check_email("/email", body.email, self._settings.current.private_domains))
         recipient = mailable_email(body.email)
         if faults or recipient is None:
             raise invalid_body(*faults)
         self._require(event, body.texts, {})
-        request = self._core.request(call, f"POST /v1/events/{event.id}/message-test")
+        request = self._submitter.request(call, f"POST /v1/events/{event.id}/message-test")
         identity = request_id(event.organizer, request)
-        branding = await self._core.brandings.find(event.organizer, event.id)
+        branding = await self._brandings.find(event.organizer, event.id)
         mail = self._previews.mail(
             drafts_of(body.texts)[0], event, recipient, identity.replace("cmd_", "tst_"), branding
         )
-        number = await send_test_mail(self._core, self._ports, call.organizer_key, recipient, mail, identity)
+        number = await send_test_mail(
+            self._ports.clock,
+            self._links.signer,
+            self._submitter.random_bytes,
+            self._notification,
+            call.organizer_key,
+            recipient,
+            mail,
+            identity,
+        )
         return action_response(Ordered(number), request)
 
     async def _to_one(self, registration: str, event: Event, body: MessagePreviewBody) -> MailPreview:
         found = None
         if is_id(REGISTRATION, registration):
-            found = await self._core.ports.queries.registration(registration)
+            found = await self._ports.queries.registration(registration)
         if found is None or found.event != event.id:
             raise Problem("unknown_registration")
-        (opened,) = await decrypt_registrations(self._core.ports.vault, [found])
+        (opened,) = await decrypt_registrations(self._ports.vault, [found])
         if opened.person is None:
             raise Problem("person_erased")
         reader = Reader(opened.person.name, opened.person.email, opened.person.locale)
-        branding = await self._core.brandings.find(event.organizer, event.id)
+        branding = await self._brandings.find(event.organizer, event.id)
         return self._previews.message(drafts_of(body.texts), event, found, reader, branding)
 
     async def _checked(self, call: Call, entry: CachedEvent, message_id: str, message: Message) -> Message:
         """The message as it is stored, scheduled if it has a time. Raises `Problem`."""
-        body, now_ms = message.body, self._core.ports.clock.now_ms()
+        body, now_ms = message.body, self._ports.clock.now_ms()
         self._require(entry.event, body.texts, body.to, *send_faults(body.send, entry.event, now_ms))
         await self._sender.earlier.events(call.organizer_key, entry.event, body.earlier or ())
         if body.send is not None:
-            await self._core.rules.require_ticketing(entry.partition)
+            await self._submitter.rules.require_ticketing(entry.partition)
         status = MessageStatus.DRAFT if body.send is None else MessageStatus.SCHEDULED
         cancelled = entry.event.status is EventStatus.CANCELLED
         message = msgspec.structs.replace(
@@ -365,7 +387,7 @@ class MessageHandlers:
         """Raise `Problem` for faults in the texts or the choice of people."""
         faults = [*text_faults(self._previews, texts), *more]
         try:
-            people_query(self._core.signer, event, to)
+            people_query(self._links.signer, event, to)
         except Problem as problem:
             faults += [each._replace(field=f"/to/{each.field.partition(':')[2]}") for each in problem.errors]
         if faults:
@@ -386,7 +408,7 @@ class MessageHandlers:
 
     async def _shown(self, record: Record[Message], event: Event, status: int = 200) -> Answer:
         number = record.value.number
-        counted = await self._ports.deliveries.statuses(MESSAGE_PARTITION, number) if number else {}
+        counted = await self._notification.deliveries.statuses(MESSAGE_PARTITION, number) if number else {}
         shown = message_out(record, event)
         shown.people = max(shown.people, sum(counted.values()))
         headers = [(b"etag", etag(record.document.version))]

@@ -9,7 +9,8 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import Meta
 
-from veltrix.commands.core import Core
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
 from veltrix.domain.identifiers import ENDPOINT, EVENT, NOTICE, REGISTRATION, is_id
 from veltrix.messaging.webhook_endpoints import Ordered
@@ -19,6 +20,7 @@ from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKin
 from veltrix.ports.notification.channel import Sent
 from veltrix.ports.notification.notices import AttemptRow, Delivery, NoticeStatus, Wanted
 from veltrix.ports.registration import NotificationPorts
+from veltrix.ports.system import Clock
 from veltrix.schemas.registration_requests import instant
 from veltrix.schemas.registration_responses import time_of
 from veltrix.web.cursors import page_size, read_cursor, write_cursor
@@ -133,8 +135,16 @@ _ORDERED: Final = {200: Shape(Ordered, meaning="The request was accepted")}
 class NoticeHandlers:
     """Handlers of notices."""
 
-    def __init__(self, core: Core, notification_ports: NotificationPorts) -> None:
-        self._core = core
+    def __init__(
+        self,
+        clock: Clock,
+        settings: LiveSettings,
+        submitter: CommandSubmitter,
+        notification_ports: NotificationPorts,
+    ) -> None:
+        self._clock = clock
+        self._settings = settings
+        self._submitter = submitter
         self._notification_ports = notification_ports
 
     @Operation(
@@ -178,7 +188,7 @@ class NoticeHandlers:
     )
     async def replay(self, call: Call) -> Answer:
         """Send notices again, with the same ids and a new retry schedule."""
-        body = await call.json(_replay, self._core.settings.body_max_bytes)
+        body = await call.json(_replay, self._settings.current.body_max_bytes)
         return await self._give_action(call, AdminActionKind.REPLAY, body)
 
     @Operation(
@@ -197,7 +207,7 @@ class NoticeHandlers:
     )
     async def release(self, call: Call) -> Answer:
         """Send or drop held notices."""
-        body = await call.json(_release, self._core.settings.body_max_bytes)
+        body = await call.json(_release, self._settings.current.body_max_bytes)
         return await self._give_action(
             call, AdminActionKind.RELEASE if body.send else AdminActionKind.DROP, body
         )
@@ -229,7 +239,7 @@ class NoticeHandlers:
     async def _give_action(self, call: Call, kind: AdminActionKind, body: NoticesChosen) -> Answer:
         call.query()
         organizer = call.organizer_key.organizer
-        request = self._core.request(call, f"POST /v1/notices/{kind}")
+        request = self._submitter.request(call, f"POST /v1/notices/{kind}")
         wanted = chosen(organizer, body)
         if not call.organizer_key.sees(wanted.event or ""):
             raise Problem("single_events_only")
@@ -237,7 +247,7 @@ class NoticeHandlers:
             kind,
             organizer,
             wanted,
-            self._core.ports.clock.now_ms(),
+            self._clock.now_ms(),
             by=call.organizer_key.id,
             request=request_id(organizer, request),
         )

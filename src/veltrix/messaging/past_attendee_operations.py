@@ -6,11 +6,12 @@ from typing import Final
 
 import msgspec
 
-from veltrix.commands.core import Core
+from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
 from veltrix.events.operations import owned
 from veltrix.messaging.past_attendees import EarlierPeople, asks_for_news
 from veltrix.ports.access import Scope
+from veltrix.ports.queries import Queries
 from veltrix.schemas.payment_methods import TextOut
 from veltrix.web.operations import MESSAGES, Operation, Param, Shape
 from veltrix.web.problems import Problem, invalid_query
@@ -42,8 +43,9 @@ class EarlierReach(msgspec.Struct):
 class EarlierOperations:
     """The handler of the question."""
 
-    def __init__(self, core: Core, earlier: EarlierPeople) -> None:
-        self._core = core
+    def __init__(self, queries: Queries, event_cache: EventCache, earlier: EarlierPeople) -> None:
+        self._queries = queries
+        self._event_cache = event_cache
         self._earlier = earlier
 
     @Operation(
@@ -61,7 +63,7 @@ class EarlierOperations:
     )
     async def found(self, call: Call) -> Answer:
         """The events to choose from, and the size of the choice."""
-        query, entry = call.query("events"), await owned(self._core, call)
+        query, entry = call.query("events"), await owned(self._event_cache, call)
         ids = list(filter(None, query.get("events", "").split(",")))
         try:
             chosen = await self._earlier.events(call.organizer_key, entry.event, ids)
@@ -73,7 +75,7 @@ class EarlierOperations:
     async def _events(self, call: Call, own: str) -> list[EarlierEvent]:
         key, after, found = call.organizer_key, "", []
         for _ in range(limits.EARLIER_SEARCHED_MAX // _PAGE):
-            page = await self._core.ports.queries.events(key.organizer, after, _PAGE)
+            page = await self._queries.events(key.organizer, after, _PAGE)
             found += [
                 each.event
                 for each in page

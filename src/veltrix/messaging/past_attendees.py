@@ -11,9 +11,9 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from veltrix.commands.core import Core
-from veltrix.commands.event_cache import CachedEvent
+from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, QuestionKind
 from veltrix.domain.notices import NoticeKind, category_of
 from veltrix.domain.registration import ACTIVE, Registration
@@ -25,7 +25,7 @@ from veltrix.ports.notification.previews import Draft
 from veltrix.ports.notification.settings import EVERY_CATEGORY
 from veltrix.ports.people_search import PeopleQuery, PeopleSearch
 from veltrix.ports.queries import Filter
-from veltrix.ports.registration import NotificationPorts
+from veltrix.ports.registration import NotificationPorts, Ports
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.texts import texts
 from veltrix.web.problems import FaultAt, Problem, invalid_body
@@ -47,11 +47,19 @@ class Agreed(NamedTuple):
 class EarlierPeople:
     """Finds these people."""
 
-    def __init__(self, core: Core, ports: NotificationPorts, people: PeopleSearch) -> None:
-        self._core = core
+    def __init__(
+        self,
+        ports: Ports,
+        signer: Signer,
+        event_cache: EventCache,
+        notification: NotificationPorts,
+        people: PeopleSearch,
+    ) -> None:
         self._ports = ports
+        self._event_cache = event_cache
+        self._notification = notification
         self._people = people
-        self._hashes = AddressHashes.under(core.signer.secret)
+        self._hashes = AddressHashes.under(signer.secret)
         self._counts: dict[tuple[str, ...], tuple[float, tuple[int, bool]]] = {}
 
     async def events(self, key: ApiKey, event: Event, ids: Sequence[str]) -> list[CachedEvent]:
@@ -62,7 +70,7 @@ class EarlierPeople:
             entry = None
             if key.sees(each) and each != event.id:
                 try:
-                    entry = await self._core.event_cache.find(each)
+                    entry = await self._event_cache.find(each)
                 except Problem:
                     entry = None
             if entry is None or entry.event.organizer != event.organizer or not asks_for_news(entry.event):
@@ -86,9 +94,9 @@ class EarlierPeople:
         Whoever is registered for it does not. Whoever took part in a later one of the events counts there,
         because their last answer matters.
         """
-        queries = self._core.ports.queries
+        queries = self._ports.queries
         there = [each for each in [await queries.registration(key) for key in ids] if each is not None]
-        opened = await decrypt_registrations(self._core.ports.vault, there)
+        opened = await decrypt_registrations(self._ports.vault, there)
         found = []
         for registration, data in zip(there, opened, strict=True):
             person = data.person
@@ -104,7 +112,7 @@ class EarlierPeople:
 
         False if there are too many to compare them all: then these are registrations.
         """
-        key, now_s = tuple(each.event.id for each in (event, *earlier)), self._core.ports.clock.monotonic_s()
+        key, now_s = tuple(each.event.id for each in (event, *earlier)), self._ports.clock.monotonic_s()
         known = self._counts.pop(key, None)
         if known is None or known[0] + limits.EARLIER_COUNT_FRESH_S < now_s:
             known = now_s, await self._counted(event, earlier)
@@ -128,13 +136,13 @@ class EarlierPeople:
     async def _is_in(self, entry: CachedEvent, email: str) -> bool:
         """Whether this is the contact of a registration."""
         wanted = Filter(entry.event.id, ACTIVE, person=entry.hashes.person(email))
-        return bool(await self._core.ports.queries.registrations(wanted, -1, 1))
+        return bool(await self._ports.queries.registrations(wanted, -1, 1))
 
     async def _wanting(self, organizer: str, people: Sequence[Agreed]) -> set[str]:
         """The hashes of the addresses that may get messages."""
         pairs = [(organizer, self._hashes.of(organizer, spellings(each.email)[0])) for each in people]
-        stopped = await self._ports.notification_settings.suppressed(pairs) if pairs else {}
-        bounced = await self._ports.deliveries.bounced(pairs) if pairs else set()
+        stopped = await self._notification.notification_settings.suppressed(pairs) if pairs else {}
+        bounced = await self._notification.deliveries.bounced(pairs) if pairs else set()
         no = {EVERY_CATEGORY, category_of(NoticeKind.MESSAGE)}
         return {
             pair[1] for pair in pairs if pair not in bounced and no.isdisjoint(stopped.get(pair, frozenset()))

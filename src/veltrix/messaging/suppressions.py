@@ -9,7 +9,7 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import Meta
 
-from veltrix.commands.core import Core
+from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.notices import CATEGORIES
@@ -150,10 +150,16 @@ _CATEGORY: Final = Param(
 class Suppressions:
     """Handlers of suppressions."""
 
-    def __init__(self, core: Core, notification_ports: NotificationPorts, hashes: AddressHashes) -> None:
-        self._core = core
+    def __init__(
+        self,
+        clock: Clock,
+        settings: LiveSettings,
+        notification_ports: NotificationPorts,
+        hashes: AddressHashes,
+    ) -> None:
+        self._settings = settings
         self._notification_ports = notification_ports
-        self._service = SuppressionService(notification_ports, hashes, core.ports.clock)
+        self._service = SuppressionService(notification_ports, hashes, clock)
 
     @Operation(
         "GET",
@@ -200,7 +206,7 @@ class Suppressions:
     )
     async def add(self, call: Call) -> Answer:
         """Suppress an address."""
-        body = await call.json(_decoder, self._core.settings.body_max_bytes)
+        body = await call.json(_decoder, self._settings.current.body_max_bytes)
         kept, _ = await self._service.add(call.organizer_key.organizer, body)
         return json_answer(suppression_out(kept))
 

@@ -6,7 +6,8 @@ from typing import Final
 
 import msgspec
 
-from veltrix.commands.core import Core, Request, content_of
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import CommandSubmitter, Request, content_of
 from veltrix.domain.identifiers import command_id
 from veltrix.messaging.webhook_endpoints import (
     EndpointChange,
@@ -22,7 +23,8 @@ from veltrix.messaging.webhook_endpoints import (
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.admin_actions import AdminActionKind
 from veltrix.ports.notification.settings import Endpoint
-from veltrix.ports.registration import NotificationPorts
+from veltrix.ports.registration import NotificationPorts, Ports
+from veltrix.web.links import Links
 from veltrix.web.operations import WEBHOOKS, Operation, Shape
 from veltrix.web.requests import Answer, Call, json_answer
 
@@ -58,10 +60,19 @@ def _admin_operation(name: str, summary: str) -> Operation:
 class Webhooks:
     """Handlers of endpoints."""
 
-    def __init__(self, core: Core, notification_ports: NotificationPorts) -> None:
-        self._core = core
+    def __init__(
+        self,
+        ports: Ports,
+        settings: LiveSettings,
+        links: Links,
+        submitter: CommandSubmitter,
+        notification_ports: NotificationPorts,
+    ) -> None:
+        self._settings = settings
+        self._links = links
+        self._submitter = submitter
         self._notification_ports = notification_ports
-        self._service = EndpointService(notification_ports, core.ports.clock, core.ports.entropy)
+        self._service = EndpointService(notification_ports, ports.clock, ports.entropy)
 
     @Operation(
         "POST",
@@ -79,11 +90,11 @@ class Webhooks:
     )
     async def create(self, call: Call) -> Answer:
         """Create an endpoint with its first secret."""
-        body = await call.json(_create, self._core.settings.body_max_bytes)
+        body = await call.json(_create, self._settings.current.body_max_bytes)
         organizer = call.organizer_key.organizer
-        request = self._core.request(call, _CREATE)
+        request = self._submitter.request(call, _CREATE)
         asked = request_id(organizer, request)
-        fingerprint = self._core.links.fingerprint(content_of((_CREATE,), body))
+        fingerprint = self._links.fingerprint(content_of((_CREATE,), body))
         return await self._made(await self._service.create(organizer, asked, fingerprint, body), request)
 
     @Operation(
@@ -132,7 +143,7 @@ class Webhooks:
     )
     async def change(self, call: Call) -> Answer:
         """Change an endpoint; omitted fields stay."""
-        body = await call.json(_change, self._core.settings.body_max_bytes)
+        body = await call.json(_change, self._settings.current.body_max_bytes)
         return await self._shown(await self._service.change(await self._owned(call), body))
 
     @Operation(
@@ -169,9 +180,9 @@ class Webhooks:
     )
     async def rotate(self, call: Call) -> Answer:
         """Create a new secret; the old ones stay valid for an overlap."""
-        body = await call.json(_rotate, self._core.settings.body_max_bytes, b"{}")
+        body = await call.json(_rotate, self._settings.current.body_max_bytes, b"{}")
         endpoint = await self._owned(call)
-        request = self._core.request(call, f"{_ROTATE} {endpoint.id}")
+        request = self._submitter.request(call, f"{_ROTATE} {endpoint.id}")
         return await self._made(
             await self._service.rotate(endpoint, request_id(endpoint.organizer, request), body), request
         )
@@ -204,9 +215,9 @@ class Webhooks:
         return await self._give_action(call, AdminActionKind.ENABLE)
 
     async def _give_action(self, call: Call, kind: AdminActionKind) -> Answer:
-        await without_body(self._core, call)
+        await without_body(self._settings, call)
         endpoint = await self._owned(call)
-        request = self._core.request(call, f"POST /v1/endpoints/{endpoint.id}/{kind}")
+        request = self._submitter.request(call, f"POST /v1/endpoints/{endpoint.id}/{kind}")
         answer = await self._service.request(
             endpoint, kind, call.organizer_key.id, request_id(endpoint.organizer, request)
         )
@@ -238,7 +249,7 @@ def action_response(answer: Ordered, request: Request) -> Answer:
     return json_answer(answer)
 
 
-async def without_body(core: Core, call: Call) -> None:
+async def without_body(settings: LiveSettings, call: Call) -> None:
     """Read the body of a request that needs none. If there is one, it must be JSON."""
     call.query()
-    await call.no_body(core.settings.body_max_bytes)
+    await call.no_body(settings.current.body_max_bytes)

@@ -7,9 +7,10 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import Meta
 
-from veltrix.commands.core import Core
+from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.ports.access import ApiKey, Scope
+from veltrix.ports.registration import Ports
 from veltrix.schemas.registration_responses import time_of
 from veltrix.web.authentication import new_api_key
 from veltrix.web.operations import TEAM, Operation, Shape
@@ -52,8 +53,9 @@ _decoder: Final = msgspec.json.Decoder(ApiKeyIn)
 class ApiKeys:
     """Handlers of API keys."""
 
-    def __init__(self, core: Core) -> None:
-        self._core = core
+    def __init__(self, ports: Ports, settings: LiveSettings) -> None:
+        self._ports = ports
+        self._settings = settings
 
     @Operation(
         "GET",
@@ -84,10 +86,10 @@ class ApiKeys:
     async def create(self, call: Call) -> Answer:
         """Create a key."""
         call.query()
-        body = await call.json(_decoder, self._core.settings.body_max_bytes)
+        body = await call.json(_decoder, self._settings.current.body_max_bytes)
         if len(await self._keys(call)) >= limits.API_KEYS_PER_ORGANIZER_MAX:
             raise Problem("too_many_api_keys", params={"most": limits.API_KEYS_PER_ORGANIZER_MAX})
-        ports = self._core.ports
+        ports = self._ports
         organizer = call.organizer_key.organizer
         stored, secret = new_api_key(organizer, body.scopes, ports.entropy, ports.clock, body.label)
         await ports.access.add(stored)
@@ -110,12 +112,12 @@ class ApiKeys:
         key = call.params["key"]
         if all(each.id != key for each in await self._keys(call)):
             raise Problem("unknown_api_key")
-        await self._core.ports.access.revoke(key)
+        await self._ports.access.revoke(key)
         return Answer(204)
 
     async def _keys(self, call: Call) -> list[ApiKey]:
         organizer = call.organizer_key.organizer
-        return [each for each in await self._core.ports.access.keys() if each.organizer == organizer]
+        return [each for each in await self._ports.access.keys() if each.organizer == organizer]
 
 
 def _shown(key: ApiKey) -> ApiKeyOut:

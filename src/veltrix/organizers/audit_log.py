@@ -6,11 +6,10 @@ from typing import Final
 
 import msgspec
 
-from veltrix.commands.core import Core
 from veltrix.domain import limits
 from veltrix.formatting.name_matching import folded
 from veltrix.ports.access import ApiKey, Scope
-from veltrix.records.audit_log import Entry
+from veltrix.records.audit_log import AuditLog, Entry
 from veltrix.records.store import Record
 from veltrix.schemas.registration_responses import time_of
 from veltrix.web.cursors import page_size, read_position, write_position
@@ -51,8 +50,8 @@ class AuditPage(msgspec.Struct):
 class AuditOperations:
     """The handler of the audit log."""
 
-    def __init__(self, core: Core) -> None:
-        self._core = core
+    def __init__(self, audit_log: AuditLog) -> None:
+        self._audit_log = audit_log
 
     @Operation(
         "GET",
@@ -81,7 +80,7 @@ class AuditOperations:
         limit, organizer = page_size(query), call.organizer_key.organizer
         of = repr([organizer, *(query.get(name, "") for name in _FILTERS)])[:200]
         before = read_position(query, "audit", of)
-        await self._core.audit_log.store()  # what this process did a moment ago
+        await self._audit_log.store()  # what this process did a moment ago
         found, left = await self._find(call.organizer_key, query, before, limit + 1)
         if len(found) > limit:
             left = found[limit - 1]
@@ -99,7 +98,7 @@ class AuditOperations:
         filters = "by" in query or "operation" in query or key.events
         size = limits.PAGE_MAX_ROWS if filters else most
         for _ in range(limits.AUDIT_SCANNED_MAX // limits.PAGE_MAX_ROWS):
-            page = await self._core.audit_log.records.page(
+            page = await self._audit_log.records.page(
                 key.organizer, size, event=query.get("event", ""), about=query.get("registration", ""),
                 before=before,
             )  # fmt: skip

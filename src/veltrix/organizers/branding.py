@@ -10,15 +10,17 @@ from urllib.parse import urlsplit
 import msgspec
 from msgspec import Meta
 
-from veltrix.commands.core import Core
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.colours import is_colour, shades_of
 from veltrix.events.operations import owned
 from veltrix.organizers.images import Images
 from veltrix.ports.access import Scope
-from veltrix.records.brandings import StoredBranding, image_path
+from veltrix.records.brandings import BrandingStore, StoredBranding, image_path
 from veltrix.schemas.registration_requests import check_email, check_line
 from veltrix.web.authorization import Who
+from veltrix.web.links import Links
 from veltrix.web.operations import WEBSITE, Operation, Shape
 from veltrix.web.problems import FaultAt, Problem, invalid_body
 from veltrix.web.requests import Answer, Call, json_answer
@@ -85,8 +87,18 @@ _SHOWN: Final = {200: Shape(BrandingOut, meaning="The branding")}
 class BrandingHandlers:
     """Handlers of branding."""
 
-    def __init__(self, core: Core, images: Images) -> None:
-        self._core = core
+    def __init__(
+        self,
+        settings: LiveSettings,
+        links: Links,
+        event_cache: EventCache,
+        brandings: BrandingStore,
+        images: Images,
+    ) -> None:
+        self._settings = settings
+        self._links = links
+        self._event_cache = event_cache
+        self._brandings = brandings
         self._images = images
 
     @Operation(
@@ -125,7 +137,7 @@ class BrandingHandlers:
     async def read_event(self, call: Call) -> Answer:
         """What differs for an event."""
         call.query()
-        return await self._shown(call, (await owned(self._core, call)).event.id)
+        return await self._shown(call, (await owned(self._event_cache, call)).event.id)
 
     @Operation(
         "PUT",
@@ -141,7 +153,7 @@ class BrandingHandlers:
     )
     async def save_event(self, call: Call) -> Answer:
         """Replace what differs for an event."""
-        return await self._save(call, (await owned(self._core, call)).event.id)
+        return await self._save(call, (await owned(self._event_cache, call)).event.id)
 
     @Operation(
         "GET",
@@ -165,10 +177,10 @@ class BrandingHandlers:
 
     async def _save(self, call: Call, event: str) -> Answer:
         call.query()
-        body = await call.json(_decoder, self._core.settings.body_max_bytes)
+        body = await call.json(_decoder, self._settings.current.body_max_bytes)
         organizer = call.organizer_key.organizer
         body.colour = body.colour.lower()
-        faults = list(_faults(body, self._core.settings.private_domains))
+        faults = list(_faults(body, self._settings.current.private_domains))
         for name in ("logo", "picture"):
             image = getattr(body, name)
             if image and not await self._images.exists(organizer, image):
@@ -176,15 +188,15 @@ class BrandingHandlers:
         if faults:
             raise invalid_body(*faults)
         stored = StoredBranding(**msgspec.structs.asdict(body))
-        if not await self._core.brandings.save(organizer, event, stored):
+        if not await self._brandings.save(organizer, event, stored):
             raise Problem("overloaded").retry_after(1)
         return await self._shown(call, event)
 
     async def _shown(self, call: Call, event: str) -> Answer:
         organizer = call.organizer_key.organizer
-        found = await self._core.brandings.stored(organizer, event)
+        found = await self._brandings.stored(organizer, event)
         logo, picture = (
-            self._core.links.file(image_path(organizer, name)) if name else None
+            self._links.file(image_path(organizer, name)) if name else None
             for name in (found.logo, found.picture)
         )
         own = {name: getattr(found, name) for name in BrandingIn.__struct_fields__}

@@ -8,9 +8,11 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import Meta
 
-from veltrix.commands.core import Core
+from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
 from veltrix.ports.access import Scope
+from veltrix.ports.registration import Ports
 from veltrix.records.store import Record, Records
 from veltrix.schemas.registration_responses import time_of
 from veltrix.web.operations import EVENTS, Operation, Shape
@@ -54,10 +56,10 @@ _SAVED: Final = {200: Shape(DraftOut, meaning="The draft")}
 class Drafts:
     """Handlers of drafts."""
 
-    def __init__(self, core: Core) -> None:
-        self._core = core
-        ports = core.ports
-        self._records = Records(ports.documents, core.signer, ports.entropy, "draft", DraftIn)
+    def __init__(self, ports: Ports, settings: LiveSettings, signer: Signer) -> None:
+        self._ports = ports
+        self._settings = settings
+        self._records = Records(ports.documents, signer, ports.entropy, "draft", DraftIn)
 
     @Operation(
         "GET",
@@ -107,11 +109,11 @@ class Drafts:
     async def save(self, call: Call) -> Answer:
         """Save a draft; the last one wins."""
         call.query()
-        body = await call.json(_decoder, self._core.settings.body_max_bytes)
+        body = await call.json(_decoder, self._settings.current.body_max_bytes)
         organizer, draft = call.organizer_key.organizer, call.params["draft"]
         if not _ID.fullmatch(draft):
             raise Problem("not_found")
-        now_ms = self._core.ports.clock.now_ms()
+        now_ms = self._ports.clock.now_ms()
         expires_ms = now_ms + limits.DRAFT_DAYS * limits.DAY_MS
         made = self._records.new(organizer, draft, body, now_ms, expires_ms=expires_ms)
         (new,) = await self._records.add(made)

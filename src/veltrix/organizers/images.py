@@ -9,7 +9,7 @@ from typing import Final
 
 import msgspec
 
-from veltrix.commands.core import Core
+from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.observability.logging import get_logger
@@ -17,8 +17,9 @@ from veltrix.organizers.image_encoding import encode_logo, encode_picture
 from veltrix.ports.access import Scope
 from veltrix.ports.documents import Documents
 from veltrix.ports.isolation import Isolation, Limit, Limits, Task, TaskFailed
+from veltrix.ports.registration import Ports
 from veltrix.ports.system import Entropy
-from veltrix.records.brandings import image_path
+from veltrix.records.brandings import BrandingStore, image_path
 from veltrix.records.invoice_keys import invoice_key_records
 from veltrix.records.store import Records
 from veltrix.web.authorization import Who
@@ -65,12 +66,20 @@ async def read_image(images: Records[bytes], path: str) -> bytes | None:
 class Images:
     """Handlers of images."""
 
-    def __init__(self, core: Core, isolation: Isolation) -> None:
-        self._core = core
+    def __init__(
+        self,
+        ports: Ports,
+        settings: LiveSettings,
+        signer: Signer,
+        brandings: BrandingStore,
+        isolation: Isolation,
+    ) -> None:
+        self._ports = ports
+        self._settings = settings
+        self._brandings = brandings
         self._isolation = isolation
-        ports = core.ports
-        self._records = images_of(ports.documents, core.signer, ports.entropy)
-        self._invoice_keys = invoice_key_records(ports.documents, core.signer, ports.entropy)
+        self._records = images_of(ports.documents, signer, ports.entropy)
+        self._invoice_keys = invoice_key_records(ports.documents, signer, ports.entropy)
 
     @Operation(
         "POST",
@@ -96,9 +105,9 @@ class Images:
         kind, width, height, content = await self._encoded(raw, _USES[use])
         name = f"{hashlib.sha256(content).hexdigest()[:24]}-{width}x{height}.{kind}"
         await self._make_room(organizer, name)
-        now_ms = self._core.ports.clock.now_ms()
+        now_ms = self._ports.clock.now_ms()
         await self._records.add(self._records.new(organizer, name, content, now_ms))
-        url = self._core.settings.base_url + image_path(organizer, name)
+        url = self._settings.current.base_url + image_path(organizer, name)
         return json_answer(ImageOut(name, url, width, height), 201, [(b"location", url.encode())])
 
     @Operation(
@@ -153,7 +162,7 @@ class Images:
         kept = await self._counted(organizer)
         if len(kept) < limits.LOGOS_PER_ORGANIZER_MAX:
             return
-        used = await self._core.brandings.images(organizer)
+        used = await self._brandings.images(organizer)
         for each in reversed(kept):
             if each not in used and each != wanted:
                 await self._records.remove(organizer, each)

@@ -11,11 +11,14 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import Meta
 
-from veltrix.commands.core import Core
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
 from veltrix.domain.event import EventStatus
 from veltrix.events.operations import owned
 from veltrix.ports.access import Scope
+from veltrix.ports.registration import Ports
 from veltrix.records.cache import RecentRecords
 from veltrix.records.store import Record, Records
 from veltrix.web.authorization import Who
@@ -56,10 +59,11 @@ _SHOWN: Final = {200: Shape(ShortAddressOut, meaning="The short address")}
 class ShortAddresses:
     """Handlers of short addresses."""
 
-    def __init__(self, core: Core) -> None:
-        self._core = core
-        ports = core.ports
-        self._records = Records(ports.documents, core.signer, ports.entropy, "short-address", Target)
+    def __init__(self, ports: Ports, settings: LiveSettings, signer: Signer, event_cache: EventCache) -> None:
+        self._ports = ports
+        self._settings = settings
+        self._event_cache = event_cache
+        self._records = Records(ports.documents, signer, ports.entropy, "short-address", Target)
         self._recent = RecentRecords(self._records, ports.clock, Target())
 
     @html_page("GET", "/s/{word}", "shortAddress", Who.EVERYBODY)
@@ -85,7 +89,7 @@ class ShortAddresses:
     async def read(self, call: Call) -> Answer:
         """The newest short address."""
         call.query()
-        return json_answer(await self.of((await owned(self._core, call)).event.id))
+        return json_answer(await self.of((await owned(self._event_cache, call)).event.id))
 
     @Operation(
         "PUT",
@@ -102,8 +106,8 @@ class ShortAddresses:
     async def save(self, call: Call) -> Answer:
         """Choose a word."""
         call.query()
-        body = await call.json(_decoder, self._core.settings.body_max_bytes)
-        event, word = (await owned(self._core, call)).event, body.word.strip().lower()
+        body = await call.json(_decoder, self._settings.current.body_max_bytes)
+        event, word = (await owned(self._event_cache, call)).event, body.word.strip().lower()
         if not _is_word(word):
             raise invalid_body(FaultAt("/word", "no_short_address", {"most": limits.SHORT_ADDRESS_MAX_CHARS}))
         kept = await self._records.page(_EVERYBODY, limits.SHORT_ADDRESSES_PER_EVENT_MAX, event=event.id)
@@ -116,7 +120,7 @@ class ShortAddresses:
             if not await self._is_free(known.value, Target(event.id, event.organizer)):
                 raise invalid_body(FaultAt("/word", "short_address_taken"))
             await self._records.remove(_EVERYBODY, word)
-        target, now_ms = Target(event.id, event.organizer), self._core.ports.clock.now_ms()
+        target, now_ms = Target(event.id, event.organizer), self._ports.clock.now_ms()
         # The time decides which word is the newest, so it must rise even if the clock does not.
         created_ms = max(now_ms, kept[0].document.created_ms + 1) if kept else now_ms
         (added,) = await self._records.add(
@@ -133,17 +137,17 @@ class ShortAddresses:
         return self._out(found[0].id if found else None)
 
     def _out(self, word: str | None) -> ShortAddressOut:
-        url = None if word is None else f"{self._core.settings.base_url}{_SHORT}{word}"
+        url = None if word is None else f"{self._settings.current.base_url}{_SHORT}{word}"
         return ShortAddressOut(word, url)
 
     async def _is_free(self, known: Target, wanted: Target) -> bool:
         """Whether a word that leads to one event may lead to another one."""
         if known.organizer != wanted.organizer:
             return False
-        view = await self._core.ports.queries.event(known.event)
+        view = await self._ports.queries.event(known.event)
         if view is None or known.event == wanted.event or view.event.status is EventStatus.CANCELLED:
             return True
-        return view.event.spec.ends_ms() < self._core.ports.clock.now_ms()
+        return view.event.spec.ends_ms() < self._ports.clock.now_ms()
 
 
 def _is_word(text: str) -> bool:

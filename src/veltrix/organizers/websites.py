@@ -9,9 +9,11 @@ from urllib.parse import urlsplit
 import msgspec
 from msgspec import Meta
 
-from veltrix.commands.core import Core
+from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
 from veltrix.ports.access import Scope
+from veltrix.ports.registration import Ports
 from veltrix.records.cache import RecentRecords
 from veltrix.records.store import Records
 from veltrix.web.operations import WEBSITE, Operation, Shape
@@ -43,10 +45,10 @@ _SHOWN: Final = {200: Shape(Website, meaning="The settings")}
 class Websites:
     """Handlers of these settings. Pages ask `find`."""
 
-    def __init__(self, core: Core) -> None:
-        self._core = core
-        ports = core.ports
-        self._records = Records(ports.documents, core.signer, ports.entropy, "website", Website)
+    def __init__(self, ports: Ports, settings: LiveSettings, signer: Signer) -> None:
+        self._ports = ports
+        self._settings = settings
+        self._records = Records(ports.documents, signer, ports.entropy, "website", Website)
         self._recent = RecentRecords(self._records, ports.clock, Website())
 
     @Operation(
@@ -78,7 +80,7 @@ class Websites:
     async def save(self, call: Call) -> Answer:
         """Replace the settings."""
         call.query()
-        body = await call.json(_decoder, self._core.settings.body_max_bytes)
+        body = await call.json(_decoder, self._settings.current.body_max_bytes)
         sites = [origin_of(site) for site in body.sites]
         faults = [FaultAt(f"/sites/{at}", "no_web_address") for at, site in enumerate(sites) if not site]
         if faults:
@@ -86,7 +88,7 @@ class Websites:
         wanted = Website(list(dict.fromkeys(sites)), list(dict.fromkeys(body.unlisted)))
         organizer = call.organizer_key.organizer
         known = await self._records.get(organizer, _RECORD)
-        now_ms = self._core.ports.clock.now_ms()
+        now_ms = self._ports.clock.now_ms()
         saved = await self._records.put(organizer, _RECORD, known, wanted, now_ms)
         self._recent.forget(organizer, _RECORD)
         if not saved:

@@ -15,7 +15,9 @@ from veltrix.commands.booked_occurrences import (
     owed_together,
     refund_together,
 )
-from veltrix.commands.core import Core
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import RandomBytes
+from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Text
 from veltrix.domain.money.payers import is_owed_by_organizer
 from veltrix.domain.money.refunds import undecided_minor
@@ -23,6 +25,7 @@ from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import RegistrationStatus
 from veltrix.payments.operations import PaymentBody, earlier_day, read_payment
 from veltrix.ports.access import Scope
+from veltrix.ports.registration import Ports
 from veltrix.registrations.actions import Registrations, Subject
 from veltrix.schemas.payment_methods import TextOut
 from veltrix.series.bookings.booking_actions import AllDates, SharedPayment, is_given_up
@@ -90,8 +93,19 @@ _BODY: Final = Shape(DatesTogetherOut, meaning="The dates")
 class DateOperations:
     """Handlers of these operations."""
 
-    def __init__(self, core: Core, registrations: Registrations, all_dates: AllDates) -> None:
-        self._core = core
+    def __init__(
+        self,
+        ports: Ports,
+        settings: LiveSettings,
+        signer: Signer,
+        random_bytes: RandomBytes,
+        registrations: Registrations,
+        all_dates: AllDates,
+    ) -> None:
+        self._ports = ports
+        self._settings = settings
+        self._signer = signer
+        self._random_bytes = random_bytes
         self._registrations = registrations
         self._all = all_dates
 
@@ -128,10 +142,10 @@ class DateOperations:
     )
     async def pay(self, call: Call) -> Answer:
         """Record a payment, or a refund."""
-        body = await read_payment(call, self._core.settings.body_max_bytes)
+        body = await read_payment(call, self._settings.current.body_max_bytes)
         subject = await self._registrations.subject(call)
         await self._check_sees_all(call, subject)
-        day = earlier_day(self._core, subject, body.day) if body.day else ""
+        day = earlier_day(self._ports.clock, subject, body.day) if body.day else ""
         payment = SharedPayment(
             "recordPayment", body.amount_minor, body.reference, body.source, body.accept_less, day=day
         )
@@ -181,14 +195,14 @@ class DateOperations:
     )
     async def decide(self, call: Call) -> Answer:
         """Keep the money, or let it go back."""
-        body = await call.json(_return, self._core.settings.body_max_bytes, empty=b"{}")
+        body = await call.json(_return, self._settings.current.body_max_bytes, empty=b"{}")
         subject = await self._registrations.subject(call)
         await self._check_sees_all(call, subject)
         await self._all.decide(call.organizer_key, subject.registration, self._once(call), keep=body.keep)
         return json_answer(await self._shown(call, subject))
 
     def _once(self, call: Call) -> str:
-        return call.idempotency_key() or self._core.random_bytes.token(16).hex()
+        return call.idempotency_key() or self._random_bytes.token(16).hex()
 
     async def _check_sees_all(self, call: Call, subject: Subject) -> None:
         """Raise `Problem` if a key is only for some of the dates."""
@@ -199,7 +213,7 @@ class DateOperations:
 
     async def _shown(self, call: Call, subject: Subject) -> DatesTogetherOut:
         """The dates that whoever asks may see, as they are now."""
-        signer, queries = self._core.signer, self._core.ports.queries
+        signer, queries = self._signer, self._ports.queries
         own = await queries.registration(subject.registration.id) or subject.registration
         found = theirs = await self._all.dates.of(own)
         if subject.link is None and call.key is not None:
@@ -218,7 +232,7 @@ class DateOperations:
                 registration.total_minor(),
                 each.due_minor,
                 each.is_called_off,
-                spec.ends_ms() <= self._core.ports.clock.now_ms(),
+                spec.ends_ms() <= self._ports.clock.now_ms(),
             )
             if subject.link is not None:
                 shown.link = signer.link(registration.id, registration.holder)

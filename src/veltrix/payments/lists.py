@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import msgspec
 
-from veltrix.commands.core import Core
+from veltrix.commands.consistent_reads import wait_for_consistency
+from veltrix.commands.event_cache import EventCache
 from veltrix.domain.money.refunds import undecided_minor
 from veltrix.events.operations import owned
 from veltrix.ports.access import Scope
 from veltrix.ports.people_search import PeopleSearch
+from veltrix.ports.registration import Ports
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_responses import time_of
 from veltrix.web.cursors import page_size, read_cursor, write_cursor
@@ -46,8 +48,9 @@ class PaymentPage(msgspec.Struct):
 class PaymentLists:
     """The handler of this list."""
 
-    def __init__(self, core: Core, people: PeopleSearch) -> None:
-        self._core = core
+    def __init__(self, ports: Ports, event_cache: EventCache, people: PeopleSearch) -> None:
+        self._ports = ports
+        self._event_cache = event_cache
         self._people = people
 
     @Operation(
@@ -65,11 +68,11 @@ class PaymentLists:
     async def listed(self, call: Call) -> Answer:
         """A page of an event's payments."""
         query = call.query("cursor", "limit", "consistency")
-        event = (await owned(self._core, call)).event
-        await self._core.consistent(query)
+        event = (await owned(self._event_cache, call)).event
+        await wait_for_consistency(self._ports.queries, query)
         offset, limit = read_cursor(query, "payments", event.id, int) or 0, page_size(query)
         found = await self._people.money(event.id, offset, limit)
-        queries, ports = self._core.ports.queries, self._core.ports
+        queries, ports = self._ports.queries, self._ports
         ids = dict.fromkeys(each.registration for each in found.items)
         there = [each for each in [await queries.registration(key) for key in ids] if each is not None]
         opened = await decrypt_registrations(ports.vault, there)

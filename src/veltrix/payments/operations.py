@@ -9,8 +9,10 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
-from veltrix.commands.core import Core, content_of
 from veltrix.commands.event_cache import CachedEvent
+from veltrix.commands.rules_versions import RulesInForce
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import CommandSubmitter, content_of
 from veltrix.domain import limits
 from veltrix.domain.commands import RecordPayment, ReturnMoney
 from veltrix.domain.money.refunds import bought_ms
@@ -21,6 +23,7 @@ from veltrix.domain.rules.version_7 import VERSION_7
 from veltrix.domain.rules.version_8 import VERSION_8
 from veltrix.formatting.formats import local_day
 from veltrix.ports.access import Scope
+from veltrix.ports.system import Clock
 from veltrix.registrations.actions import Registrations, Subject
 from veltrix.schemas.registration_requests import check_line
 from veltrix.schemas.registration_responses import Changed
@@ -76,20 +79,22 @@ async def read_payment(call: Call, max_bytes: int) -> PaymentBody:
     return body
 
 
-def earlier_day(core: Core, subject: Subject, day: str) -> str:
+def earlier_day(clock: Clock, subject: Subject, day: str) -> str:
     """The day on which money moved; empty for today. Raises `Problem` if it is still to come."""
-    today = _day_at(subject.entry, core.ports.clock.now_ms())
+    today = _day_at(subject.entry, clock.now_ms())
     if day > today:
         raise invalid_body(FaultAt("/day", "coming_day"))
     return "" if day == today else day
 
 
-async def bank_day(core: Core, entry: CachedEvent, found: Registration, day: str) -> str | UnsetType:
+async def bank_day(
+    clock: Clock, rules: RulesInForce, entry: CachedEvent, found: Registration, day: str
+) -> str | UnsetType:
     """The day on which a bank booked a payment, if that was before today. One before the order is not
     believed, because spreadsheets mix up days and months. Raises `Problem` upgrade_in_progress."""
-    if not _day_at(entry, bought_ms(found)) <= day < _day_at(entry, core.ports.clock.now_ms()):
+    if not _day_at(entry, bought_ms(found)) <= day < _day_at(entry, clock.now_ms()):
         return UNSET
-    await core.rules.require(entry.partition, VERSION_8)
+    await rules.require(entry.partition, VERSION_8)
     return day
 
 
@@ -107,8 +112,12 @@ def _is_day(text: str) -> bool:
 class Payments:
     """Handlers of payments."""
 
-    def __init__(self, core: Core, registrations: Registrations) -> None:
-        self._core = core
+    def __init__(
+        self, clock: Clock, settings: LiveSettings, submitter: CommandSubmitter, registrations: Registrations
+    ) -> None:
+        self._clock = clock
+        self._settings = settings
+        self._submitter = submitter
         self._registrations = registrations
 
     @Operation(
@@ -130,21 +139,21 @@ class Payments:
     )
     async def record(self, call: Call) -> Answer:
         """Record one payment."""
-        body = await read_payment(call, self._core.settings.body_max_bytes)
+        body = await read_payment(call, self._settings.current.body_max_bytes)
         subject = await self._registrations.subject(call)
         if body.accept_less:
-            await self._core.rules.require(subject.entry.partition, MONEY_SOURCES)
-        await self._core.rules.require_ticketing(subject.entry.partition)
+            await self._submitter.rules.require(subject.entry.partition, MONEY_SOURCES)
+        await self._submitter.rules.require_ticketing(subject.entry.partition)
         registration = subject.registration
         command = RecordPayment(
             registration.id, registration.person, body.amount_minor, body.reference, body.source,
             body.accept_less or UNSET, mistaken=body.mistaken or UNSET,
         )  # fmt: skip
         if body.day is not None:
-            command = replace(command, day=earlier_day(self._core, subject, body.day) or UNSET)
-            await self._core.rules.require(subject.entry.partition, VERSION_8)
+            command = replace(command, day=earlier_day(self._clock, subject, body.day) or UNSET)
+            await self._submitter.rules.require(subject.entry.partition, VERSION_8)
         if body.mistaken:
-            await self._core.rules.require(subject.entry.partition, VERSION_7)
+            await self._submitter.rules.require(subject.entry.partition, VERSION_7)
             await self._check_mistake(call, subject, command, body)
         return await self._registrations.act(call, "payments", subject, command, body)
 
@@ -152,13 +161,13 @@ class Payments:
         self, call: Call, subject: Subject, command: RecordPayment, body: PaymentBody
     ) -> None:
         """Raise `Problem` if so much was not recorded last, unless this request took it back already."""
-        core, payment = self._core, subject.registration.payment
+        payment = subject.registration.payment
         if payment is not UNSET and payment.last_typed_minor() >= -body.amount_minor:
             return
         request = self._registrations.request(call, "POST", "payments", subject)
         content = content_of((request.route, subject.registration.id), body)
-        envelope = core.envelope(request, subject.entry, command, content)
-        if await core.gateway.first_decision(envelope.id, envelope.fingerprint) is None:
+        envelope = self._submitter.envelope(request, subject.entry, command, content)
+        if await self._submitter.gateway.first_decision(envelope.id, envelope.fingerprint) is None:
             raise Problem(Refusal.PAYMENT_REFUSED.value)
 
     @Operation(
@@ -183,8 +192,8 @@ class Payments:
     )
     async def give_back(self, call: Call) -> Answer:
         """Decide that nothing is kept."""
-        body = await call.json(_return, self._core.settings.body_max_bytes, empty=b"{}")
+        body = await call.json(_return, self._settings.current.body_max_bytes, empty=b"{}")
         subject = await self._registrations.subject(call)
-        await self._core.rules.require(subject.entry.partition, VERSION_7)
+        await self._submitter.rules.require(subject.entry.partition, VERSION_7)
         command = ReturnMoney(subject.registration.id, body.percent or UNSET, body.keep or UNSET)
         return await self._registrations.act(call, "money-returns", subject, command, body)

@@ -8,12 +8,15 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import Meta
 
-from veltrix.commands.core import Core
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.colours import is_colour
+from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event
 from veltrix.events.operations import owned
 from veltrix.ports.access import Scope
+from veltrix.ports.registration import Ports
 from veltrix.printing.labels import DEFAULT, SHEETS, sheet_of
 from veltrix.records.store import Records
 from veltrix.schemas.registration_requests import check_line
@@ -81,10 +84,11 @@ _SHOWN: Final = {200: Shape(PrintDesign, meaning="The design")}
 class Designs:
     """Handlers of designs. `find` is for those that print."""
 
-    def __init__(self, core: Core) -> None:
-        self._core = core
-        ports = core.ports
-        self._records = Records(ports.documents, core.signer, ports.entropy, "print-design", PrintDesign)
+    def __init__(self, ports: Ports, settings: LiveSettings, signer: Signer, event_cache: EventCache) -> None:
+        self._ports = ports
+        self._settings = settings
+        self._event_cache = event_cache
+        self._records = Records(ports.documents, signer, ports.entropy, "print-design", PrintDesign)
 
     @Operation(
         "GET",
@@ -130,7 +134,7 @@ class Designs:
     async def read_event(self, call: Call) -> Answer:
         """The design that an event's badges have."""
         call.query()
-        return json_answer(await self.find((await owned(self._core, call)).event))
+        return json_answer(await self.find((await owned(self._event_cache, call)).event))
 
     @Operation(
         "PUT",
@@ -146,7 +150,7 @@ class Designs:
     )
     async def save_event(self, call: Call) -> Answer:
         """Replace an event's design."""
-        return await self._save(call, (await owned(self._core, call)).event.id)
+        return await self._save(call, (await owned(self._event_cache, call)).event.id)
 
     async def find(self, event: Event) -> PrintDesign:
         """The design of an event: its own, the organizer's, or the usual one."""
@@ -159,10 +163,10 @@ class Designs:
 
     async def _save(self, call: Call, event: str) -> Answer:
         call.query()
-        design = await call.json(_decoder, self._core.settings.body_max_bytes)
+        design = await call.json(_decoder, self._settings.current.body_max_bytes)
         check(design)
         organizer, record = call.organizer_key.organizer, event or _ORGANIZER
-        known, now_ms = await self._records.get(organizer, record), self._core.ports.clock.now_ms()
+        known, now_ms = await self._records.get(organizer, record), self._ports.clock.now_ms()
         if not await self._records.put(organizer, record, known, design, now_ms, event=event):
             raise Problem("overloaded").retry_after(1)
         return json_answer(design)

@@ -6,21 +6,21 @@ from datetime import datetime
 from typing import Any
 from zoneinfo import ZoneInfo
 
-from veltrix.commands.core import Core
 from veltrix.domain.event import Event, EventSpec
 from veltrix.formatting.formats import calendar_day, span
 from veltrix.formatting.sanitizing import prose
 from veltrix.organizers.images import Images
 from veltrix.printing.designs import BadgeDesign, CertificateDesign, ListDesign
 from veltrix.printing.labels import Sheet
+from veltrix.records.brandings import BrandingStore
 from veltrix.texts import texts
 
 
 class Layouts:
     """Fills in what an event's documents have in common, in a language."""
 
-    def __init__(self, core: Core, images: Images) -> None:
-        self._core = core
+    def __init__(self, brandings: BrandingStore, images: Images) -> None:
+        self._brandings = brandings
         self._images = images
 
     async def badges(self, event: Event, design: BadgeDesign, sheet: Sheet, language: str) -> dict[str, Any]:
@@ -47,7 +47,7 @@ class Layouts:
         text = design.text or words["text" if place else "text_without_place"]
         for name, value in {"event": title, "dates": _dates(spec, language), "place": place}.items():
             text = text.replace(f"{{{name}}}", value)
-        branding = await self._core.brandings.find(event.organizer, event.id)
+        branding = await self._brandings.find(event.organizer, event.id)
         return {
             "title": title,
             "language": language,
@@ -75,7 +75,7 @@ class Layouts:
 
     async def _logo(self, event: Event) -> list[int] | None:
         """The logo on the event's pages, as bytes."""
-        branding = await self._core.brandings.find(event.organizer, event.id)
+        branding = await self._brandings.find(event.organizer, event.id)
         found = await self._images.content(branding.logo) if branding.logo else None
         return None if found is None else list(found)
 

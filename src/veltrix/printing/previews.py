@@ -7,8 +7,8 @@ from typing import Any, Final
 
 import msgspec
 
-from veltrix.commands.core import Core
-from veltrix.commands.event_cache import CachedEvent
+from veltrix.commands.event_cache import CachedEvent, EventCache
+from veltrix.commands.settings import LiveSettings
 from veltrix.events.operations import owned
 from veltrix.formatting.formats import language_of
 from veltrix.ports.access import Scope
@@ -49,8 +49,16 @@ _EXAMPLE: Final = {"kind": "badges", "design": {"badges": {"labels": "90x55", "c
 class PrintPreviews:
     """The handler of previews."""
 
-    def __init__(self, core: Core, isolation: Isolation, people: PrintedPeople, layouts: Layouts) -> None:
-        self._core = core
+    def __init__(
+        self,
+        settings: LiveSettings,
+        event_cache: EventCache,
+        isolation: Isolation,
+        people: PrintedPeople,
+        layouts: Layouts,
+    ) -> None:
+        self._settings = settings
+        self._event_cache = event_cache
         self._isolation = isolation
         self._people = people
         self._layouts = layouts
@@ -70,9 +78,9 @@ class PrintPreviews:
     async def preview(self, call: Call) -> Answer:
         """A picture of a design."""
         call.query()
-        body = await call.json(_decoder, self._core.settings.body_max_bytes)
+        body = await call.json(_decoder, self._settings.current.body_max_bytes)
         check(body.design, "/design")
-        entry, language = await owned(self._core, call), language_of(call.language)
+        entry, language = await owned(self._event_cache, call), language_of(call.language)
         kind = body.kind
         data = await getattr(self, f"_{kind.value}")(entry, body.design, language)
         template = "attendance" if kind is PrintKind.LISTS else kind.value

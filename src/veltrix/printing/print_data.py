@@ -7,10 +7,10 @@ from collections.abc import Mapping, Sequence
 from types import MappingProxyType
 from typing import Any, Final, NamedTuple
 
-from veltrix.commands.core import Core
 from veltrix.commands.event_cache import CachedEvent
 from veltrix.domain import limits
 from veltrix.domain.colours import contrast
+from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event
 from veltrix.domain.registration import RegistrationStatus
 from veltrix.formatting.name_matching import by_last_name
@@ -18,7 +18,7 @@ from veltrix.formatting.sanitizing import prose
 from veltrix.jobs.runner import GiveWay
 from veltrix.organizers.bulk.actions import read_registrations
 from veltrix.ports.people_search import PeopleQuery, PeopleSearch
-from veltrix.ports.queries import Filter
+from veltrix.ports.queries import Filter, Queries
 from veltrix.registrations.rows import Rows, SeatRow
 from veltrix.registrations.selections import SELECTION, selected
 from veltrix.schemas.answer_labels import answer_words, in_words
@@ -43,8 +43,9 @@ class Shown(NamedTuple):
 class PrintedPeople:
     """Reads people for printing."""
 
-    def __init__(self, core: Core, people: PeopleSearch, rows: Rows) -> None:
-        self._core = core
+    def __init__(self, queries: Queries, signer: Signer, people: PeopleSearch, rows: Rows) -> None:
+        self._queries = queries
+        self._signer = signer
         self._people = people
         self._rows = rows
 
@@ -55,13 +56,13 @@ class PrintedPeople:
 
         Raises `Problem` if there are too many.
         """
-        event, signer = entry.event, self._core.signer
+        event, signer = entry.event, self._signer
         chosen = {"status": RegistrationStatus.CONFIRMED.value} | {
             name: query[name] for name in SELECTION if name in query
         }
         ids = await selected(self._people, signer, event, chosen)
         found: list[dict[str, Any]] = []
-        pages = read_registrations(self._core.ports.queries, event.id, ids)
+        pages = read_registrations(self._queries, event.id, ids)
         async for rows in self._rows.by(entry, pages, "seat"):
             seats = [each for each in rows if isinstance(each, SeatRow)]
             found += tickets_of(seats, event, shown, language)
@@ -72,7 +73,7 @@ class PrintedPeople:
 
     async def some(self, entry: CachedEvent, shown: Shown, language: str) -> list[dict[str, Any]]:
         """The tickets of a few people, to preview a design: the longest name first. There is always one."""
-        event, queries = entry.event, self._core.ports.queries
+        event, queries = entry.event, self._queries
         confirmed = Filter(event.id, frozenset({RegistrationStatus.CONFIRMED}))
         found = await self._people.find(PeopleQuery(confirmed, limit=_PREVIEWED))
         pages = read_registrations(queries, event.id, found.registrations)

@@ -7,8 +7,7 @@ from typing import Any, Final
 
 import msgspec
 
-from veltrix.commands.core import Core
-from veltrix.commands.event_cache import CachedEvent
+from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.domain import limits
 from veltrix.events.operations import owned
 from veltrix.formatting.formats import language_of
@@ -22,7 +21,7 @@ from veltrix.printing.print_data import PrintedPeople, Shown
 from veltrix.printing.typesetting import PDF, pdf_answer, pdf_name, typeset, typeset_parts
 from veltrix.registrations.selections import FILTERS, SEARCHES, SELECTION
 from veltrix.web.disconnects import unless_gone
-from veltrix.web.links import read_scan
+from veltrix.web.links import Links, read_scan
 from veltrix.web.operations import ORGANIZER, Operation, Param, Shape
 from veltrix.web.problems import Problem, invalid_query
 from veltrix.web.requests import Call, Sendable, StreamedAnswer
@@ -49,14 +48,16 @@ class PrintedLists:
 
     def __init__(
         self,
-        core: Core,
+        links: Links,
+        event_cache: EventCache,
         isolation: Isolation,
         people: PrintedPeople,
         designs: Designs,
         layouts: Layouts,
         courtesy: Callable[[], GiveWay],
     ) -> None:
-        self._core = core
+        self._links = links
+        self._event_cache = event_cache
         self._isolation = isolation
         self._people = people
         self._designs = designs
@@ -82,7 +83,7 @@ class PrintedLists:
         skip = query.get("skip", "0")
         if not (skip.isascii() and skip.isdigit() and int(skip[:9]) <= limits.LABELS_SKIPPED_MAX):
             raise invalid_query("skip", "wrong_value", expected=f"0 … {limits.LABELS_SKIPPED_MAX}")
-        entry = await owned(self._core, call)
+        entry = await owned(self._event_cache, call)
         return await self._badges(call, entry, query, int(skip))
 
     @Operation(
@@ -106,9 +107,9 @@ class PrintedLists:
     async def badge(self, call: Call) -> Sendable:
         """The badge of one ticket."""
         query = call.query("ticket", "labels", "codes")
-        entry = await owned(self._core, call)
+        entry = await owned(self._event_cache, call)
         ticket = read_scan(query.pop("ticket", "")).ticket
-        if self._core.links.prove_ticket(entry.event.id, ticket) is None:
+        if self._links.prove_ticket(entry.event.id, ticket) is None:
             raise Problem("invalid_ticket")
         return await self._badges(call, entry, query | {"q": ticket}, 0, ticket)
 
@@ -127,7 +128,11 @@ class PrintedLists:
     async def certificates(self, call: Call) -> Sendable:
         """Certificates for people who came."""
         query = {"checked_in": "true"} | call.query("paper", *SELECTION)
-        paper, entry, language = paper_of(query), await owned(self._core, call), language_of(call.language)
+        paper, entry, language = (
+            paper_of(query),
+            await owned(self._event_cache, call),
+            language_of(call.language),
+        )
         design = (await self._designs.find(entry.event)).certificates
         data = await self._layouts.certificates(entry.event, design, paper, language)
         give_way = self._courtesy()
@@ -154,7 +159,11 @@ class PrintedLists:
     async def attendance(self, call: Call) -> Sendable:
         """The attendance list."""
         query = call.query("paper", *SELECTION)
-        paper, entry, language = paper_of(query), await owned(self._core, call), language_of(call.language)
+        paper, entry, language = (
+            paper_of(query),
+            await owned(self._event_cache, call),
+            language_of(call.language),
+        )
         design = (await self._designs.find(entry.event)).lists
         data = self._layouts.lists(entry.event, design, paper, language)
         give_way = self._courtesy()

@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Iterator, Mapping
 from typing import Any, Final
 
-from veltrix.commands.core import Core
+from veltrix.commands.event_cache import EventCache
 from veltrix.domain.event import Event
 from veltrix.events.operations import owned
 from veltrix.formatting.formats import language_of, minute, span
 from veltrix.formatting.sanitizing import prose
 from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
+from veltrix.ports.system import Clock
 from veltrix.printing.labels import PAPER, paper_of
 from veltrix.printing.typesetting import PDF, pdf_answer, typeset
 from veltrix.registrations.reports import WITH, QuestionTotals, Report, Reports
@@ -32,8 +33,9 @@ _QUESTIONS: Final = Param(
 class ReportFiles:
     """Handlers of a report's files."""
 
-    def __init__(self, core: Core, isolation: Isolation, reports: Reports) -> None:
-        self._core = core
+    def __init__(self, clock: Clock, event_cache: EventCache, isolation: Isolation, reports: Reports) -> None:
+        self._clock = clock
+        self._event_cache = event_cache
         self._isolation = isolation
         self._reports = reports
 
@@ -52,7 +54,7 @@ class ReportFiles:
     async def workbook(self, call: Call) -> Sendable:
         """The report as a spreadsheet."""
         query, language = call.query("category"), language_of(call.language)
-        event = (await owned(self._core, call)).event
+        event = (await owned(self._event_cache, call)).event
         report = await self._reports.read(event, query, language)
         written = await unless_gone(
             call, xlsx_export.write_workbook(self._isolation, *_sheets(report, event, language))
@@ -80,7 +82,7 @@ class ReportFiles:
     async def answers(self, call: Call) -> Sendable:
         """Counted answers as PDF."""
         query, language = call.query("category", "questions", "paper"), language_of(call.language)
-        paper, event = paper_of(query), (await owned(self._core, call)).event
+        paper, event = paper_of(query), (await owned(self._event_cache, call)).event
         chosen = list(filter(None, query.pop("questions", "").split(",")))
         known = [each.key for each in event.spec.form.questions]
         if not set(chosen) <= set(known):
@@ -98,7 +100,7 @@ class ReportFiles:
         """What the template shows."""
         words, spec = texts(language, "console")["reports"], event.spec
         titles = {each.category: each.label for each in report.tickets}
-        now = minute(self._core.ports.clock.now_ms(), spec.time_zone, language)
+        now = minute(self._clock.now_ms(), spec.time_zone, language)
         return {
             "title": prose(spec.title.best(language)),
             "language": language,

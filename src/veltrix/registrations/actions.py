@@ -10,8 +10,12 @@ import msgspec
 from msgspec import UNSET, Meta
 
 from veltrix.commands.booked_occurrences import DatesTogether
-from veltrix.commands.core import Core, Request, content_of
-from veltrix.commands.event_cache import CachedEvent
+from veltrix.commands.consistent_reads import ConsistentReads, wait_for_consistency
+from veltrix.commands.event_cache import CachedEvent, EventCache
+from veltrix.commands.feature_interfaces import SeriesReader
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import CommandSubmitter, Request, content_of
+from veltrix.commands.waitlist_positions import WaitlistPositions
 from veltrix.domain import limits
 from veltrix.domain.commands import (
     AddTicket,
@@ -38,6 +42,7 @@ from veltrix.domain.rules.version_7 import VERSION_7
 from veltrix.encoding.encryption import NONCE_BYTES, Person, seal
 from veltrix.formatting.email_addresses import canonical_email, cleaned_email
 from veltrix.ports.access import Scope
+from veltrix.ports.registration import Ports
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_requests import (
     Answers,
@@ -64,6 +69,7 @@ from veltrix.schemas.registration_responses import (
 from veltrix.web.authentication import require_scope
 from veltrix.web.authorization import Who
 from veltrix.web.headers import etag, preferred_locale
+from veltrix.web.links import Links
 from veltrix.web.operations import BY_REF, BY_REF_CHANGING, PUBLIC, STRONG, Operation, Shape
 from veltrix.web.problems import Problem, invalid_body
 from veltrix.web.requests import Answer, Call, T, json_answer
@@ -248,8 +254,27 @@ def _change_operation(
 class Registrations:
     """Handlers for single registrations."""
 
-    def __init__(self, core: Core) -> None:
-        self._core = core
+    def __init__(
+        self,
+        ports: Ports,
+        settings: LiveSettings,
+        links: Links,
+        event_cache: EventCache,
+        submitter: CommandSubmitter,
+        reads: ConsistentReads,
+        waitlists: WaitlistPositions,
+        series_reader: SeriesReader,
+        booked_occurrences: DatesTogether,
+    ) -> None:
+        self._ports = ports
+        self._settings = settings
+        self._links = links
+        self._event_cache = event_cache
+        self._submitter = submitter
+        self._reads = reads
+        self._waitlists = waitlists
+        self._series_reader = series_reader
+        self._booked_occurrences = booked_occurrences
 
     @Operation(
         "GET",
@@ -267,7 +292,7 @@ class Registrations:
     )
     async def read(self, call: Call) -> Answer:
         """The registration, as its holder or organizer may see it."""
-        await self._core.consistent(call.query("consistency"))
+        await wait_for_consistency(self._ports.queries, call.query("consistency"))
         subject = await self.subject(call)
         return json_answer(await self.view(subject), headers=[(b"etag", etag(subject.registration.version))])
 
@@ -332,7 +357,7 @@ class Registrations:
     )
     async def move(self, call: Call) -> Answer:
         """Move one seat to another category."""
-        body = await call.json(_move, self._core.settings.body_max_bytes)
+        body = await call.json(_move, self._settings.current.body_max_bytes)
         subject = await self.subject(call)
         if subject.link is not None:
             _check_access(subject, body.category)
@@ -356,9 +381,9 @@ class Registrations:
     )
     async def choose_addon(self, call: Call) -> Answer:
         """Add an add-on to a ticket."""
-        body = await call.json(_addon, self._core.settings.body_max_bytes)
+        body = await call.json(_addon, self._settings.current.body_max_bytes)
         subject = await self.subject(call)
-        await self._core.rules.require_ticketing(subject.entry.partition)
+        await self._submitter.rules.require_ticketing(subject.entry.partition)
         command = ChooseAddOn(subject.registration.id, body.seat, body.category)
         return await self.act(call, "addons", subject, command, body)
 
@@ -376,9 +401,9 @@ class Registrations:
     )
     async def add_ticket(self, call: Call) -> Answer:
         """Add a ticket to a registration; for organizers only."""
-        body = await call.json(_ticket, self._core.settings.body_max_bytes)
+        body = await call.json(_ticket, self._settings.current.body_max_bytes)
         subject = await self.subject(call)
-        await self._core.rules.require(subject.entry.partition, VERSION_7)
+        await self._submitter.rules.require(subject.entry.partition, VERSION_7)
         command = AddTicket(subject.registration.id, body.category)
         return await self.act(call, "seats", subject, command, body)
 
@@ -396,7 +421,7 @@ class Registrations:
     )
     async def transfer(self, call: Call) -> Answer:
         """Transfer the registration, or one seat, to another person."""
-        body = await call.json(_transfer, self._core.settings.body_max_bytes)
+        body = await call.json(_transfer, self._settings.current.body_max_bytes)
         return await self.transfer_to(call, await self.subject(call, former=True), body)
 
     async def transfer_to(self, call: Call, subject: Subject, body: TransferBody) -> Answer:
@@ -409,9 +434,9 @@ class Registrations:
         self, subject: Subject, body: TransferBody, request: Request, locale: str
     ) -> Transfer:
         """The command for a transfer to this person. Raises `Problem` if their data is invalid."""
-        core, contact = self._core, body.contact
+        contact = body.contact
         faults = [
-            *check_contact("/contact", contact, core.settings.private_domains),
+            *check_contact("/contact", contact, self._settings.current.private_domains),
             *check_texts("/answers", body.answers),
             *check_texts("/metadata", body.metadata),
         ]
@@ -428,19 +453,21 @@ class Registrations:
         event, registration = subject.entry.event, subject.registration
         if body.seat is not None and await self.splits(registration, subject.entry.partition):
             _answer_for_seat(person, event.spec.form)
-        command = core.command_id(request, subject.entry)
+        command = self._submitter.command_id(request, subject.entry)
         version = event.spec.form.version
-        key_id, key = core.reserve.take_now() or await core.reserve.take()
-        box = seal(person, key, core.random_bytes.token(NONCE_BYTES), event.id, command, key_id, version)
+        key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
+        box = seal(
+            person, key, self._submitter.random_bytes.token(NONCE_BYTES), event.id, command, key_id, version
+        )
         hashed = subject.entry.hashes.person(canonical_email(contact.email) or "")
         return Transfer(registration.id, hashed, box, body.seat)
 
     async def splits(self, registration: Registration, partition: int) -> bool:
         """Whether a ticket of it becomes a registration of its own when it is passed on."""
         if registration.status is RegistrationStatus.HELD:
-            return await self._core.rules.adopted(partition, MONEY_SOURCES)
+            return await self._submitter.rules.adopted(partition, MONEY_SOURCES)
         confirmed = registration.status is RegistrationStatus.CONFIRMED
-        return confirmed and await self._core.rules.ticketing(partition)
+        return confirmed and await self._submitter.rules.ticketing(partition)
 
     @_change_operation(
         "extend",
@@ -453,7 +480,7 @@ class Registrations:
     )
     async def extend(self, call: Call) -> Answer:
         """Extend a hold; for organizers only."""
-        body = await call.json(_extend, self._core.settings.body_max_bytes)
+        body = await call.json(_extend, self._settings.current.body_max_bytes)
         subject = await self.subject(call)
         return await self.act(call, "extend", subject, ExtendHold(subject.registration.id, body.ttl_s), body)
 
@@ -474,30 +501,30 @@ class Registrations:
 
     async def view(self, subject: Subject) -> RegistrationView:
         """The registration with its personal data."""
-        core, registration = self._core, subject.registration
+        registration = subject.registration
         ahead = None
         if registration.status is RegistrationStatus.WAITLISTED:
-            ahead = await core.ports.queries.waiting_ahead(registration)
-        tickets = core.signer if subject.link is not None else None
+            ahead = await self._ports.queries.waiting_ahead(registration)
+        tickets = self._links.signer if subject.link is not None else None
         made = add_details(
             registration_out(registration, tickets, ahead), registration, subject.entry.event.spec
         )
-        add_places(made, await core.waitlists.addons_ahead(registration, subject.entry.partition))
-        (opened,) = await decrypt_registrations(core.ports.vault, [registration])
+        add_places(made, await self._waitlists.addons_ahead(registration, subject.entry.partition))
+        (opened,) = await decrypt_registrations(self._ports.vault, [registration])
         if subject.link is None:
             add_money(made, registration)
         view = view_out(made, opened)
         if subject.seat is not None:
             show_seat_only(view, subject.seat, opened)
-            view.link, view.url = subject.link or "", core.links.page(subject.link or "")
+            view.link, view.url = subject.link or "", self._links.page(subject.link or "")
         elif subject.link is not None:
             hide_others(made, opened, registration)
             for index, seat in enumerate(registration.seats):
                 if opened.person and is_unknown(registration, index, opened.person, subject.entry.event.spec):
-                    made.seats[index].claim_link = core.signer.seat_link(
+                    made.seats[index].claim_link = self._links.signer.seat_link(
                         registration.id, seat.number, seat.holder
                     )
-            view.link, view.url = subject.link, core.links.page(subject.link)
+            view.link, view.url = subject.link, self._links.page(subject.link)
         return view
 
     async def subject(self, call: Call, *, former: bool = False) -> Subject:
@@ -507,14 +534,14 @@ class Registrations:
         With a link, an API key is ignored. Registrations of other organizers are unknown. Former holders get
         link_replaced.
         """
-        core, ref, scope = self._core, call.params["ref"], call.operation.scope
+        ref, scope = call.params["ref"], call.operation.scope
         if ref.startswith(REGISTRATION):
             assert scope is not None, "organizers may do whatever people may do with their own registration"
             key = require_scope(call.key, scope)
             found = await self._find(ref) if is_id(REGISTRATION, ref) else None
             if found is None:
                 raise Problem("unknown_registration")
-            entry = await core.event_cache.find(found.event)
+            entry = await self._event_cache.find(found.event)
             if entry.event.organizer != key.organizer or not key.sees(entry.event.id):
                 raise Problem("unknown_registration")
             return Subject(found, entry)
@@ -523,11 +550,15 @@ class Registrations:
 
     async def check_alone(self, subject: Subject) -> None:
         """Raise `Problem` if whoever has the link gives everything back only with other dates."""
-        if subject.link is None or subject.seat is not None or await self._core.is_alone(subject.entry.event):
+        if (
+            subject.link is None
+            or subject.seat is not None
+            or await self._series_reader.is_alone(subject.entry.event)
+        ):
             return
-        if may_return_moved(subject.entry.event.spec, subject.registration, self._core.ports.clock.now_ms()):
+        if may_return_moved(subject.entry.event.spec, subject.registration, self._ports.clock.now_ms()):
             return
-        theirs = await DatesTogether(self._core).of(subject.registration)
+        theirs = await self._booked_occurrences.of(subject.registration)
         if sum(each.registration.status in ACTIVE for each in theirs) > 1:
             raise Problem("only_together")
 
@@ -540,8 +571,7 @@ class Registrations:
 
     async def _by_seat_link(self, text: str) -> Subject:
         """The registration behind the link of a single ticket. Raises `Problem` as `by_link` does."""
-        core = self._core
-        link = core.signer.read_seat_link(text)
+        link = self._links.signer.read_seat_link(text)
         found = None if link is None else await self._find(link.registration)
         seat = (
             None
@@ -550,19 +580,18 @@ class Registrations:
         )
         if link is None or found is None or seat is None:
             raise Problem("unknown_registration")
-        if not any(core.signer.seat_link_holds(link, each) for each in seat.link_holders()):
-            former = any(core.signer.seat_link_holds(link, each) for each in range(1, seat.holder))
+        if not any(self._links.signer.seat_link_holds(link, each) for each in seat.link_holders()):
+            former = any(self._links.signer.seat_link_holds(link, each) for each in range(1, seat.holder))
             raise Problem("link_replaced" if former else "unknown_registration")
         if seat.passed_on is not UNSET:
             raise Problem("link_replaced")
-        entry = await core.event_cache.find(found.event)
+        entry = await self._event_cache.find(found.event)
         own = text.lower()
         return Subject(found, entry, seat.holder, own, seat.number, f"/v1/registrations/{own}")
 
     async def _find(self, registration: str, *, deleted: bool = False) -> Registration | None:
         """The registration; None if the primary does not have it either."""
-        core = self._core
-        return await core.reads.find(lambda: core.ports.queries.registration(registration, deleted=deleted))
+        return await self._reads.find(lambda: self._ports.queries.registration(registration, deleted=deleted))
 
     async def by_link(self, text: str, *, former: bool = False) -> Subject:
         """The registration behind a link. Raises `Problem` unknown_registration or link_replaced.
@@ -574,23 +603,22 @@ class Registrations:
         still has the command and it will be decided again, so the answer is 503 and not 404. It is 404 if the
         registration was deleted, as those from practice are.
         """
-        core = self._core
         if text[: len(SEAT_LINK_PREFIX)].lower() == SEAT_LINK_PREFIX:
             return await self._by_seat_link(text)
-        link = core.signer.read_link(text)
+        link = self._links.signer.read_link(text)
         found = None if link is None else await self._find(link.registration)
-        genuine = link is not None and found is None and core.links.prove(link) is not None
+        genuine = link is not None and found is None and self._links.prove(link) is not None
         if link and genuine and await self._find(link.registration, deleted=True) is None:
             raise Problem("unavailable").retry_after(1)
         if link is None or found is None:
             raise Problem("unknown_registration")
         holder = found.holder
-        if not core.signer.link_holds(link, holder):
-            proof = core.links.prove(link, holder - 1)
+        if not self._links.signer.link_holds(link, holder):
+            proof = self._links.prove(link, holder - 1)
             if proof is None or not former:
                 raise Problem("unknown_registration" if proof is None else "link_replaced")
             holder = proof.holder
-        return Subject(found, await core.event_cache.find(found.event), holder, text.lower())
+        return Subject(found, await self._event_cache.find(found.event), holder, text.lower())
 
     async def act(self, call: Call, name: str, subject: Subject, command: Command, body: object) -> Answer:
         """Append a command about the registration and answer."""
@@ -599,19 +627,21 @@ class Registrations:
     def request(self, call: Call, method: str, name: str, subject: Subject) -> Request:
         """The identity of a request about this registration."""
         path = "/v1/registrations/{ref}" + (f"/{name}" if name else "")
-        return self._core.request(call, f"{method} {path}", subject.link)
+        return self._submitter.request(call, f"{method} {path}", subject.link)
 
     async def ask(
         self, call: Call, request: Request, subject: Subject, command: Command, body: object
     ) -> Answer:
         """Append the command and answer. If-Match is compared with the version that was read."""
-        core, registration = self._core, subject.registration
+        registration = subject.registration
         content = content_of((request.route, registration.id), body)
-        envelope = core.envelope(request, subject.entry, command, content)
+        envelope = self._submitter.envelope(request, subject.entry, command, content)
         subject.prove(envelope)
         await self._match(call, subject, envelope)
-        await core.announce(envelope.organizer, registration, command)
-        answer = await core.submit(call, request, envelope, subject.entry.partition, subject.location)
+        await self._submitter.announcer.announce(envelope.organizer, registration, command)
+        answer = await self._submitter.submit(
+            call, request, envelope, subject.entry.partition, subject.location
+        )
         return answer if subject.seat is None else _for_attendee(answer, subject)
 
     async def _match(self, call: Call, subject: Subject, envelope: Envelope) -> None:
@@ -622,11 +652,11 @@ class Registrations:
         if subject.registration.version in accepted:
             envelope.version = subject.registration.version  # it must still match when decided
             return
-        if await self._core.gateway.first_decision(envelope.id, envelope.fingerprint) is None:
+        if await self._submitter.gateway.first_decision(envelope.id, envelope.fingerprint) is None:
             raise Problem("precondition_failed")
 
     async def _body(self, call: Call, decoder: msgspec.json.Decoder[T]) -> T:
-        return await call.json(decoder, self._core.settings.body_max_bytes, empty=b"{}")
+        return await call.json(decoder, self._settings.current.body_max_bytes, empty=b"{}")
 
     def _locale(self, call: Call, subject: Subject) -> str:
         return preferred_locale(call.headers.get(b"accept-language"), subject.entry.event.spec.title)

@@ -10,7 +10,8 @@ from typing import Annotated, Final, Protocol, TypeVar
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
-from veltrix.commands.core import Core, Request
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import CommandSubmitter, Request
 from veltrix.domain import limits
 from veltrix.domain.commands import ChangeAnswers, Command, Transfer
 from veltrix.domain.event import Form, QuestionScope
@@ -23,6 +24,7 @@ from veltrix.encoding.encryption import NONCE_BYTES, Attendee, Person, seal
 from veltrix.encoding.encryption import Answer as FormAnswer
 from veltrix.formatting.email_addresses import canonical_email, cleaned_email, same_email
 from veltrix.ports.access import ApiKey, Scope
+from veltrix.ports.registration import Ports
 from veltrix.registrations.actions import Registrations, Subject
 from veltrix.registrations.consents import note_permissions
 from veltrix.schemas.personal_data import decrypt_registrations
@@ -118,8 +120,17 @@ class Following(Protocol):
 class Corrections:
     """The handler for changes to personal data."""
 
-    def __init__(self, core: Core, registrations: Registrations, following: Following) -> None:
-        self._core = core
+    def __init__(
+        self,
+        ports: Ports,
+        settings: LiveSettings,
+        submitter: CommandSubmitter,
+        registrations: Registrations,
+        following: Following,
+    ) -> None:
+        self._ports = ports
+        self._settings = settings
+        self._submitter = submitter
         self._registrations = registrations
         self.following = following
 
@@ -154,7 +165,7 @@ class Corrections:
     )
     async def change(self, call: Call) -> Answer:
         """Apply the changes to the decrypted data, and encrypt it again."""
-        body = await call.json(_decoder, self._core.settings.body_max_bytes)
+        body = await call.json(_decoder, self._settings.current.body_max_bytes)
         subject = await self._registrations.subject(call)
         request = self._registrations.request(call, "PATCH", "", subject)
         command = await self.command(body, subject, request)
@@ -163,8 +174,8 @@ class Corrections:
 
     async def command(self, body: ChangeBody, subject: Subject, request: Request) -> ChangeAnswers | Transfer:
         """The command for the changes. Raises `Problem`."""
-        core, body = self._core, cleaned(body)
-        (opened,) = await decrypt_registrations(core.ports.vault, [subject.registration])
+        body = cleaned(body)
+        (opened,) = await decrypt_registrations(self._ports.vault, [subject.registration])
         if subject.seat is not None:
             return await self._of_guest(body, subject, request, opened.seats.get(subject.seat))
         if opened.person is None:
@@ -177,14 +188,16 @@ class Corrections:
             if version == form.version != opened.form_version:
                 before = _still_asked(before, form)
         person = self._changed(body, before, subject, version if answered else None)
-        command = core.command_id(request, subject.entry)
-        key_id, key = core.reserve.take_now() or await core.reserve.take()
-        box = seal(person, key, core.random_bytes.token(NONCE_BYTES), event.id, command, key_id, version)
+        command = self._submitter.command_id(request, subject.entry)
+        key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
+        box = seal(
+            person, key, self._submitter.random_bytes.token(NONCE_BYTES), event.id, command, key_id, version
+        )
         if not same_email(person.email, before.email):
-            await core.rules.require(subject.entry.partition, VERSION_7)
+            await self._submitter.rules.require(subject.entry.partition, VERSION_7)
             theirs = subject.entry.hashes.person(canonical_email(person.email) or "")
             friends = unknown_friends(subject.registration, before, event.spec)
-            known = friends and await core.rules.adopted(subject.entry.partition, VERSION_8)
+            known = friends and await self._submitter.rules.adopted(subject.entry.partition, VERSION_8)
             return Transfer(
                 subject.registration.id, theirs, box, corrects=True, friends=friends if known else UNSET
             )
@@ -196,16 +209,18 @@ class Corrections:
         self, body: ChangeBody, subject: Subject, request: Request, before: Person | None
     ) -> ChangeAnswers:
         """The command for changes through the link of a single ticket: only its attendee's data."""
-        core, entry, number = self._core, subject.entry, subject.seat or 0
+        entry, number = subject.entry, subject.seat or 0
         claims = subject.is_unclaimed
         if before is None and not claims:
             raise Problem("person_erased")
         form, contact = entry.event.spec.form, body.contact or ContactChange()
         faults: list[FaultAt] = []
         if before is None:
-            await core.rules.require(entry.partition, VERSION_7)
+            await self._submitter.rules.require(entry.partition, VERSION_7)
             before = Person("", cleaned_email(contact.email or ""), entry.event.spec.title.default)
-            faults += check_email("/contact/email", contact.email or "", core.settings.private_domains)
+            faults += check_email(
+                "/contact/email", contact.email or "", self._settings.current.private_domains
+            )
         elif contact.email is not None and not same_email(contact.email, before.email):
             faults.append(FaultAt("/contact/email", "email_fixed"))
         whole = Contact(contact.name or before.name, before.email, contact.locale or before.locale)
@@ -225,9 +240,9 @@ class Corrections:
                        and (claims or each.code not in UNANSWERED or _key(each) in body.answers)]  # fmt: skip
         if faults:
             raise invalid_body(*faults)
-        command = core.command_id(request, entry)
-        key_id, key = core.reserve.take_now() or await core.reserve.take()
-        nonce = core.random_bytes.token(NONCE_BYTES)
+        command = self._submitter.command_id(request, entry)
+        key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
+        nonce = self._submitter.random_bytes.token(NONCE_BYTES)
         box = seal(after, key, nonce, entry.event.id, command, key_id, form.version)
         # The key belongs to the attendee, so that erasing the contact does not destroy it.
         theirs = entry.hashes.person(canonical_email(before.email) or "")
@@ -238,27 +253,35 @@ class Corrections:
     ) -> tuple[Subject, ChangeAnswers]:
         """The command with which the contact corrects the address of a ticket's attendee, as if the
         attendee did it. Raises `Problem`."""
-        core, entry = self._core, subject.entry
-        (opened,) = await decrypt_registrations(core.ports.vault, [subject.registration])
+        entry = subject.entry
+        (opened,) = await decrypt_registrations(self._ports.vault, [subject.registration])
         before = opened.seats.get(number)
         if before is None:
             raise Problem("person_erased")
-        if faults := [*check_email("/email", email, core.settings.private_domains)]:
+        if faults := [*check_email("/email", email, self._settings.current.private_domains)]:
             raise invalid_body(*faults)
         if same_email(email, before.email):
             raise invalid_body(FaultAt("/email", "email_same"))
-        await core.rules.require(entry.partition, VERSION_8)
+        await self._submitter.rules.require(entry.partition, VERSION_8)
         after = msgspec.structs.replace(before, email=cleaned_email(email))
-        command, version = core.command_id(request, entry), entry.event.spec.form.version
-        key_id, key = core.reserve.take_now() or await core.reserve.take()
-        box = seal(after, key, core.random_bytes.token(NONCE_BYTES), entry.event.id, command, key_id, version)
+        command, version = self._submitter.command_id(request, entry), entry.event.spec.form.version
+        key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
+        box = seal(
+            after,
+            key,
+            self._submitter.random_bytes.token(NONCE_BYTES),
+            entry.event.id,
+            command,
+            key_id,
+            version,
+        )
         seat = next(each for each in subject.registration.seats if each.number == number)
         theirs = entry.hashes.person(canonical_email(after.email) or "")
         change = ChangeAnswers(subject.registration.id, theirs, box, version)
         return replace(subject, holder=seat.holder, seat=number), change
 
     def _now(self) -> str:
-        return time_of(self._core.ports.clock.now_ms())
+        return time_of(self._ports.clock.now_ms())
 
     def _changed(self, body: ChangeBody, before: Person, subject: Subject, version: int | None) -> Person:
         """The personal data after the change. `version`: the form version of changed answers. Raises
@@ -272,7 +295,7 @@ class Corrections:
                 faults.append(FaultAt("/contact/email", "email_fixed"))
             else:
                 email = cleaned_email(contact.email)
-                faults += check_email("/contact/email", contact.email, self._core.settings.private_domains)
+                faults += check_email("/contact/email", contact.email, self._settings.current.private_domains)
         name = before.name if contact.name is None else contact.name
         whole = Contact(name, email, contact.locale or before.locale)
         faults += check_named("/contact", whole)
@@ -320,7 +343,7 @@ class Corrections:
         if change.attendee is not UNSET:
             if change.attendee is not None:
                 faults += check_attendee(
-                    f"{pointer}/attendee", change.attendee, self._core.settings.private_domains
+                    f"{pointer}/attendee", change.attendee, self._settings.current.private_domains
                 )
             attendees[found[0]] = attendee_of(change.attendee)
         if change.answers:

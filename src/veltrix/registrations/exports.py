@@ -8,8 +8,8 @@ from typing import Any, Final
 
 import msgspec
 
-from veltrix.commands.core import Core
-from veltrix.commands.event_cache import CachedEvent
+from veltrix.commands.consistent_reads import wait_for_consistency
+from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.domain import limits
 from veltrix.domain.event import EventStatus, QuestionScope
 from veltrix.domain.registration import Registration
@@ -18,7 +18,7 @@ from veltrix.formatting.formats import language_of
 from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
 from veltrix.ports.people_search import PeopleSearch
-from veltrix.ports.queries import Filter
+from veltrix.ports.queries import Filter, Queries
 from veltrix.registrations.export_rows import ReadableRows
 from veltrix.registrations.rows import Pages, Rows, SeatRow
 from veltrix.registrations.selections import (
@@ -54,11 +54,19 @@ _encoder = msgspec.json.Encoder()
 class Exports:
     """Writes exports, for downloads and for jobs."""
 
-    def __init__(self, core: Core, isolation: Isolation, people: PeopleSearch) -> None:
-        self._core = core
+    def __init__(
+        self,
+        queries: Queries,
+        event_cache: EventCache,
+        rows: Rows,
+        isolation: Isolation,
+        people: PeopleSearch,
+    ) -> None:
+        self._queries = queries
+        self._event_cache = event_cache
         self._isolation = isolation
         self._people = people
-        self.rows = Rows(core)
+        self.rows = rows
 
     @Operation(
         "GET",
@@ -108,8 +116,8 @@ class Exports:
         kept = list(dict.fromkeys(filter(None, query.get("metadata", "").split(","))))
         if len(kept) > limits.METADATA_MAX_KEYS:
             raise invalid_query("metadata", "too_many", most=limits.METADATA_MAX_KEYS)
-        entry = await owned(self._core, call)
-        await self._core.consistent(query)
+        entry = await owned(self._event_cache, call)
+        await wait_for_consistency(self._queries, query)
         wanted = filter_of(entry.event, query)
         suffix = {"excel": "csv", "readable": "xlsx"}.get(form, form)
         name = f'attachment; filename="{entry.event.spec.slug}-{by}s.{suffix}"'
@@ -195,7 +203,7 @@ class Exports:
         """All registrations that a filter selects, by arrival."""
         after = -1
         while True:
-            page = await self._core.ports.queries.registrations(wanted, after, _PAGE)
+            page = await self._queries.registrations(wanted, after, _PAGE)
             if page:
                 yield page
                 await asyncio.sleep(0)  # let other requests run, because reads may never pause

@@ -13,7 +13,6 @@ from typing import Final
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from veltrix.commands.core import Core
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.event import Event, EventStatus
@@ -35,8 +34,9 @@ from veltrix.ports.access import Scope
 from veltrix.ports.errors import PortError
 from veltrix.ports.notification.notices import Deliveries, Delivery, NoticeStatus, Wanted
 from veltrix.ports.queries import Queries
-from veltrix.records.audit_log import CHECK_IN, UNDO, Entry
-from veltrix.records.notes import NoteChange
+from veltrix.ports.registration import Ports
+from veltrix.records.audit_log import CHECK_IN, UNDO, AuditLog, Entry
+from veltrix.records.notes import NoteChange, Notes
 from veltrix.records.store import Record
 from veltrix.registrations.actions import Registrations
 from veltrix.schemas.registration_responses import time_of
@@ -100,8 +100,17 @@ class History(msgspec.Struct):
 class HistoryOperations:
     """The handler of a registration's history."""
 
-    def __init__(self, core: Core, registrations: Registrations, deliveries: Deliveries | None) -> None:
-        self._core = core
+    def __init__(
+        self,
+        ports: Ports,
+        notes: Notes,
+        audit_log: AuditLog,
+        registrations: Registrations,
+        deliveries: Deliveries | None,
+    ) -> None:
+        self._ports = ports
+        self._notes = notes
+        self._audit_log = audit_log
         self._registrations = registrations
         self._deliveries = deliveries
 
@@ -122,13 +131,13 @@ class HistoryOperations:
         subject = await self._registrations.subject(call)
         registration, event = subject.registration, subject.entry.event
         organizer = event.organizer
-        await self._core.audit_log.store()  # what this process did a moment ago
+        await self._audit_log.store()  # what this process did a moment ago
         deliveries = await self._mails(registration)
         facts = await self._facts(registration, deliveries)
-        changes = await self._core.audit_log.records.page(
+        changes = await self._audit_log.records.page(
             organizer, limits.HISTORY_MAX_ROWS, about=registration.id
         )
-        notes = await self._core.notes.changes(organizer, registration.id)
+        notes = await self._notes.changes(organizer, registration.id)
         # The sort is stable: entries with the same timestamp must already be in order, the newest first.
         found = [
             *reversed(await self._of_facts(facts, {each.value.decision: each.value for each in changes})),
@@ -149,7 +158,7 @@ class HistoryOperations:
 
     async def _facts(self, registration: Registration, deliveries: list[Delivery]) -> list[NumberedFact]:
         """The facts about a registration that can be found, in order."""
-        queries = self._core.ports.queries
+        queries = self._ports.queries
         found = {(each.partition, each.seq): each for each in await facts_about(queries, registration)}
         places = {(each.notice.fact_partition, each.notice.seq) for each in deliveries}
         for partition, seq in places - found.keys():
@@ -196,7 +205,7 @@ class HistoryOperations:
         if place in changes:
             return Actor.ORGANIZER.value, changes[place].name
         try:
-            (record,) = await self._core.ports.log.read(*place, 1, 0)
+            (record,) = await self._ports.log.read(*place, 1, 0)
             return decode_command(record.value).actor.value, None
         except (PortError, WireError, ValueError):  # the log no longer has it
             return None, None

@@ -10,14 +10,16 @@ from typing import Final
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from veltrix.commands.core import Core
-from veltrix.commands.event_cache import CachedEvent
+from veltrix.commands.consistent_reads import wait_for_consistency
+from veltrix.commands.event_cache import CachedEvent, EventCache
+from veltrix.domain.credentials import Signer
 from veltrix.domain.money.refunds import undecided_minor
 from veltrix.domain.registration import Registration
 from veltrix.events.operations import owned
 from veltrix.ports.access import Scope
 from veltrix.ports.people_search import PeopleSearch
 from veltrix.ports.queries import Filter
+from veltrix.ports.registration import Ports
 from veltrix.registrations.attendee_lookup import find_registrations, match
 from veltrix.registrations.rows import Rows
 from veltrix.registrations.selections import (
@@ -55,10 +57,14 @@ _EMAIL: Final = Param("email", "Only registrations with this address.", {"type":
 class Lists:
     """Handlers of the list."""
 
-    def __init__(self, core: Core, people: PeopleSearch) -> None:
-        self._core = core
+    def __init__(
+        self, ports: Ports, signer: Signer, event_cache: EventCache, rows: Rows, people: PeopleSearch
+    ) -> None:
+        self._ports = ports
+        self._signer = signer
+        self._event_cache = event_cache
         self._people = people
-        self._rows = Rows(core)
+        self._rows = rows
 
     @Operation(
         "GET",
@@ -75,8 +81,8 @@ class Lists:
     async def listed(self, call: Call) -> Answer:
         """A page of registrations: all, or those that meet conditions."""
         query = call.query(*SELECTION, "email", "cursor", "limit", "consistency")
-        entry = await owned(self._core, call)
-        await self._core.consistent(query)
+        entry = await owned(self._event_cache, call)
+        await wait_for_consistency(self._ports.queries, query)
         limit = page_size(query)
         if any(each.name in query for each in SEARCHES):
             return json_answer(await self._search(entry, query, limit))
@@ -89,7 +95,7 @@ class Lists:
         after = -1 if after is None else after
         seats: dict[str, list[int]] = {}
         if email is None:
-            found = await self._core.ports.queries.registrations(wanted, after, limit + 1)
+            found = await self._ports.queries.registrations(wanted, after, limit + 1)
         else:
             seats, found = await self._of_person(wanted, email, after, limit + 1)
         page = found[:limit]
@@ -104,10 +110,10 @@ class Lists:
         chosen = {name: query[name] for name in SELECTION if name in query}
         of = blake2b(repr((entry.event.id, chosen, query.get("email"))).encode(), digest_size=16).hexdigest()
         offset = read_cursor(query, "people", of, int) or 0
-        asked = people_query(self._core.signer, entry.event, chosen)
+        asked = people_query(self._signer, entry.event, chosen)
         text = f"{asked.text} {query.get('email', '')}"
         found = await self._people.find(replace(asked, text=text, offset=offset, limit=limit))
-        queries = self._core.ports.queries
+        queries = self._ports.queries
         there = [each for each in [await queries.registration(key) for key in found.registrations] if each]
         end = offset + len(found.registrations)
         following = write_cursor("people", of, end) if end < found.total else None
@@ -128,7 +134,7 @@ class Lists:
         """The registrations in which a person is contact or attendee, and the numbers of their seats."""
         seats: dict[str, list[int]] = {}
         found: list[Registration] = []
-        async with aclosing(find_registrations(self._core.ports, wanted, match(email), after)) as matching:
+        async with aclosing(find_registrations(self._ports, wanted, match(email), after)) as matching:
             async for registration, _, numbers in matching:
                 seats[registration.id] = numbers
                 found.append(registration)

@@ -8,11 +8,13 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
-from veltrix.commands.core import Core
+from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.formatting.sanitizing import is_broken
 from veltrix.ports.access import Scope
-from veltrix.records.notes import Note, NoteChange, with_tags
+from veltrix.ports.system import Clock
+from veltrix.records.actors import Actors
+from veltrix.records.notes import Note, NoteChange, Notes, with_tags
 from veltrix.registrations.actions import Registrations, Subject
 from veltrix.schemas.registration_requests import check_line
 from veltrix.schemas.registration_responses import time_of
@@ -52,8 +54,13 @@ _EXAMPLE: Final = {"text": "Arrives late.", "add_tags": ["speaker"]}
 class NoteOperations:
     """Handlers of notes."""
 
-    def __init__(self, core: Core, registrations: Registrations) -> None:
-        self._core = core
+    def __init__(
+        self, clock: Clock, settings: LiveSettings, notes: Notes, actors: Actors, registrations: Registrations
+    ) -> None:
+        self._clock = clock
+        self._settings = settings
+        self._notes = notes
+        self._actors = actors
         self._registrations = registrations
 
     @Operation(
@@ -93,12 +100,12 @@ class NoteOperations:
     )
     async def change(self, call: Call) -> Answer:
         """Change the note. Changes by others at the same time are kept, unless If-Match refuses that."""
-        body = await call.json(_decoder, self._core.settings.body_max_bytes)
+        body = await call.json(_decoder, self._settings.current.body_max_bytes)
         faults = list(note_faults(body))
         if faults:
             raise invalid_body(*faults)
         subject, accepted = await self._registrations.subject(call), call.if_match()
-        organizer, by = subject.entry.event.organizer, await self._core.actors.name(call.organizer_key.id)
+        organizer, by = subject.entry.event.organizer, await self._actors.name(call.organizer_key.id)
         for _ in range(_ROUNDS):
             before = await self._current(subject)
             if accepted is not None and before.number not in accepted:
@@ -110,9 +117,9 @@ class NoteOperations:
                 raise invalid_body(FaultAt("/add_tags", "too_many", {"most": limits.TAGS_MAX}))
             if (text, tags) == (before.note.text, before.note.tags):
                 return _answer(before)
-            now_ms = self._core.ports.clock.now_ms()
+            now_ms = self._clock.now_ms()
             change = subject.registration, before, Note(text, tags, by)
-            (after,) = await self._core.notes.write(organizer, [change], now_ms)
+            (after,) = await self._notes.write(organizer, [change], now_ms)
             if after is not None and after.erased:
                 raise Problem("person_erased")
             if after is not None:
@@ -121,7 +128,7 @@ class NoteOperations:
 
     async def _current(self, subject: Subject) -> NoteChange:
         registration = subject.registration.id
-        found = await self._core.notes.of(subject.entry.event.organizer, [registration])
+        found = await self._notes.of(subject.entry.event.organizer, [registration])
         return found.get(registration) or NoteChange(registration, Note())
 
 

@@ -10,10 +10,12 @@ from typing import Final
 import msgspec
 from msgspec import UNSET
 
-from veltrix.commands.code_lookup import named_code
-from veltrix.commands.core import Core, Request, canonical
-from veltrix.commands.event_cache import REGISTER, CachedEvent
-from veltrix.commands.intake import Standing
+from veltrix.commands.code_lookup import TypedCodes, named_code
+from veltrix.commands.event_cache import REGISTER, CachedEvent, EventCache
+from veltrix.commands.feature_interfaces import OnlineSales, SeriesReader
+from veltrix.commands.intake import Demand, Standing
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import CommandSubmitter, Request, canonical
 from veltrix.domain.codes import ordered_minor
 from veltrix.domain.commands import ChosenAddOn, Envelope, Guest, Register
 from veltrix.domain.event import Event, Form
@@ -25,6 +27,7 @@ from veltrix.encoding.encryption import NONCE_BYTES, DateBefore, EntryBefore, Pe
 from veltrix.formatting.email_addresses import canonical_email, cleaned_email
 from veltrix.formatting.sanitizing import is_clean_json
 from veltrix.ports.access import Scope
+from veltrix.ports.system import Clock
 from veltrix.registrations.consents import note_permissions
 from veltrix.schemas.registration_requests import (
     UNANSWERED,
@@ -100,8 +103,26 @@ def _names_missing(body: RegisterBody) -> list[FaultAt]:
 class RegisterHandler:
     """Handles new registrations, from the public and from organizers."""
 
-    def __init__(self, core: Core, wish: WishMaker | None = None) -> None:
-        self._core = core
+    def __init__(
+        self,
+        clock: Clock,
+        settings: LiveSettings,
+        event_cache: EventCache,
+        submitter: CommandSubmitter,
+        demand: Demand,
+        typed_codes: TypedCodes,
+        series_reader: SeriesReader,
+        online_sales: OnlineSales,
+        wish: WishMaker | None,
+    ) -> None:
+        self._clock = clock
+        self._settings = settings
+        self._event_cache = event_cache
+        self._submitter = submitter
+        self._demand = demand
+        self._typed_codes = typed_codes
+        self._series_reader = series_reader
+        self._online_sales = online_sales
         self._wish = wish
 
     @Operation(
@@ -157,22 +178,21 @@ class RegisterHandler:
 
     async def read(self, call: Call) -> RegisterBody:
         """The body of a registration. Raises `Problem`."""
-        return await call.json_as_sent(_decoder, self._core.settings.body_max_bytes)
+        return await call.json_as_sent(_decoder, self._settings.current.body_max_bytes)
 
     async def decided(self, call: Call, body: RegisterBody, standing: Standing | None = None) -> Answer:
         """The answer to a registration that was read. `standing` is for whoever watches where it stands."""
-        core = self._core
-        await core.gateway.intake.turn(standing)
+        await self._submitter.gateway.intake.turn(standing)
         event = call.params["event"]
-        request = core.request(call, REGISTER)
-        entry = core.event_cache.known(event) or await core.event_cache.find(event)
+        request = self._submitter.request(call, REGISTER)
+        entry = self._event_cache.known(event) or await self._event_cache.find(event)
         if call.key is not None:  # organizers need no access code, and may register at any time
             require_scope(call.key, Scope.WRITE)
             if call.key.organizer != entry.event.organizer:
                 raise Problem("unknown_event")
-        core.gateway.admit(entry.partition, event, newcomer=True)  # before any expensive work
+        self._submitter.gateway.admit(entry.partition, event, newcomer=True)  # before any expensive work
         if body.access_code is not None and call.key is None:
-            core.typed_codes.find(call, entry, body.access_code)  # refuses too many wrong ones
+            self._typed_codes.find(call, entry, body.access_code)  # refuses too many wrong ones
         source = Source.PUBLIC if call.key is None else Source.ORGANIZER
         locale = body.contact.locale or preferred_locale(
             call.headers.get(b"accept-language"), entry.event.spec.title
@@ -180,11 +200,11 @@ class RegisterHandler:
         envelope = await self.envelope(request, entry, body, source, locale)
         if b"if-match" in call.headers:
             await self._match(call, entry, envelope)
-        core.demand.add(event, [seat.category for seat in body.seats])
+        self._demand.add(event, [seat.category for seat in body.seats])
         if standing is not None:
             standing.email = body.contact.email
             standing.command, standing.fingerprint = envelope.id, envelope.fingerprint
-        return await core.submit(call, request, envelope, entry.partition, standing=standing)
+        return await self._submitter.submit(call, request, envelope, entry.partition, standing=standing)
 
     async def _match(self, call: Call, entry: CachedEvent, envelope: Envelope) -> None:
         """Raise `Problem` if If-Match does not match the event's version, unless this request was already
@@ -192,12 +212,12 @@ class RegisterHandler:
         accepted = call.if_match()
         if accepted is None or entry.event.version in accepted:
             return
-        if await self._core.gateway.first_decision(envelope.id, envelope.fingerprint) is None:
+        if await self._submitter.gateway.first_decision(envelope.id, envelope.fingerprint) is None:
             raise Problem("precondition_failed")
 
     async def _check_alone(self, event: Event, *, public: bool) -> None:
         """Raise `Problem` if the public books an event only with others."""
-        if public and not await self._core.is_alone(event):
+        if public and not await self._series_reader.is_alone(event):
             raise Problem("only_together")
 
     async def envelope(  # noqa: PLR0913 - each way to register has an option of its own
@@ -220,7 +240,7 @@ class RegisterHandler:
         `incomplete`: see `validated`. `quiet`, `listed`, `instead_of` and `entry_before`: see `Person`.
         `dates`: how many are booked together, all of which are on the invoice.
         """
-        core, event = self._core, entry.event
+        event = entry.event
         await self._check_alone(event, public=source is Source.PUBLIC and dates == 1 and not incomplete)
         sent, code = canonical(body), body.access_code
         body = body if is_clean_json(sent) else cleaned(body)
@@ -228,12 +248,12 @@ class RegisterHandler:
         form = event.spec.form if source is Source.PUBLIC else event.spec.form.with_choices()
         named = source is Source.PUBLIC and event.spec.attendee_names
         email, version, categories = validated(
-            body, form, core.settings.private_domains, incomplete=incomplete, named=named
+            body, form, self._settings.current.private_domains, incomplete=incomplete, named=named
         )
-        command = core.command_id(request, entry)
-        key_id, key = core.reserve.take_now() or await core.reserve.take()
+        command = self._submitter.command_id(request, entry)
+        key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
         hashes = entry.hashes
-        person, nonce = person_of(body, locale), core.random_bytes.token(NONCE_BYTES)
+        person, nonce = person_of(body, locale), self._submitter.random_bytes.token(NONCE_BYTES)
         person.quiet, person.listed, person.entry, person.instead_of = quiet, listed, entry_before, instead_of
         note_permissions(person, form, version)
         guests = await self._guests(entry, body, person, email, (command, version))
@@ -249,7 +269,7 @@ class RegisterHandler:
             made.guests = guests
         await self._add_choices(entry, body, made)
         if body.invoice and self._wish is not None:
-            await core.rules.require(entry.partition, INVOICES)
+            await self._submitter.rules.require(entry.partition, INVOICES)
             made.invoice = await self._wish(entry, command, body, made, locale, dates, instead_of is not None)
         return Envelope(
             command,
@@ -257,7 +277,7 @@ class RegisterHandler:
             event.id,
             made,
             request.actor,
-            core.ports.clock.now_ms(),
+            self._clock.now_ms(),
             hashes.request(sent),
         )
 
@@ -269,9 +289,9 @@ class RegisterHandler:
             return
         if not any(ordered_minor(event.spec, made)):
             return
-        if await self._core.online_sales.sells_online(event.organizer):
+        if await self._online_sales.sells_online(event.organizer):
             return
-        now_ms, transfer = self._core.ports.clock.now_ms(), terms.transfer
+        now_ms, transfer = self._clock.now_ms(), terms.transfer
         by_transfer = transfer is not None and transfer.offered(now_ms, event.spec.starts_ms())
         if made.payment is not UNSET or not (by_transfer or terms.at_door):
             raise Problem("no_payment_account")
@@ -279,7 +299,7 @@ class RegisterHandler:
 
     async def _add_choices(self, entry: CachedEvent, body: RegisterBody, made: Register) -> None:
         """Add what people chose with their tickets: how to pay, add-ons and prices."""
-        rules = self._core.rules
+        rules = self._submitter.rules
         if body.payment:
             made.payment = body.payment
         addons = tuple(
@@ -309,10 +329,10 @@ class RegisterHandler:
         `contact` is the contact's canonical address, `bound_to` the command and the form version. None if the
         partition's rules do not have guests yet.
         """
-        core, event = self._core, entry.event.id
+        event = entry.event.id
         if not any(seat.attendee is not None and seat.attendee.email for seat in body.seats):
             return None
-        if not await core.rules.ticketing(entry.partition):
+        if not await self._submitter.rules.ticketing(entry.partition):
             return None
         guests: list[Guest | None] = []
         for index, seat in enumerate(body.seats):
@@ -328,8 +348,8 @@ class RegisterHandler:
             person.attendees[index] = None
             if person.seat_answers:
                 person.seat_answers[index] = None
-            key_id, key = core.reserve.take_now() or await core.reserve.take()
-            nonce = core.random_bytes.token(NONCE_BYTES)
+            key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
+            nonce = self._submitter.random_bytes.token(NONCE_BYTES)
             box = seal(theirs, key, nonce, event, bound_to[0], key_id, bound_to[1])
             guests.append(Guest(entry.hashes.person(email), box))
         return tuple(guests) if any(guests) else None

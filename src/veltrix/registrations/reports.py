@@ -7,13 +7,15 @@ from typing import Final
 
 import msgspec
 
-from veltrix.commands.core import Core
+from veltrix.commands.consistent_reads import wait_for_consistency
+from veltrix.commands.event_cache import EventCache
 from veltrix.domain.event import Category, Event, Question, QuestionKind, QuestionScope
 from veltrix.domain.money.invoicing import part_prices
 from veltrix.events.operations import owned
 from veltrix.formatting.formats import language_of
 from veltrix.ports.access import Scope
 from veltrix.ports.people_search import Answered, Counts, PeopleSearch, ReportQuery, Sales, Standing
+from veltrix.ports.queries import Queries
 from veltrix.schemas.answer_labels import answer_words
 from veltrix.schemas.registration_requests import YES_OR_NO
 from veltrix.web.operations import ORGANIZER, STRONG, Operation, Param, Shape
@@ -98,8 +100,9 @@ class Report(msgspec.Struct):
 class Reports:
     """The handler for reports. `read` is for those that make files of them."""
 
-    def __init__(self, core: Core, people: PeopleSearch) -> None:
-        self._core = core
+    def __init__(self, queries: Queries, event_cache: EventCache, people: PeopleSearch) -> None:
+        self._queries = queries
+        self._event_cache = event_cache
         self._people = people
 
     @Operation(
@@ -117,8 +120,8 @@ class Reports:
     async def report(self, call: Call) -> Answer:
         """Count an event's sales and answers."""
         query = call.query("category", "consistency")
-        event = (await owned(self._core, call)).event
-        await self._core.consistent(query)
+        event = (await owned(self._event_cache, call)).event
+        await wait_for_consistency(self._queries, query)
         return json_answer(await self.read(event, query, language_of(call.language)))
 
     async def read(self, event: Event, query: Mapping[str, str], language: str) -> Report:

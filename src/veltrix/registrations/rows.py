@@ -7,11 +7,12 @@ from collections.abc import AsyncIterator, Sequence
 import msgspec
 from msgspec import UNSET
 
-from veltrix.commands.core import Core
 from veltrix.commands.event_cache import CachedEvent
+from veltrix.domain.credentials import Signer
 from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.encoding.encryption import Answer as FormAnswer
-from veltrix.records.notes import Note
+from veltrix.ports.vault import Vault
+from veltrix.records.notes import Note, Notes
 from veltrix.schemas.personal_data import RegistrationData, decrypt_registrations
 from veltrix.schemas.registration_responses import (
     RegistrationOut,
@@ -52,16 +53,18 @@ class SeatRow(msgspec.Struct):
 class Rows:
     """Makes the rows of registrations."""
 
-    def __init__(self, core: Core) -> None:
-        self._core = core
+    def __init__(self, vault: Vault, signer: Signer, notes: Notes) -> None:
+        self._vault = vault
+        self._signer = signer
+        self._notes = notes
 
     async def of(
         self, entry: CachedEvent, registrations: list[Registration]
     ) -> list[tuple[RegistrationOut, RegistrationData]]:
         """The responses for registrations, with the decrypted data of each."""
         spec, ids = entry.event.spec, [each.id for each in registrations]
-        opened = await decrypt_registrations(self._core.ports.vault, registrations)
-        notes = await self._core.notes.of(entry.event.organizer, ids)
+        opened = await decrypt_registrations(self._vault, registrations)
+        notes = await self._notes.of(entry.event.organizer, ids)
         made = [
             (row_out(add_details(registration_out(registration, None), registration, spec), each), each)
             for registration, each in zip(registrations, opened, strict=True)
@@ -96,7 +99,7 @@ class Rows:
             attendee = out.attendee or None
             ticket = None
             if seat.active and seat.addon is UNSET and registration.status is RegistrationStatus.CONFIRMED:
-                ticket = self._core.signer.ticket(registration.event, seat.number, seat.holder)
+                ticket = self._signer.ticket(registration.event, seat.number, seat.holder)
             handed_on = out.number in opened.seats  # then the contact no longer has it
             who = attendee if handed_on else attendee or contact
             made.append(

@@ -6,10 +6,12 @@ from typing import Final
 
 import msgspec
 
-from veltrix.commands.core import Core
+from veltrix.commands.consistent_reads import wait_for_consistency
+from veltrix.commands.event_cache import EventCache
 from veltrix.events.operations import owned
 from veltrix.ports.access import Scope
 from veltrix.ports.people_search import PeopleSearch
+from veltrix.ports.queries import Queries
 from veltrix.registrations.event_totals import HOUR_MS
 from veltrix.schemas.registration_responses import time_of
 from veltrix.web.operations import ORGANIZER, STRONG, Operation, Shape
@@ -72,8 +74,9 @@ class EventSummary(msgspec.Struct):
 class Summaries:
     """The handler for an event's totals."""
 
-    def __init__(self, core: Core, people: PeopleSearch) -> None:
-        self._core = core
+    def __init__(self, queries: Queries, event_cache: EventCache, people: PeopleSearch) -> None:
+        self._queries = queries
+        self._event_cache = event_cache
         self._people = people
 
     @Operation(
@@ -91,8 +94,8 @@ class Summaries:
     async def summary(self, call: Call) -> Answer:
         """The totals of an event."""
         query = call.query("consistency")
-        entry = await owned(self._core, call)
-        await self._core.consistent(query)
+        entry = await owned(self._event_cache, call)
+        await wait_for_consistency(self._queries, query)
         found = await self._people.totals(entry.event.id)
         counted, categories = found.counted, entry.event.spec.categories
         tickets = [

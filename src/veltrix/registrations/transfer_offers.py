@@ -13,18 +13,23 @@ from typing import Final
 
 import msgspec
 
-from veltrix.commands.core import Core
+from veltrix.commands.consistent_reads import ConsistentReads
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import ACTIVE, Registration, Seat
 from veltrix.ports.access import Scope
+from veltrix.ports.registration import Ports
 from veltrix.registrations.actions import Registrations, Subject, TransferBody
 from veltrix.schemas.events import EventOut, event_out
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_requests import SeatNumber
 from veltrix.schemas.registration_responses import Changed, Price, time_of
 from veltrix.web.authorization import Who
+from veltrix.web.links import Links
 from veltrix.web.operations import BY_REF_CHANGING, PUBLIC, Operation, Shape
 from veltrix.web.problems import DecisionRef, Problem
 from veltrix.web.requests import Answer, Call, json_answer
@@ -78,8 +83,22 @@ _accept = msgspec.json.Decoder(TransferBody)
 class Offers:
     """Handlers for passing tickets on."""
 
-    def __init__(self, core: Core, registrations: Registrations) -> None:
-        self._core = core
+    def __init__(
+        self,
+        ports: Ports,
+        settings: LiveSettings,
+        links: Links,
+        event_cache: EventCache,
+        submitter: CommandSubmitter,
+        reads: ConsistentReads,
+        registrations: Registrations,
+    ) -> None:
+        self._ports = ports
+        self._settings = settings
+        self._links = links
+        self._event_cache = event_cache
+        self._submitter = submitter
+        self._reads = reads
         self._registrations = registrations
 
     @Operation(
@@ -103,26 +122,26 @@ class Offers:
     )
     async def make(self, call: Call) -> Answer:
         """Make an offer."""
-        body = await call.json(_offer, self._core.settings.body_max_bytes)
+        body = await call.json(_offer, self._settings.current.body_max_bytes)
         subject = await self._registrations.subject(call)
         made = await self.offer(subject, body.seat)
         return json_answer(made, 201, [(b"location", f"/v1/offers/{made.offer}".encode())])
 
     async def offer(self, subject: Subject, number: int) -> OfferMade:
         """An offer of this ticket. Raises `Problem` if it cannot be passed on."""
-        core, registration = self._core, subject.registration
-        await core.rules.require_ticketing(subject.entry.partition)
+        registration = subject.registration
+        await self._submitter.rules.require_ticketing(subject.entry.partition)
         if subject.link is not None and not subject.entry.event.spec.passing_on:
             raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
         seat = offered_seat(registration, number)
         if subject.seat not in (None, number):
             raise Problem(Refusal.UNKNOWN_SEAT.value)
-        until_h = core.ports.clock.now_ms() // _HOUR_MS + limits.OFFER_DAYS * 24 + 1
+        until_h = self._ports.clock.now_ms() // _HOUR_MS + limits.OFFER_DAYS * 24 + 1
         by_contact = subject.link is not None and subject.seat is None
-        offer = core.signer.offer(
+        offer = self._links.signer.offer(
             registration.id, number, (registration.holder, seat.holder), until_h, by_contact=by_contact
         )
-        return OfferMade(offer, core.links.offer_page(offer), time_of(until_h * _HOUR_MS))
+        return OfferMade(offer, self._links.offer_page(offer), time_of(until_h * _HOUR_MS))
 
     @Operation(
         "GET",
@@ -169,7 +188,7 @@ class Offers:
     )
     async def accept(self, call: Call) -> Answer:
         """Take the ticket over."""
-        body = await call.json(_accept, self._core.settings.body_max_bytes)
+        body = await call.json(_accept, self._settings.current.body_max_bytes)
         call.key = None
         try:
             subject, seat = await self.subject(call.params["offer"])
@@ -182,11 +201,11 @@ class Offers:
         changed = msgspec.json.decode(answer.body, type=Changed)
         split = any(each.number == seat.number and each.passed_on for each in changed.registration.seats)
         link = self.new_link(subject.registration, seat, split=split)
-        return json_answer(Accepted(link, self._core.links.page(link), changed.decision))
+        return json_answer(Accepted(link, self._links.page(link), changed.decision))
 
     def new_link(self, registration: Registration, seat: Seat, *, split: bool) -> str:
         """The new holder's link: to a registration of their own, or to the ticket while its party waits."""
-        signer = self._core.signer
+        signer = self._links.signer
         if split:
             return signer.link(received_id(registration.id, seat.number), 1)
         return signer.seat_link(registration.id, seat.number, seat.holder + 1)
@@ -195,7 +214,7 @@ class Offers:
         """What is offered. Raises `Problem` offer_over."""
         subject, seat = await self.subject(text)
         registration, spec = subject.registration, subject.entry.event.spec
-        (opened,) = await decrypt_registrations(self._core.ports.vault, [registration])
+        (opened,) = await decrypt_registrations(self._ports.vault, [registration])
         theirs = seat.box is None or subject.as_contact
         giver = opened.person if theirs else opened.seats[seat.number]  # as the mail says
         going = []
@@ -204,11 +223,11 @@ class Offers:
                 category = spec.category(each.category)
                 title = each.category if category is None else category.title.best(language)
                 going.append(OfferedSeat(each.category, title, Price(each.price_minor, each.currency)))
-        offer = self._core.signer.read_offer(text)
+        offer = self._links.signer.read_offer(text)
         assert offer is not None, "a subject was found for it"
         event = subject.entry.event
         return OfferOut(
-            event_out(event, self._core.links.event_page(event.id)),
+            event_out(event, self._links.event_page(event.id)),
             None if giver is None else giver.name,
             going,
             time_of(offer.until_h * _HOUR_MS),
@@ -219,19 +238,18 @@ class Offers:
         Raises `Problem` offer_over for all others."""
         subject, seat = await self.subject(call.params["offer"], taken=True)
         request = self._registrations.request(call, "POST", "transfer", subject)
-        command = self._core.command_id(request, subject.entry)
-        if await self._core.ports.queries.decision(command) is None:
+        command = self._submitter.command_id(request, subject.entry)
+        if await self._ports.queries.decision(command) is None:
             raise Problem("offer_over")
         return subject, seat
 
     async def subject(self, text: str, *, taken: bool = False) -> tuple[Subject, Seat]:
         """The registration and ticket of an offer, as its giver. Raises `Problem` offer_over. `taken`: also
         if somebody has accepted it; then the ticket is as it was before."""
-        core = self._core
-        offer = core.signer.read_offer(text)
-        if offer is None or core.ports.clock.now_ms() >= offer.until_h * _HOUR_MS:
+        offer = self._links.signer.read_offer(text)
+        if offer is None or self._ports.clock.now_ms() >= offer.until_h * _HOUR_MS:
             raise Problem("offer_over")
-        found = await core.reads.find(lambda: core.ports.queries.registration(offer.registration))
+        found = await self._reads.find(lambda: self._ports.queries.registration(offer.registration))
         seat = (
             None if found is None else next((each for each in found.seats if each.number == offer.seat), None)
         )
@@ -239,12 +257,12 @@ class Offers:
             raise Problem("offer_over")
         if taken and seat.active:  # a ticket of a party that waits stays with it, under its next holder
             seat = replace(seat, holder=seat.holder - 1)
-        if not core.signer.offer_holds(offer, (found.holder, seat.holder)):
+        if not self._links.signer.offer_holds(offer, (found.holder, seat.holder)):
             raise Problem("offer_over")
         if not taken and (not seat.active or found.status not in ACTIVE):
             raise Problem("offer_over")
-        link = core.signer.link(found.id, found.holder)
-        entry = await core.event_cache.find(found.event)
+        link = self._links.signer.link(found.id, found.holder)
+        entry = await self._event_cache.find(found.event)
         location = f"/v1/offers/{text}"
         return Subject(found, entry, found.holder, link, location=location, as_contact=offer.by_contact), seat
 

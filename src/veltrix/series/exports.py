@@ -6,12 +6,12 @@ from collections.abc import AsyncIterator, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
-from veltrix.commands.core import Core
+from veltrix.commands.event_cache import EventCache
 from veltrix.domain.event import EventSpec
 from veltrix.formatting.formats import language_of
 from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
-from veltrix.ports.queries import EventView, Filter
+from veltrix.ports.queries import EventView, Filter, Queries
 from veltrix.registrations.export_rows import ReadableRows
 from veltrix.registrations.exports import Exports
 from veltrix.schemas.registration_responses import time_of
@@ -30,8 +30,16 @@ _BY: Final = ("registration", "seat")
 class SeriesExports:
     """The handler of this workbook."""
 
-    def __init__(self, core: Core, store: SeriesStore, exports: Exports, isolation: Isolation) -> None:
-        self._core = core
+    def __init__(
+        self,
+        queries: Queries,
+        event_cache: EventCache,
+        store: SeriesStore,
+        exports: Exports,
+        isolation: Isolation,
+    ) -> None:
+        self._queries = queries
+        self._event_cache = event_cache
         self._store = store
         self._exports = exports
         self._isolation = isolation
@@ -63,7 +71,7 @@ class SeriesExports:
             raise invalid_query("by", "wrong_value", expected=", ".join(_BY))
         series = (await self._store.find(key.organizer, call.params["series"])).value
         found = [
-            await self._core.ports.queries.event(each.event)
+            await self._queries.event(each.event)
             for each in sorted(series.dates, key=lambda each: each.starts)
             if each.event and key.sees(each.event)
         ]
@@ -89,7 +97,7 @@ class SeriesExports:
     ) -> AsyncIterator[list[list[Any]]]:
         for view in views:
             starts = time_of(view.event.spec.starts_ms())
-            entry = await self._core.event_cache.latest(view.event.id)
+            entry = await self._event_cache.latest(view.event.id)
             pages = self._exports.pages(Filter(view.event.id))
             async for rows in self._exports.readable(entry, pages, readable):
                 yield [[starts, *row] for row in rows]

@@ -16,7 +16,6 @@ from zoneinfo import ZoneInfo
 
 import msgspec
 
-from veltrix.commands.core import Core
 from veltrix.domain import limits
 from veltrix.domain.event import Event, EventStatus, OfSeries, Text, instant_ms
 from veltrix.events.copies import moved_event, mover, planned_messages
@@ -26,7 +25,8 @@ from veltrix.observability.logging import get_logger
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.errors import PortError
 from veltrix.ports.queries import EventView, Filter
-from veltrix.records.brandings import StoredBranding
+from veltrix.ports.registration import NotificationPorts, Ports
+from veltrix.records.brandings import BrandingStore, StoredBranding
 from veltrix.records.store import Record
 from veltrix.series.occupancy import too_few
 from veltrix.series.records import KIND, Series, SeriesDate, SeriesStore, mark_of
@@ -110,7 +110,9 @@ class SeriesMaker:
 
     def __init__(
         self,
-        core: Core,
+        ports: Ports,
+        brandings: BrandingStore,
+        notification: NotificationPorts | None,
         jobs: Jobs,
         store: SeriesStore,
         requests: JobRequests,
@@ -118,7 +120,9 @@ class SeriesMaker:
         alerts: LowBookingAlerts | None,
     ) -> None:
         self.store = self._store = store
-        self._core = core
+        self._ports = ports
+        self._brandings = brandings
+        self._notification = notification
         self._jobs = jobs
         self.requests = self._requests = requests
         self._pass_sync = pass_sync
@@ -136,7 +140,7 @@ class SeriesMaker:
 
     async def look(self) -> None:
         """Plan the dates of all series that are due."""
-        while found := await self._store.records.due(self._core.ports.clock.now_ms(), _READ):
+        while found := await self._store.records.due(self._ports.clock.now_ms(), _READ):
             for record in found:
                 await self.tend(record)
 
@@ -144,7 +148,7 @@ class SeriesMaker:
         """Plan a series' dates, and have those made that have no event yet. `tidy`: its calendar has changed,
         so events that it does not have any more are removed, if nobody has registered.
         """
-        now_ms, organizer = self._core.ports.clock.now_ms(), record.document.organizer
+        now_ms, organizer = self._ports.clock.now_ms(), record.document.organizer
         series = planned(record.value, now_ms)
         left = unmade(series, now_ms)
         waits = any(not each.problem for each in left)
@@ -173,7 +177,7 @@ class SeriesMaker:
         last = f"{now_there(series, now_ms) + timedelta(days=series.warn.days + 1):{LOCAL}}"
         for each in coming(series, now_ms):
             if each.event and each.starts <= last and each.number not in series.warned:
-                view = await self._core.ports.queries.event(each.event)
+                view = await self._ports.queries.event(each.event)
                 if view is not None and too_few(series, view, now_ms):
                     few[each.number] = view
         if not few:
@@ -203,7 +207,7 @@ class SeriesMaker:
             dates = [change(each) if each.number == number else each for each in now.dates]
             return msgspec.structs.replace(now, dates=dates)
 
-        await self._store.change(organizer, series_id, changed, self._core.ports.clock.now_ms())
+        await self._store.change(organizer, series_id, changed, self._ports.clock.now_ms())
 
     async def step(self, context: _Context) -> int | None:
         """Make the next dates, and save them."""
@@ -213,7 +217,7 @@ class SeriesMaker:
         except Problem:  # it was deleted
             return None
         tried = set(context.progress.tried)
-        now_ms = self._core.ports.clock.now_ms()
+        now_ms = self._ports.clock.now_ms()
         left = [each for each in unmade(series, now_ms) if each.number not in tried]
         job.total = job.done + len(left)
         await context.give_way()
@@ -232,7 +236,7 @@ class SeriesMaker:
     async def _tidy(self, context: _Context, series_id: str, series: Series) -> None:
         """Remove the dates that are in the calendar no more. Those that somebody has registered for are only
         closed, until they are in it again."""
-        now_ms, gone = self._core.ports.clock.now_ms(), set[int]()
+        now_ms, gone = self._ports.clock.now_ms(), set[int]()
         left_out = {each.number for each in extra(series, now_ms)}
         for each in coming(series, now_ms):
             if each.number in left_out:
@@ -252,7 +256,7 @@ class SeriesMaker:
 
     async def _leave_out(self, context: _Context, series_id: str, date: SeriesDate) -> None:
         """Stop selling a date. Its status is saved first, so that a crash does not lose it."""
-        view = await self._core.ports.queries.event(date.event)
+        view = await self._ports.queries.event(date.event)
         if view is None:
             return
         if not date.left_out:
@@ -278,7 +282,7 @@ class SeriesMaker:
 
     async def _removed(self, context: _Context, event: str) -> bool:
         """Whether an event is gone. One that somebody has registered for stays."""
-        queries, path = self._core.ports.queries, f"/v1/events/{event}"
+        queries, path = self._ports.queries, f"/v1/events/{event}"
         view = await queries.event(event)
         if view is None:
             return True
@@ -304,7 +308,7 @@ class SeriesMaker:
             return msgspec.structs.replace(now, dates=dates)
 
         is_whole = last and not any(each.problem for each in made)
-        due_ms = self._core.ports.clock.now_ms() if is_whole else None
+        due_ms = self._ports.clock.now_ms() if is_whole else None
         await self._store.change(organizer, series, change, due_ms)
 
     async def _make(self, context: _Context, series_id: str, series: Series, date: SeriesDate) -> SeriesDate:
@@ -313,7 +317,7 @@ class SeriesMaker:
             event = date.event or await self._created(context, series_id, series, date)
             if date.event:
                 await self._join(context, series_id, date)
-            view = await self._core.ports.queries.event(event)
+            view = await self._ports.queries.event(event)
             if view is None:
                 return SeriesDate(date.number, date.at, event, "-", moved=date.moved)
             spec = view.event.spec
@@ -348,7 +352,7 @@ class SeriesMaker:
                     continue
                 event = found
             look = StoredBranding(same_as=series_id)
-            await self._core.brandings.save(context.organizer, event, look)
+            await self._brandings.save(context.organizer, event, look)
             await self._copy_messages(context, series, date, event)
             if series.open:
                 await self._requests.ask(context, "POST", f"/v1/events/{event}/open", once=f"{name}-open")
@@ -358,7 +362,7 @@ class SeriesMaker:
     async def _copy_messages(self, context: _Context, series: Series, date: SeriesDate, event: str) -> None:
         """Plan the messages of the date before for this one too."""
         earlier = [each for each in series.dates if each.event and each.at != date.at]
-        if self._core.notification is None or not earlier:
+        if self._notification is None or not earlier:
             return
         like = max(earlier, key=lambda each: (each.at < date.at, each.at))
         listed = await self._requests.ask(context, "GET", f"/v1/events/{like.event}/messages")
@@ -369,7 +373,7 @@ class SeriesMaker:
 
     async def _made_before(self, organizer: str, slug: str, series_id: str, series: Series) -> str | None:
         """The event with this address, if a process made it for this date, and died before it was saved."""
-        view = await self._core.ports.queries.event_by_slug(organizer, slug)
+        view = await self._ports.queries.event_by_slug(organizer, slug)
         if view is None or view.event.spec.series is None or view.event.spec.series.id != series_id:
             return None
         return None if series.of_event(view.event.id) else view.event.id

@@ -8,7 +8,9 @@ from typing import Any, Final, Protocol
 
 import msgspec
 
-from veltrix.commands.core import Core
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
 from veltrix.domain.commands import CloseEvent
 from veltrix.domain.event import EventStatus
@@ -17,6 +19,8 @@ from veltrix.events.copies import body_of
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import EventView
+from veltrix.ports.registration import Ports
+from veltrix.records.brandings import BrandingStore
 from veltrix.records.store import Record
 from veltrix.schemas.events import event_out
 from veltrix.series.occurrence_generator import SeriesMaker, extra
@@ -66,9 +70,24 @@ class SeriesMembers(Protocol):
 class SeriesOperations:
     """Handlers of series."""
 
-    def __init__(self, core: Core, maker: SeriesMaker, members: SeriesMembers | None) -> None:
+    def __init__(
+        self,
+        ports: Ports,
+        settings: LiveSettings,
+        event_cache: EventCache,
+        submitter: CommandSubmitter,
+        system_commands: SystemCommands,
+        brandings: BrandingStore,
+        maker: SeriesMaker,
+        members: SeriesMembers | None,
+    ) -> None:
         self._members = members
-        self._core = core
+        self._ports = ports
+        self._settings = settings
+        self._event_cache = event_cache
+        self._submitter = submitter
+        self._system_commands = system_commands
+        self._brandings = brandings
         self._store = maker.store
         self._maker = maker
 
@@ -88,8 +107,8 @@ class SeriesOperations:
     async def create(self, call: Call) -> Answer:
         """Store a series, whose dates are then made."""
         call.query()
-        body = await call.json(_decoder, self._core.settings.body_max_bytes)
-        organizer, request = call.organizer_key.organizer, self._core.request(call, "POST /v1/series")
+        body = await call.json(_decoder, self._settings.current.body_max_bytes)
+        organizer, request = call.organizer_key.organizer, self._submitter.request(call, "POST /v1/series")
         parts = (organizer, request.route, "", request.credential, request.key)
         series_id = SERIES + command_id(parts).partition("_")[2]
         if await self._store.records.get(organizer, series_id) is None:
@@ -98,7 +117,7 @@ class SeriesOperations:
         return self._answer(record, 201)
 
     async def _add(self, organizer: str, series_id: str, body: SeriesIn) -> None:
-        view = await self._core.ports.queries.event(body.event) if is_id(EVENT, body.event) else None
+        view = await self._ports.queries.event(body.event) if is_id(EVENT, body.event) else None
         if view is None or view.event.organizer != organizer or view.event.status is EventStatus.CANCELLED:
             raise Problem("unknown_event")
         event, spec = view.event, view.event.spec
@@ -121,7 +140,7 @@ class SeriesOperations:
             warn=body.warn,
             only_together=body.only_together,
         )
-        now_ms, brandings = self._core.ports.clock.now_ms(), self._core.brandings
+        now_ms, brandings = self._ports.clock.now_ms(), self._brandings
         await brandings.save(organizer, series_id, await brandings.stored(organizer, event.id))
         record = self._store.records.new(organizer, series_id, series, now_ms, due_ms=now_ms)
         (added,) = await self._store.records.add(record)
@@ -187,7 +206,7 @@ class SeriesOperations:
     async def change(self, call: Call) -> Answer:
         """Change the settings by a merge patch."""
         call.query()
-        patch = whole_to_int(await call.json(_patch_decoder, self._core.settings.body_max_bytes))
+        patch = whole_to_int(await call.json(_patch_decoder, self._settings.current.body_max_bytes))
         organizer, series_id = call.organizer_key.organizer, call.params["series"]
 
         def changed(series: Series) -> Series:
@@ -236,11 +255,11 @@ class SeriesOperations:
 
     async def _stop_selling(self, sale: str) -> None:
         """Close the event that sells cards, if there is one. Raises `Problem`."""
-        view = await self._core.ports.queries.event(sale) if sale else None
+        view = await self._ports.queries.event(sale) if sale else None
         if view is None or view.event.status is not EventStatus.OPEN:
             return
-        entry, once = await self._core.event_cache.latest(sale), f"dissolve/{view.event.version}"
-        if await SystemCommands(self._core).settled(entry, CloseEvent(), "series", once) is None:
+        entry, once = await self._event_cache.latest(sale), f"dissolve/{view.event.version}"
+        if await self._system_commands.settled(entry, CloseEvent(), "series", once) is None:
             raise Problem("overloaded").retry_after(5)
 
     @Operation(
@@ -261,7 +280,7 @@ class SeriesOperations:
         query = call.query("from", "to", "cursor", "limit")
         limit, organizer = page_size(query), call.organizer_key.organizer
         record = await self._store.find(organizer, call.params["series"])
-        series, now_ms = record.value, self._core.ports.clock.now_ms()
+        series, now_ms = record.value, self._ports.clock.now_ms()
         for name in ("from", "to"):
             if name in query and not _is_day(query[name]):
                 raise invalid_query(name, "no_day")
@@ -282,10 +301,10 @@ class SeriesOperations:
         return json_answer(SeriesDatePage(items, following))
 
     async def _view(self, date: SeriesDate) -> EventView | None:
-        return await self._core.ports.queries.event(date.event) if date.event else None
+        return await self._ports.queries.event(date.event) if date.event else None
 
     def _out(self, record: Record[Series]) -> SeriesOut:
-        return series_out(record, self._core.settings.base_url, self._core.ports.clock.now_ms())
+        return series_out(record, self._settings.current.base_url, self._ports.clock.now_ms())
 
     def _answer(self, record: Record[Series], status: int = 200) -> Answer:
         return json_answer(self._out(record), status)

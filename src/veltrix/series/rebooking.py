@@ -15,10 +15,12 @@ from typing import Any, Final
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from veltrix.commands.core import Core, Request
+from veltrix.commands.event_cache import EventCache
 from veltrix.commands.gateway import Settled
+from veltrix.commands.submitter import CommandSubmitter, Request
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Cancel, Command, ConfirmHold, IssueInvoice, RecordPayment, Register
+from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventSpec, EventStatus
 from veltrix.domain.money.refunds import may_return_moved, percent_back
 from veltrix.domain.outcomes import Outcome
@@ -41,6 +43,7 @@ from veltrix.formatting.formats import local_day
 from veltrix.jobs.runner import Job, JobContext, JobKind, Jobs, JobStatus
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.ports.queries import EventView, Filter
+from veltrix.ports.registration import Ports
 from veltrix.records.bookings import (
     BOOKING,
     BookedDate,
@@ -50,6 +53,7 @@ from veltrix.records.bookings import (
     booking_records,
     taken_dates,
 )
+from veltrix.records.refund_accounts import RefundAccounts
 from veltrix.records.store import Record
 from veltrix.registrations.register import RegisterHandler
 from veltrix.schemas.personal_data import RegistrationData, decrypt_registrations
@@ -96,18 +100,30 @@ class DateChanges:
     """Offers other dates, and moves people there."""
 
     def __init__(
-        self, core: Core, jobs: Jobs, maker: SeriesMaker, register: RegisterHandler, buyer: FindBuyer
+        self,
+        ports: Ports,
+        signer: Signer,
+        event_cache: EventCache,
+        submitter: CommandSubmitter,
+        system_commands: SystemCommands,
+        refund_accounts: RefundAccounts,
+        jobs: Jobs,
+        maker: SeriesMaker,
+        register: RegisterHandler,
+        buyer: FindBuyer,
     ) -> None:
-        self._core = core
+        self._ports = ports
+        self._event_cache = event_cache
+        self._submitter = submitter
+        self._refund_accounts = refund_accounts
         self._jobs = jobs
         self._store = maker.store
         self._register = register
         self._buyer = buyer
-        self._commands = SystemCommands(core)
-        ports = core.ports
-        self._taken = taken_dates(ports.documents, core.signer, ports.entropy)
+        self._commands = system_commands
+        self._taken = taken_dates(ports.documents, signer, ports.entropy)
         """Nobody takes two dates instead of one."""
-        self._bookings = booking_records(ports.documents, core.signer, ports.entropy)
+        self._bookings = booking_records(ports.documents, signer, ports.entropy)
         self.job_kind = JobKind("series-date", RebookingParams, RebookingProgress, self.step)
 
     async def allowed(self, found: Registration, event: Event) -> Series | None:
@@ -120,22 +136,22 @@ class DateChanges:
             return None
         if series.only_together and event.status is not EventStatus.CANCELLED:
             return None
-        return series if _may_change(series, found, event, self._core.ports.clock.now_ms()) else None
+        return series if _may_change(series, found, event, self._ports.clock.now_ms()) else None
 
     async def offered(self, found: Registration, event: Event) -> list[EventView] | None:
         """The next dates with room for a registration; None if it cannot change to any."""
-        now_ms, series = self._core.ports.clock.now_ms(), await self.allowed(found, event)
+        now_ms, series = self._ports.clock.now_ms(), await self.allowed(found, event)
         if series is None or found.is_practice or found.visit is not UNSET:
             return None
         if await self._taken.get(event.organizer, found.id) is not None:
             return None
-        (opened,) = await decrypt_registrations(self._core.ports.vault, [found])
+        (opened,) = await decrypt_registrations(self._ports.vault, [found])
         email = "" if opened.person is None else canonical_email(opened.person.email) or ""
         dates = list[EventView]()
         for each in [each for each in coming(series, now_ms) if each.event and each.event != event.id][
             :_LOOKED_AT
         ]:
-            view = await self._core.ports.queries.event(each.event)
+            view = await self._ports.queries.event(each.event)
             if view is not None and _fits(view, found, now_ms) and not await self._comes(each.event, email):
                 dates.append(view)
             if len(dates) == _OFFERED:
@@ -147,7 +163,7 @@ class DateChanges:
         taken = await self._taken.get(organizer, found.id)
         if taken is None or not taken.value.registration:
             return None
-        return await self._core.ports.queries.registration(taken.value.registration)
+        return await self._ports.queries.registration(taken.value.registration)
 
     async def refunds_from_ms(self, found: Registration, event: Event) -> int | None:
         """From when the times for refunds go on counting if somebody takes a later date, so that it does not
@@ -161,14 +177,14 @@ class DateChanges:
             return from_ms
         if not found.payment.paid_minor or event.status is EventStatus.CANCELLED:
             return None
-        percent = percent_back(event.spec, found, self._core.ports.clock.now_ms())
+        percent = percent_back(event.spec, found, self._ports.clock.now_ms())
         return None if percent in (None, _ALL) else from_ms
 
     async def _comes(self, event: str, email: str) -> bool:
         """Whether the same person has a ticket for a date already."""
-        entry = await self._core.event_cache.find(event)
+        entry = await self._event_cache.find(event)
         wanted = Filter(event, ACTIVE, entry.hashes.person(email))
-        return bool(await self._core.ports.queries.registrations(wanted, -1, 1))
+        return bool(await self._ports.queries.registrations(wanted, -1, 1))
 
     async def change(self, found: Registration, event: Event, to: str) -> str:
         """Move a registration to another date's event; the id of the new registration. Raises `Problem`."""
@@ -189,7 +205,7 @@ class DateChanges:
     async def step(self, context: _Context) -> int | None:
         """Take the new date, and then give up the old one. Each part is saved, and safe to repeat."""
         params, progress = context.params, context.progress
-        found = await self._core.ports.queries.registration(params.registration)
+        found = await self._ports.queries.registration(params.registration)
         if found is None:
             raise Problem("unknown_registration")
         if not progress.new_registration:
@@ -203,21 +219,21 @@ class DateChanges:
             return 0
         await self._carry(context, found, progress.payments)
         new = await self._new(context)
-        await self._core.refund_accounts.carry(context.organizer, found, new, self._core.ports.clock.now_ms())
+        await self._refund_accounts.carry(context.organizer, found, new, self._ports.clock.now_ms())
         if progress.confirmed and new.status is RegistrationStatus.HELD:
             await self._tell(context, new, ConfirmHold(new.id), "confirm")
         if (wish := new.invoice_wish) is not UNSET and wish.together:
             await self._tell(
                 context, new, IssueInvoice(new.id, wish.prefix, wish.language, wish.box), "invoice"
             )
-        event = await self._core.event_cache.latest(context.event)
+        event = await self._event_cache.latest(context.event)
         if event.event.status is not EventStatus.CANCELLED and found.status in ACTIVE:
             await self._tell(context, found, Cancel(found.id, moved=True), "cancel")
         return None
 
     async def _taken_once(self, context: _Context, found: Registration) -> str:
         """The same as `_take`, unless they take yet another date. Raises `Problem`."""
-        order, now_ms = context.params.to, self._core.ports.clock.now_ms()
+        order, now_ms = context.params.to, self._ports.clock.now_ms()
         record = self._taken.new(context.organizer, found.id, TakenDate(order), now_ms, event=found.event)
         (added,) = await self._taken.add(record)
         if not added:
@@ -243,8 +259,8 @@ class DateChanges:
     async def _take(self, context: _Context, found: Registration) -> str:
         """Hold the same tickets there for the same people; the id of the registration. Whoever has not paid
         yet learns how to. Raises `Problem`."""
-        core, cache = self._core, self._core.event_cache
-        (opened,) = await decrypt_registrations(core.ports.vault, [found])
+        cache = self._event_cache
+        (opened,) = await decrypt_registrations(self._ports.vault, [found])
         if opened.person is None:
             raise Problem("person_erased")
         entry = await cache.find(context.params.to)
@@ -262,15 +278,17 @@ class DateChanges:
             entry_before=await self._entry(found, opened.person),
         )  # fmt: skip
         assert isinstance(envelope.body, Register)
-        await core.rules.require(entry.partition, BOOKINGS)
+        await self._submitter.rules.require(entry.partition, BOOKINGS)
         from_ms, starts_ms = await self.refunds_from_ms(found, before), entry.event.spec.starts_ms()
         if from_ms is not None and from_ms < starts_ms:
-            await core.rules.require(entry.partition, VERSION_8)
+            await self._submitter.rules.require(entry.partition, VERSION_8)
             envelope.body.lead_ms = starts_ms - from_ms
         if context.progress.confirmed:
             envelope.body.booking = booking_of(context.id)
             _invoice_after_money(envelope.body, found)
-        outcome = await core.gateway.append_and_wait(envelope, entry.partition, limits.WAIT_DEFAULT_S, "")
+        outcome = await self._submitter.gateway.append_and_wait(
+            envelope, entry.partition, limits.WAIT_DEFAULT_S, ""
+        )
         if not isinstance(outcome, Settled):
             raise Problem("overloaded")
         after = None if outcome.own is None else outcome.own.fact.registration
@@ -283,8 +301,8 @@ class DateChanges:
 
     async def _entry(self, found: Registration, person: Person) -> EntryBefore | None:
         """What is in somebody's calendar for a date; None if its cancellation took it away."""
-        entry = await self._core.event_cache.latest(found.event)
-        head = await self._core.ports.queries.head(entry.partition)
+        entry = await self._event_cache.latest(found.event)
+        head = await self._ports.queries.head(entry.partition)
         if entry.event.status is EventStatus.CANCELLED or head is None:
             return None
         return EntryBefore(*person.entry_of(found.id, head.next_seq))
@@ -292,18 +310,18 @@ class DateChanges:
     async def _days(self, found: Registration, to: str) -> list[str]:
         """The days on which the money came, which it keeps at the new date. Empty for today, and if it is not
         known or the rules there have no days yet."""
-        core, entry = self._core, await self._core.event_cache.find(to)
-        if not await core.rules.adopted(entry.partition, VERSION_8):
+        entry = await self._event_cache.find(to)
+        if not await self._submitter.rules.adopted(entry.partition, VERSION_8):
             return []
-        zone, now_ms = entry.event.spec.time_zone, core.ports.clock.now_ms()
+        zone, now_ms = entry.event.spec.time_zone, self._ports.clock.now_ms()
         today = local_day(now_ms, zone).isoformat()
         days = [each.day or local_day(each.at_ms or now_ms, zone).isoformat() for each in money_of(found)]
         return ["" if each == today else each for each in days]
 
     async def _of_giver(self, found: Registration, to: str) -> list[int]:
         """Which payments are those of somebody who passed the ticket on, if the rules there can be told."""
-        entry = await self._core.event_cache.find(to)
-        if not await self._core.rules.adopted(entry.partition, VERSION_10):
+        entry = await self._event_cache.find(to)
+        if not await self._submitter.rules.adopted(entry.partition, VERSION_10):
             return []
         return [number for number, each in enumerate(money_of(found)) if each.of_giver]
 
@@ -322,7 +340,7 @@ class DateChanges:
 
     async def _new(self, context: _Context) -> Registration:
         """The registration of the new date. Raises `Problem` if this process does not see it yet."""
-        found = await self._core.ports.queries.registration(context.progress.new_registration)
+        found = await self._ports.queries.registration(context.progress.new_registration)
         if found is None:
             raise Problem("overloaded")
         return found
@@ -330,7 +348,7 @@ class DateChanges:
     async def _tell(self, context: _Context, about: Registration, command: Command, name: str) -> bool:
         """Send a command of the platform; whether it was accepted. Raises `Problem` if that is not decided
         yet, after which the step is repeated."""
-        entry = await self._core.event_cache.latest(about.event)
+        entry = await self._event_cache.latest(about.event)
         settled = await self._commands.settled(entry, command, "another date", f"{context.id}/{name}")
         if settled is None:
             raise Problem("overloaded")

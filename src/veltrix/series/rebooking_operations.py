@@ -8,14 +8,16 @@ import msgspec
 from msgspec import Meta
 
 from veltrix.commands.booked_occurrences import is_same_person
-from veltrix.commands.core import Core
+from veltrix.commands.settings import LiveSettings
 from veltrix.domain.identifiers import EVENT
 from veltrix.domain.registration import Registration
 from veltrix.ports.access import Scope
+from veltrix.ports.registration import Ports
 from veltrix.registrations.actions import Registrations, Subject
 from veltrix.series.occupancy import places_of
 from veltrix.series.rebooking import DateChanges
 from veltrix.web.authorization import Who
+from veltrix.web.links import Links
 from veltrix.web.operations import BY_REF, PUBLIC, Operation, Shape
 from veltrix.web.problems import Problem
 from veltrix.web.requests import Answer, Call, json_answer
@@ -57,8 +59,12 @@ _decoder = msgspec.json.Decoder(OtherDateIn)
 class OtherDateOperations:
     """Handlers of other dates."""
 
-    def __init__(self, core: Core, single: Registrations, changes: DateChanges) -> None:
-        self._core = core
+    def __init__(
+        self, ports: Ports, settings: LiveSettings, links: Links, single: Registrations, changes: DateChanges
+    ) -> None:
+        self._ports = ports
+        self._settings = settings
+        self._links = links
         self._single = single
         self._changes = changes
 
@@ -103,7 +109,7 @@ class OtherDateOperations:
     async def take(self, call: Call) -> Answer:
         """Move a registration to one of these dates."""
         call.query()
-        body = await call.json(_decoder, self._core.settings.body_max_bytes)
+        body = await call.json(_decoder, self._settings.current.body_max_bytes)
         subject = await self._single.subject(call)
         found, event = subject.registration, subject.entry.event
         if not _sees(call, body.event):
@@ -111,16 +117,16 @@ class OtherDateOperations:
         new = await self._changes.instead(event.organizer, found)
         if new is None or new.event != body.event:
             made = await self._changes.change(found, event, body.event)
-            new = await self._core.ports.queries.registration(made)
+            new = await self._ports.queries.registration(made)
         if new is None:
             raise Problem("overloaded").retry_after(1)
         return json_answer(await self._out(subject, new))
 
     async def _out(self, subject: Subject, new: Registration) -> NewDateOut:
-        if not await is_same_person(self._core, subject.registration, new):
+        if not await is_same_person(self._ports.vault, subject.registration, new):
             return NewDateOut(new.id, new.event, None, None)
-        link = self._core.signer.link(new.id, new.holder)
-        return NewDateOut(new.id, new.event, link, self._core.links.page(link))
+        link = self._links.signer.link(new.id, new.holder)
+        return NewDateOut(new.id, new.event, link, self._links.page(link))
 
 
 def _sees(call: Call, event: str) -> bool:

@@ -8,10 +8,9 @@ import msgspec
 from msgspec import UNSET
 
 from veltrix.commands.booked_occurrences import DateTogether, keepable_together
-from veltrix.commands.core import Core
 from veltrix.domain import limits
 from veltrix.ports.access import Scope
-from veltrix.ports.queries import Filter
+from veltrix.ports.queries import Filter, Queries
 from veltrix.series.records import SeriesStore
 from veltrix.web.operations import EVENTS, Operation, Shape
 from veltrix.web.requests import Answer, Call, json_answer
@@ -39,8 +38,8 @@ class SeriesSums(msgspec.Struct):
 class SeriesMoney:
     """The handler of these sums."""
 
-    def __init__(self, core: Core, store: SeriesStore) -> None:
-        self._core = core
+    def __init__(self, queries: Queries, store: SeriesStore) -> None:
+        self._queries = queries
         self._store = store
 
     @Operation(
@@ -59,7 +58,7 @@ class SeriesMoney:
         """What was paid, is owed, and went back."""
         call.query()
         series = await self._store.find(call.organizer_key.organizer, call.params["series"])
-        queries, sums = self._core.ports.queries, dict[str, SeriesSum]()
+        queries, sums = self._queries, dict[str, SeriesSum]()
         for date in series.value.dates:
             view, after = await queries.event(date.event) if date.event else None, -1
             while view and (

@@ -9,11 +9,11 @@ from typing import NamedTuple
 from msgspec import UNSET
 
 from veltrix.commands.booked_occurrences import was_paid
-from veltrix.commands.core import Core
 from veltrix.formatting.formats import day_and_time, minute, when
-from veltrix.messaging.deliverability import MailTrouble, mail_trouble
+from veltrix.messaging.deliverability import MailReach, MailTrouble
 from veltrix.messaging.direct_mail_rendering import DirectMail
 from veltrix.messaging.direct_mails import Letters, mail_language
+from veltrix.ports.system import Clock
 from veltrix.series.updates import BookedDate, What
 
 
@@ -59,8 +59,9 @@ class SeriesCancelledMail(DirectMail):
 class SeriesMails:
     """Writes these mails."""
 
-    def __init__(self, core: Core, letters: Letters) -> None:
-        self._core = core
+    def __init__(self, clock: Clock, mail_reach: MailReach, letters: Letters) -> None:
+        self._clock = clock
+        self._mail_reach = mail_reach
         self._letters = letters
 
     async def tell(
@@ -74,7 +75,7 @@ class SeriesMails:
         once: str,
     ) -> None:
         """Tell somebody what has become of their dates, unless they get no mail."""
-        if await mail_trouble(self._core, organizer, email) in (MailTrouble.RETURNED, MailTrouble.OFF):
+        if await self._mail_reach.mail_trouble(organizer, email) in (MailTrouble.RETURNED, MailTrouble.OFF):
             return
         spec = dates[0].view.event.spec
         language = mail_language(locale, spec)
@@ -86,7 +87,7 @@ class SeriesMails:
                 language, title, [_cancelled(date, language) for date in dates], refunded
             )
         else:
-            now_ms = self._core.ports.clock.now_ms()
+            now_ms = self._clock.now_ms()
             mail = SeriesChangedMail(language, title, [_changed(date, language, now_ms) for date in dates])
         await self._letters.send(organizer, email, name, mail, once=f"{once} series")
 

@@ -7,12 +7,14 @@ from typing import Annotated, Any, Final
 import msgspec
 from msgspec import Meta
 
-from veltrix.commands.core import Core
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import RandomBytes
 from veltrix.domain import limits
 from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.jobs.runner import Jobs
 from veltrix.organizers.bulk.job_operations import JobOut, job_out
 from veltrix.ports.access import Scope
+from veltrix.ports.system import Clock
 from veltrix.series.records import SeriesStore
 from veltrix.series.schemas import SeriesDateOut, date_out
 from veltrix.series.updates import TOLD, SeriesChanges, What
@@ -69,8 +71,18 @@ _WHAT: Final = Param(
 class SeriesChangeOperations:
     """Handlers of changes to many dates."""
 
-    def __init__(self, core: Core, jobs: Jobs, store: SeriesStore, changes: SeriesChanges) -> None:
-        self._core = core
+    def __init__(
+        self,
+        clock: Clock,
+        settings: LiveSettings,
+        random_bytes: RandomBytes,
+        jobs: Jobs,
+        store: SeriesStore,
+        changes: SeriesChanges,
+    ) -> None:
+        self._clock = clock
+        self._settings = settings
+        self._random_bytes = random_bytes
         self._jobs = jobs
         self.changes = changes
         self._store = store
@@ -98,7 +110,7 @@ class SeriesChangeOperations:
         what, series_id, now_ms = (
             What(query.get("what", "change")),
             call.params["series"],
-            self._core.ports.clock.now_ms(),
+            self._clock.now_ms(),
         )
         names, found = await self.changes.concerned(key.organizer, series_id, query["event"], what)
         series = (await self._store.find(key.organizer, series_id)).value
@@ -133,8 +145,8 @@ class SeriesChangeOperations:
     async def change(self, call: Call) -> Answer:
         """Begin the change."""
         call.query()
-        body, key = await call.json(_decoder, self._core.settings.body_max_bytes), call.organizer_key
-        once = call.idempotency_key() or self._core.random_bytes.token(16).hex()
+        body, key = await call.json(_decoder, self._settings.current.body_max_bytes), call.organizer_key
+        once = call.idempotency_key() or self._random_bytes.token(16).hex()
         series, first, name = call.params["series"], None, f"{key.id} {once}"
         job_id = ""
         if body.patch is not None:

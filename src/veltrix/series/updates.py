@@ -18,7 +18,8 @@ from typing import Any, Final, NamedTuple, Protocol
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from veltrix.commands.core import Core
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
 from veltrix.domain.commands import ReturnMoney
 from veltrix.domain.event import EventSpec, EventStatus, OfSeries, Told
@@ -28,6 +29,7 @@ from veltrix.events.copies import moved_event
 from veltrix.jobs.runner import Job, JobContext, JobKind, Jobs
 from veltrix.ports.access import ApiKey
 from veltrix.ports.queries import EventView, Filter
+from veltrix.ports.registration import Ports
 from veltrix.schemas.events import EventIn, editable, spec_of
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_responses import time_of
@@ -35,6 +37,7 @@ from veltrix.series.occurrence_generator import SeriesMaker, body_at, coming, ke
 from veltrix.series.records import Series, SeriesDate, mark_of
 from veltrix.series.recurrence import Calendar
 from veltrix.series.schemas import is_by_hand
+from veltrix.web.links import Links
 from veltrix.web.problems import FaultAt, Problem, invalid_body
 
 _NAMES: Final = {"starts_local": "starts_at", "ends_local": "ends_at"}
@@ -152,9 +155,19 @@ class SeriesChanges:
     """Finds out what a change means, and carries it out in a job."""
 
     def __init__(
-        self, core: Core, jobs: Jobs, maker: SeriesMaker, mails: SeriesChangeNotifier | None
+        self,
+        ports: Ports,
+        links: Links,
+        event_cache: EventCache,
+        submitter: CommandSubmitter,
+        jobs: Jobs,
+        maker: SeriesMaker,
+        mails: SeriesChangeNotifier | None,
     ) -> None:
-        self._core = core
+        self._ports = ports
+        self._links = links
+        self._event_cache = event_cache
+        self._submitter = submitter
         self._jobs = jobs
         self._maker = maker
         self._store = maker.store
@@ -167,21 +180,21 @@ class SeriesChanges:
     ) -> tuple[dict[str, Any], list[Concerned]]:
         """The fields that change, with what they were, and the dates from this one on. Raises `Problem`."""
         series = (await self._store.find(organizer, series_id)).value
-        date, view = series.of_event(event), await self._core.ports.queries.event(event)
+        date, view = series.of_event(event), await self._ports.queries.event(event)
         if date is None or view is None:
             raise invalid_body(FaultAt("/event", "no_date"))
         names: dict[str, Any] = {}
         if what is What.CHANGE or (what is What.OPEN and view.event.status is not EventStatus.DRAFT):
-            entry = await self._core.event_cache.latest(event)
+            entry = await self._event_cache.latest(event)
             names = changed_fields(series, date, view, entry.hashes)
             if what is What.OPEN:
                 names = {name: old for name, old in names.items() if name in _ANSWERED}
             names.pop("access_codes", None)  # their texts are not stored, so other dates cannot have them
-        now_ms, opens = self._core.ports.clock.now_ms(), what is What.OPEN
+        now_ms, opens = self._ports.clock.now_ms(), what is What.OPEN
         found = []
         for each in coming(series, now_ms) if opens else series.dates:
             wanted = opens or each.at > date.at or (what is What.CANCEL and each.at == date.at)
-            there = await self._core.ports.queries.event(each.event) if wanted and each.event else None
+            there = await self._ports.queries.event(each.event) if wanted and each.event else None
             if there is not None and there.event.status in (_CHANGES[:1] if opens else _CHANGES):
                 found.append(Concerned(each, there, each.event != event and is_by_hand(each, there)))
         return names, found
@@ -196,7 +209,7 @@ class SeriesChanges:
     ) -> FirstDate:
         """Change a date as its own operation does, and tell nobody yet. Raises `Problem`."""
         series = (await self._store.find(key.organizer, series_id)).value
-        view = await self._core.ports.queries.event(event)
+        view = await self._ports.queries.event(event)
         if view is None or series.of_event(event) is None:
             raise invalid_body(FaultAt("/event", "no_date"))
         job = Job(
@@ -205,7 +218,7 @@ class SeriesChanges:
         context = JobContext(key.organizer, once, event, job, None, None, self._jobs.courtesy())
         told = OfSeries(series_id, Told.CHANGE)
         await self._requests.ask(context, "PATCH", f"/v1/events/{event}", patch, once=once, series=told)
-        after = (await self._core.event_cache.latest(event)).event
+        after = (await self._event_cache.latest(event)).event
         await self._maker.date_changed(after)
         before, now = editable(view.event), editable(after)
         new = frozenset(name for name in now if now[name] != before.get(name))
@@ -270,7 +283,7 @@ class SeriesChanges:
     async def _begin(self, context: _Context, series: Series) -> None:
         """Let new dates be as the changed one, and open, or let the series end before it."""
         params, progress = context.params, context.progress
-        date, view = series.of_event(params.event), await self._core.ports.queries.event(params.event)
+        date, view = series.of_event(params.event), await self._ports.queries.event(params.event)
         if date is None or view is None:
             raise Problem("unknown_event")
         progress.source_fields = editable(view.event)
@@ -296,7 +309,7 @@ class SeriesChanges:
         """Change, open or cancel one date; False if that is not possible any more."""
         params, progress, path = context.params, context.progress, f"/v1/events/{date.event}"
         cancels = params.what is What.CANCEL
-        view = await self._core.ports.queries.event(date.event)
+        view = await self._ports.queries.event(date.event)
         if view is None:
             return False
         # An earlier attempt may have cancelled it, and not have returned the money.
@@ -323,7 +336,7 @@ class SeriesChanges:
             if problem.may_pass:
                 raise
             return False
-        after = await self._core.ports.queries.event(date.event)
+        after = await self._ports.queries.event(date.event)
         if after is not None:
             made = date.made if is_by_hand(date, view) else mark_of(after.event.spec)
 
@@ -335,8 +348,8 @@ class SeriesChanges:
 
     async def _told(self, event: str, params: SeriesUpdateParams) -> Told:
         """What the one mail about cancelled dates says, as far as their rules know of that."""
-        partition = (await self._core.event_cache.find(event)).partition
-        refunds = params.refund and await self._core.rules.adopted(partition, VERSION_9)
+        partition = (await self._event_cache.find(event)).partition
+        refunds = params.refund and await self._submitter.rules.adopted(partition, VERSION_9)
         return Told.REFUNDS if refunds else Told.CANCELLATION
 
     async def _cancel(self, context: _Context, date: SeriesDate, *, cancelled: bool) -> None:
@@ -357,7 +370,9 @@ class SeriesChanges:
             after = page[-1].arrival
             await context.give_way()
             for found in page:
-                await self._core.announce(context.organizer, found, ReturnMoney(found.id), told=True)
+                await self._submitter.announcer.announce(
+                    context.organizer, found, ReturnMoney(found.id), told=True
+                )
 
     async def _tell(self, context: _Context, series: Series, mails: SeriesChangeNotifier) -> None:
         """Send each person one mail about all their dates. Whoever repeats it sends none twice."""
@@ -367,14 +382,14 @@ class SeriesChanges:
         for date in series.dates:
             if date.event not in before:
                 continue
-            view, after = await self._core.ports.queries.event(date.event), -1
+            view, after = await self._ports.queries.event(date.event), -1
             while view is not None and (page := await self._page(date.event, after)):
                 after = page[-1].arrival
                 await context.give_way()
                 for found, data in zip(
-                    page, await decrypt_registrations(self._core.ports.vault, page), strict=True
+                    page, await decrypt_registrations(self._ports.vault, page), strict=True
                 ):
-                    signer, links = self._core.signer, self._core.links
+                    signer, links = self._links.signer, self._links
                     if data.person is not None and data.person.email:
                         link = links.page(signer.link(found.id, found.holder))
                         mine = people.setdefault(
@@ -393,7 +408,7 @@ class SeriesChanges:
 
     async def _page(self, event: str, after: int) -> list[Any]:
         wanted = Filter(event, ACTIVE)
-        return await self._core.ports.queries.registrations(wanted, after, limits.PAGE_MAX_ROWS)
+        return await self._ports.queries.registrations(wanted, after, limits.PAGE_MAX_ROWS)
 
 
 def _cancelled_by_series(view: EventView) -> bool:

@@ -7,12 +7,17 @@ from typing import Final
 
 from starlette.types import Receive, Scope, Send
 
+from veltrix.commands.service_state import ServiceState
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import RandomBytes
 from veltrix.observability.logging import bind, get_logger
-from veltrix.observability.tracing import ENTROPY_BYTES, parse
+from veltrix.observability.tracing import ENTROPY_BYTES, Tracer, parse
 from veltrix.ports.errors import PortError
 from veltrix.ports.spans import SpanKind
+from veltrix.ports.system import Clock
 from veltrix.server.middleware import Middleware
 from veltrix.web.event_streams import Stream
+from veltrix.web.meters import Meters
 from veltrix.web.operations import Operation
 from veltrix.web.problem_responses import problem_answer
 from veltrix.web.problems import Problem
@@ -30,6 +35,12 @@ class App:
 
     def __init__(
         self,
+        clock: Clock,
+        settings: LiveSettings,
+        random_bytes: RandomBytes,
+        state: ServiceState,
+        meters: Meters,
+        tracer: Tracer,
         operations: Iterable[Operation],
         middleware: Middleware,
         page: Callable[[Problem, Call], Answer] = problem_answer,
@@ -37,24 +48,28 @@ class App:
         """`page` shows a problem as a page: on pages, and to browsers outside the API."""
         self._middleware = middleware
         self._page = page
-        self._core = middleware.core
+        self._clock = clock
+        self._random_bytes = random_bytes
+        self._state = state
+        self._meters = meters
+        self._tracer = tracer
         self.paths = Router(operations)
-        self._public_path = PublicPath(middleware.core.settings.base_url)
+        self._public_path = PublicPath(settings.current.base_url)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Answer one request."""
         if scope["type"] != "http":
             await _refuse(scope, receive, send)
             return
-        middleware, core = self._middleware, self._core
-        now = core.ports.clock.monotonic_s
+        middleware = self._middleware
+        now = self._clock.monotonic_s
         began_s = now()
         middleware.active += 1
         try:
             scope, endpoint, params = self._find(scope)
-            random = core.random_bytes.token(ENTROPY_BYTES).hex()
+            random = self._random_bytes.token(ENTROPY_BYTES).hex()
             call = Call(scope, receive, params, random[:32], f"00-{random[:32]}-{random[32:]}-00")
-            if core.tracer.enabled or b"traceparent" in call.headers:
+            if self._tracer.enabled or b"traceparent" in call.headers:
                 self._join_trace(call, random[32:])
             bind({"trace_id": call.trace_id})
             answer: Sendable
@@ -78,19 +93,19 @@ class App:
             except Exception as error:
                 answer = self._explained(error, operation, endpoint.path, call)
             if isinstance(answer, Stream):  # counted at its start, because it may last for days
-                core.meters.answered(endpoint.path, method, answer.status, now() - began_s)
+                self._meters.answered(endpoint.path, method, answer.status, now() - began_s)
                 await answer.send(call, send)
                 return
             if self._public_path.path and isinstance(answer, Answer):
                 answer = self._public_path.added(answer)
             await answer.send(call, send)
             ended_s = now()
-            core.meters.answered(endpoint.path, method, answer.status, ended_s - began_s)
-            if core.tracer.enabled:
+            self._meters.answered(endpoint.path, method, answer.status, ended_s - began_s)
+            if self._tracer.enabled:
                 self._record(call, f"{method} {endpoint.path}", answer.status, began_s, ended_s)
         finally:
             middleware.active -= 1
-            if core.state.stopping:
+            if self._state.stopping:
                 middleware.request_ended()
 
     def _find(self, scope: Scope) -> tuple[Scope, Endpoint, Mapping[str, str]]:
@@ -112,7 +127,7 @@ class App:
             call.trace_id = caller.trace_id
         # Sampled by the span id: the caller chooses the trace id.
         requested = caller is not None and caller.sampled
-        recorded = self._core.tracer.samples(bytes.fromhex(span_id[:8]), requested)
+        recorded = self._tracer.samples(bytes.fromhex(span_id[:8]), requested)
         call.trace = f"00-{call.trace_id}-{span_id}-{'01' if recorded else '00'}"
 
     def _explained(self, error: Exception, operation: Operation | None, path: str, call: Call) -> Answer:
@@ -132,7 +147,7 @@ class App:
 
     def _record(self, call: Call, name: str, status: int, began_s: float, ended_s: float) -> None:
         """Record the request's span, below the caller's if there is one."""
-        tracer = self._core.tracer
+        tracer = self._tracer
         span = tracer.place(call.trace)
         if span is None:
             return

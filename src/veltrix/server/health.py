@@ -7,7 +7,9 @@ from typing import Final
 
 import msgspec
 
-from veltrix.commands.core import Core
+from veltrix.commands.service_state import ServiceState
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import CommandSubmitter
 from veltrix.observability.diagnosis import (
     EXPLAINED,
     Diagnosis,
@@ -40,8 +42,10 @@ _STUCK_REMEDY: Final = (
 class Probes:
     """Handlers for monitoring."""
 
-    def __init__(self, core: Core) -> None:
-        self._core = core
+    def __init__(self, settings: LiveSettings, submitter: CommandSubmitter, state: ServiceState) -> None:
+        self._settings = settings
+        self._submitter = submitter
+        self._state = state
 
     @Operation(
         "GET",
@@ -73,26 +77,26 @@ class Probes:
     async def ready(self, call: Call) -> Answer:
         """Whether the process is ready for requests."""
         checks = self.checks()
-        ready = is_ready(checks | {"partitions_sound": not self._core.settings.halted})
+        ready = is_ready(checks | {"partitions_sound": not self._settings.current.halted})
         health = Health("ready" if ready else "not_ready", checks, diagnosed(checks, self._problems()))
         return json_answer(health, 200 if ready else 503)
 
     def checks(self) -> dict[str, bool]:
         """The conditions for readiness, and whether each holds."""
         return {
-            "started": self._core.state.started,
-            "not_stopping": not self._core.state.stopping,
-            "keys_reserved": self._core.reserve.ready,
-            "partitions_sound": not self._core.settings.halted
-            and not any(progress.stuck for progress in self._core.gateway.progress),
-            "commands_accepted": self._core.gateway.appends.accepts,
-        } | {name: check() for name, check in self._core.settings.ready_checks.items()}
+            "started": self._state.started,
+            "not_stopping": not self._state.stopping,
+            "keys_reserved": self._submitter.reserve.ready,
+            "partitions_sound": not self._settings.current.halted
+            and not any(progress.stuck for progress in self._submitter.gateway.progress),
+            "commands_accepted": self._submitter.gateway.appends.accepts,
+        } | {name: check() for name, check in self._settings.current.ready_checks.items()}
 
     def _problems(self) -> Iterator[Diagnosis]:
-        settings, appends = self._core.settings, self._core.gateway.appends
+        settings, appends = self._settings.current, self._submitter.gateway.appends
         yield from settings.diagnose()
         yield from by_partition("partitions_sound", settings.halted, "no commands are accepted")
-        if stuck := [one.partition for one in self._core.gateway.progress if one.stuck]:
+        if stuck := [one.partition for one in self._submitter.gateway.progress if one.stuck]:
             yield Diagnosis("partitions_sound", f"{partitions_of(stuck)}: {_STUCK}", _STUCK_REMEDY)
         if not appends.accepts:
             problem, remedy = EXPLAINED["commands_accepted"]
@@ -109,7 +113,7 @@ class Probes:
     )
     async def hot_events(self, call: Call) -> Answer:
         """The most requested events of this process."""
-        document = self._core.settings.hot_events
+        document = self._settings.current.hot_events
         if document is None:
             raise Problem("not_found")
         return json_answer(await document())
@@ -125,7 +129,7 @@ class Probes:
     )
     async def metrics(self, call: Call) -> Answer:
         """Metrics for Prometheus."""
-        page = self._core.settings.metrics_page
+        page = self._settings.current.metrics_page
         if page is None:
             raise Problem("not_found")
         body, content_type = await page(call.headers.get(b"accept", b"").decode("latin-1"))

@@ -9,11 +9,15 @@ from typing import Final
 
 import msgspec
 
-from veltrix.commands.core import Core
+from veltrix.commands.service_state import ServiceState
+from veltrix.commands.settings import LiveSettings
 from veltrix.observability.logging import get_logger
+from veltrix.ports.access import Access
 from veltrix.ports.errors import PortError
+from veltrix.ports.system import Clock
 from veltrix.web.authentication import Authenticator, require_access
 from veltrix.web.event_streams import Client, Source, Stream, event_of
+from veltrix.web.meters import Meters
 from veltrix.web.operations import Operation
 from veltrix.web.problem_responses import problem_answer
 from veltrix.web.problems import Problem
@@ -30,18 +34,20 @@ _RETRY_AFTER_FULL_S: Final = 5
 class Middleware:
     """Counts and authenticates requests, limits their rate, and refuses them while the process stops."""
 
-    def __init__(self, core: Core) -> None:
-        self.core = core
-        self.authenticator = Authenticator(core.ports.access, core.ports.clock)
-        settings = core.settings
+    def __init__(
+        self, access: Access, clock: Clock, settings: LiveSettings, state: ServiceState, meters: Meters
+    ) -> None:
+        self._state = state
+        self._meters = meters
+        self.authenticator = Authenticator(access, clock)
+        current = settings.current
         self.rates = RateLimits(
-            core.ports.clock,
-            settings.rate_per_address_per_s,
-            settings.rate_burst_per_address,
-            settings.trusted_proxies,
-            settings.rate_times,
+            clock,
+            current.rate_per_address_per_s,
+            current.rate_burst_per_address,
+            current.trusted_proxies,
+            current.rate_times,
         )
-        self._state = core.state
         self.active = 0
         """Requests in progress. While the service stops, each calls `request_ended` when it ends."""
         self._idle = asyncio.Event()
@@ -64,13 +70,13 @@ class Middleware:
         if self._state.stopping:
             raise Problem("stopping", headers=[(b"connection", b"close")]).retry_after(_RETRY_AFTER_STOP_S)
         if state := call.scope.get("state"):  # the server set it: there are too many connections
-            self.core.meters.turned_away(state["refused"])
+            self._meters.turned_away(state["refused"])
             raise Problem(state["refused"], headers=[(b"connection", b"close")]).retry_after(
                 _RETRY_AFTER_FULL_S
             )
         wait_s = self.rates.take(self.rates.address(call.scope, call.headers))
         if wait_s:
-            self.core.meters.turned_away("too_many_requests")
+            self._meters.turned_away("too_many_requests")
             _log.debug("turned_away", reason="too_many_requests")
             raise Problem("too_many_requests").retry_after(wait_s)
 

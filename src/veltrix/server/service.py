@@ -30,70 +30,86 @@ class RegistrationService:
     """Takes registrations over HTTP. `app` is the ASGI application; serve it between `start` and `stop`."""
 
     def __init__(self, externals: Externals, settings: Settings) -> None:
-        self.settings = settings
         self.base = base = Foundation(externals, settings)
-        self.core = core = base.core
         self.features = features = Features(base)
         self.jobs = features.jobs.runner
         self.jobs.register(*features.job_kinds())
-        self._probes = Probes(core)
-        self._middleware = Middleware(core)
+        self._probes = Probes(base.settings, base.submitter, base.state)
+        self._middleware = Middleware(
+            base.ports.access, base.ports.clock, base.settings, base.state, base.meters
+        )
 
         registrations = features.registrations
         pages = Pages(
-            core, registrations.decisions, registrations.actions, sends_mail=core.notification is not None
+            base.settings,
+            base.signer,
+            base.submitter,
+            base.stores.brandings,
+            registrations.decisions,
+            registrations.actions,
+            sends_mail=base.notification is not None,
         )
         operations = operations_of(*all_handlers(base, features, pages, self._probes))
         self._api_docs = ApiDocs(pages, operations, settings.version, settings.base_url)
-        audited = map(core.audit_log.recorded, [*operations, *operations_of(self._api_docs)])
-        self.app = App(audited, self._middleware, pages.explain)
+        audited = map(base.audit_log.recorded, [*operations, *operations_of(self._api_docs)])
+        self.app = App(
+            base.ports.clock,
+            base.settings,
+            base.submitter.random_bytes,
+            base.state,
+            base.meters,
+            base.tracer,
+            audited,
+            self._middleware,
+            pages.explain,
+        )
         base.router.bind(self.app.paths)
 
         self._facts = fact_follower(base, features)
         self._offset_polling = OffsetPoller(
-            core.ports.queries,
-            core.ports.clock,
-            core.gateway.progress,
-            lambda: core.gateway.waiting,
+            base.ports.queries,
+            base.ports.clock,
+            base.submitter.gateway.progress,
+            lambda: base.submitter.gateway.waiting,
             self._facts.check_position,
         )
         self._tasks: list[asyncio.Task[None]] = []
 
     async def start(self) -> None:
         """Reserve keys, read the partitions' positions, and start the background tasks."""
-        core, features = self.core, self.features
+        base, features = self.base, self.features
         prepare_ticket_qr_codes(self.settings.base_url)
-        subscription = core.ports.feed.subscribe()
-        await core.reserve.start()
-        await core.gateway.start()
+        subscription = base.ports.feed.subscribe()
+        await base.submitter.reserve.start()
+        await base.submitter.gateway.start()
         tasks = {
             "facts": self._facts.run(subscription),
-            "sweep": core.gateway.sweep(),
+            "sweep": base.submitter.gateway.sweep(),
             "heads": self._offset_polling.run(),
-            "heartbeat": self.base.hub.beat(),
+            "heartbeat": base.hub.beat(),
             "jobs": self.jobs.run(),
             "payments": features.online_payments.run(),
             "wallets": features.wallet_updates.run(),
-            "bookings": features.series.bookings.run(),
-            "cards": features.series.visits.run(),
+            "bookings": features.bookings.coordinator.run(),
+            "cards": features.passes.visits.run(),
             "answers": features.answer_deletion.run(),
             "series": features.series.generator.run(),
             "invoices": features.invoices.keys.run(),
-            "invoice-reviews": features.invoices.reviews.run(),
-            "audit-log": core.audit_log.run(),
+            "invoice-reviews": features.invoice_reviews.run(),
+            "audit-log": base.audit_log.run(),
         }
         self._tasks = [asyncio.create_task(run, name=f"registration/{name}") for name, run in tasks.items()]
-        core.state.started = True
+        base.state.started = True
 
     async def stop(self) -> None:
         """Refuse new requests, answer waiting ones, and end streams. Bounded in time; safe to call twice."""
-        core = self.core
-        core.state.stopping = True
+        base = self.base
+        base.state.stopping = True
         await self.jobs.close()
-        await self.base.hub.stop()
-        await self.base.lines.stop()
+        await base.hub.stop()
+        await base.lines.stop()
         if not await self._middleware.wait_until_idle(self.settings.stop_timeout_s):
-            core.gateway.give_up()
+            base.submitter.gateway.give_up()
             await self._middleware.wait_until_idle(_ANSWERING_S)
         for task in self._tasks:
             task.cancel()
@@ -101,8 +117,13 @@ class RegistrationService:
         self._tasks = []
         await self.features.wallet_updates.close()
         with suppress(PortError):
-            await core.audit_log.store()
-        await core.reserve.stop()
+            await base.audit_log.store()
+        await base.submitter.reserve.stop()
+
+    @property
+    def settings(self) -> Settings:
+        """The settings in force."""
+        return self.base.settings.current
 
     @property
     def description(self) -> dict[str, Any]:
@@ -112,7 +133,7 @@ class RegistrationService:
     @property
     def held(self) -> int:
         """How many requests wait for a decision."""
-        return self.core.gateway.held
+        return self.base.submitter.gateway.held
 
     def readiness(self) -> dict[str, bool]:
         """The conditions for readiness, and whether each holds."""
@@ -120,14 +141,17 @@ class RegistrationService:
 
     def bounded(self) -> dict[str, tuple[Callable[[], float], Callable[[], float]]]:
         """The bounded resources of this process, by name: functions for current use and limit."""
-        core = self.core
+        base = self.base
         return {
-            "held_requests": (lambda: core.gateway.held, lambda: core.settings.held_requests_max),
-            "undecided_commands": (
-                lambda: max(progress.undecided for progress in core.gateway.progress),
-                lambda: core.settings.undecided_max,
+            "held_requests": (
+                lambda: base.submitter.gateway.held,
+                lambda: base.settings.current.held_requests_max,
             ),
-            "stream_clients": (lambda: self.base.hub.count, lambda: core.settings.stream_clients_max),
+            "undecided_commands": (
+                lambda: max(progress.undecided for progress in base.submitter.gateway.progress),
+                lambda: base.settings.current.undecided_max,
+            ),
+            "stream_clients": (lambda: base.hub.count, lambda: base.settings.current.stream_clients_max),
             "client_addresses": (lambda: len(self._middleware.rates), lambda: limits.RATE_ADDRESSES_MAX),
         }
 
@@ -136,6 +160,5 @@ class RegistrationService:
 
         Other settings (addresses, body sizes, streams, keys) apply only at start.
         """
-        self.settings = settings
-        self.core.reconfigure(settings)
+        self.base.settings.current = settings
         self._middleware.rates.limit(settings.rate_per_address_per_s, settings.rate_burst_per_address)

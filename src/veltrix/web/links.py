@@ -55,10 +55,10 @@ class Links:
     The `Signer` alone makes and reads plain links and ticket codes.
     """
 
-    __slots__ = ("_base_url", "_hashes", "_signer")
+    __slots__ = ("_base_url", "_hashes", "signer")
 
     def __init__(self, signer: Signer, base_url: str) -> None:
-        self._signer = signer
+        self.signer = signer
         self._base_url = base_url
         self._hashes = KeyedHashes(signer.secret)
 
@@ -68,7 +68,7 @@ class Links:
 
     def payer_page(self, registration: Registration) -> str:
         """The URL where somebody at the door pays for a registration."""
-        return f"{self._base_url}/pay/{self._signer.payer(registration.id, registration.holder)}"
+        return f"{self._base_url}/pay/{self.signer.payer(registration.id, registration.holder)}"
 
     def offer_page(self, offer: str) -> str:
         """The URL where somebody accepts a ticket."""
@@ -101,17 +101,17 @@ class Links:
     def prove(self, link: Link, newest: int = HOLDERS_TRIED) -> LinkClaim | None:
         """The holder version of a link, tried from `newest` down; None if the link is forged."""
         for holder in range(newest, 0, -1):
-            if self._signer.link_holds(link, holder):
+            if self.signer.link_holds(link, holder):
                 return LinkClaim(link.registration, holder)
         return None
 
     def prove_ticket(self, event: str, text: str) -> TicketClaim | None:
         """The seat and holder version of a ticket code; None if it is not a ticket of the event."""
-        ticket = self._signer.read_ticket(text)
+        ticket = self.signer.read_ticket(text)
         if ticket is None:
             return None
         for holder in range(1, HOLDERS_TRIED + 1):
-            if self._signer.ticket_holds(ticket, event, holder):
+            if self.signer.ticket_holds(ticket, event, holder):
                 return TicketClaim(ticket.seat, holder)
         return None
 
@@ -122,12 +122,12 @@ class Links:
     def receipt(self, command: str, partition: int, offset: int, fingerprint: str) -> str:
         """The receipt of an appended command. It has the beginning of the request's fingerprint, because
         another request with the same Idempotency-Key has another decision."""
-        return self._signer.receipt(command, partition, offset) + "." + fingerprint[:_FINGERPRINT_CHARS]
+        return self.signer.receipt(command, partition, offset) + "." + fingerprint[:_FINGERPRINT_CHARS]
 
     def read_receipt(self, text: str) -> tuple[Receipt, str] | None:
         """A receipt and the beginning of its fingerprint; None if it is forged."""
         token, _, beginning = text.partition(".")
-        receipt = self._signer.read_receipt(token)
+        receipt = self.signer.read_receipt(token)
         if receipt is None or len(beginning) != _FINGERPRINT_CHARS:
             return None
         return receipt, beginning

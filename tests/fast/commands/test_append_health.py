@@ -104,7 +104,7 @@ async def test_readyz_says_why_nothing_is_accepted_and_what_to_do():
         [problem] = document["problems"]
         assert "no partition for replies is free" in problem["problem"]
         assert "kafka.reply_partitions" in problem["remedy"]
-        health = house.service.core.gateway.appends
+        health = house.service.base.submitter.gateway.appends
         health.clock = HandClock()
         health.checked("the disk of /data is full")
         later(health.clock, APPENDS_FAIL_S)
@@ -119,7 +119,7 @@ async def test_partitions_that_fail_beside_others_are_logged_once():
     """Where one partition fails and another works, the log has one line for each change, however many
     requests come."""
     async with a_house(partitions=2) as house:
-        gateway = house.service.core.gateway
+        gateway = house.service.base.submitter.gateway
         with captured() as lines:
             for _ in range(50):
                 gateway._append_failed("unavailable", 0, Unavailable("no leader"))

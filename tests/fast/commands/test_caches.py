@@ -133,12 +133,12 @@ async def test_a_gap_in_the_facts_empties_what_was_built_from_them():
     async with a_house() as house:
         event = await house.open_event()
         await house.register(event)
-        core = house.service.core
+        base = house.service.base
         await until(lambda: house.service._facts._following)
-        assert len(core.event_cache) == 1
+        assert len(base.event_cache) == 1
         lost = house.service._facts._following[0] + 7
         await house.feed.publish(0, [replace(told(waiting(99)), seq=lost)], 1)
-        await until(lambda: core.event_cache._entries[event].stale)
+        await until(lambda: base.event_cache._entries[event].stale)
         assert (await house.register(event, person("Eve"))).status_code == 201
 
 
@@ -146,8 +146,8 @@ async def test_an_event_that_changes_while_it_is_read():
     """A change published during the first reading of an event wins over what was read."""
     async with a_house() as house:
         event = await house.open_event()
-        core = house.service.core
-        core.event_cache._entries.clear()
+        base = house.service.base
+        base.event_cache._entries.clear()
         middleware, read = asyncio.Event(), house.ledger.event
 
         async def slow(*arguments):
@@ -156,11 +156,11 @@ async def test_an_event_that_changes_while_it_is_read():
             return view
 
         house.ledger.event = slow
-        finding = asyncio.create_task(core.event_cache.find(event))
-        await until(lambda: core.event_cache._loading)
+        finding = asyncio.create_task(base.event_cache.find(event))
+        await until(lambda: base.event_cache._loading)
         view = await read(event)
         after = replace(view.event, version=view.event.version + 1)
         fact = Fact(FactKind.EVENT_CHANGED, event, "acme", event_after=after)
-        core.event_cache.apply(NumberedFact(0, 1, 1, "c", 0, "", fact))
+        base.event_cache.apply(NumberedFact(0, 1, 1, "c", 0, "", fact))
         middleware.set()
         assert (await finding).event.version == after.version

@@ -77,9 +77,9 @@ async def test_who_is_turned_away_costs_no_key():
         await house.pause()
         for _ in range(2):
             assert (await house.register(event, prefer="respond-async")).status_code == 202
-        keys = len(house.service.core.reserve)
+        keys = len(house.service.base.submitter.reserve)
         assert (await house.register(event)).status_code == 503
-        assert len(house.service.core.reserve) == keys
+        assert len(house.service.base.submitter.reserve) == keys
 
 
 async def test_an_unknown_outcome_says_where_to_look():
@@ -148,13 +148,13 @@ async def test_no_more_requests_are_held_than_the_bound():
         event = await house.open_event()
         await house.pause()
         held = [asyncio.create_task(house.register(event, person(f"P{n}"))) for n in range(2)]
-        await until(lambda: house.service.core.gateway.held == 2)
+        await until(lambda: house.service.base.submitter.gateway.held == 2)
         third = await house.register(event, person("P3"))
         assert third.status_code == 202
         await house.decide()
         assert [(await task).status_code for task in held] == [201, 201]
         assert (await house.public.get(third.headers["location"])).status_code == 200
-        assert house.service.core.gateway.held == 0
+        assert house.service.base.submitter.gateway.held == 0
 
 
 async def test_overload_leaves_room_for_what_matters_more():
@@ -177,7 +177,7 @@ async def test_overload_leaves_room_for_what_matters_more():
         assert [answer.status_code for answer in cancels] == [202, 202, 503]
         assert int(cancels[-1].headers["retry-after"]) >= 1
         await house.decide()
-        await until(lambda: not house.service.core.gateway.progress[0].undecided)
+        await until(lambda: not house.service.base.submitter.gateway.progress[0].undecided)
         assert (await ask(hot)).status_code == 202
 
 
@@ -194,7 +194,7 @@ async def test_requests_in_flight_count_as_undecided():
 
         house.log.append = slow
         tasks = [asyncio.create_task(house.register(event, prefer="respond-async")) for _ in range(4)]
-        await until(lambda: house.service.core.gateway.progress[0].appending == 4)
+        await until(lambda: house.service.base.submitter.gateway.progress[0].appending == 4)
         answer = await house.register(event)
         middleware.set()
         await asyncio.gather(*tasks)
@@ -215,7 +215,7 @@ async def test_keys_are_reserved_ahead():
 
     async with a_house(quick(key_block=4, keys_reserved_low=3), vault=Moody()) as house:
         event = await house.open_event(pools=[{"key": "main", "capacity": 100}])
-        reserve = house.service.core.reserve
+        reserve = house.service.base.submitter.reserve
         await until(lambda: len(reserve) > 3)
         house.vault.down = True
         left = len(reserve)
@@ -233,7 +233,7 @@ async def test_unused_keys_are_destroyed_at_the_end():
     async with a_house() as house:
         event = await house.open_event()
         await house.register(event)
-        left = [key_id for key_id, _ in house.service.core.reserve._keys]
+        left = [key_id for key_id, _ in house.service.base.submitter.reserve._keys]
         await house.service.stop()
         assert left
         assert await house.vault.keys(left) == {}
@@ -245,9 +245,9 @@ async def test_stopping_answers_who_waits():
         event = await house.open_event()
         await house.pause()
         waiting = asyncio.create_task(house.register(event))
-        await until(lambda: house.service.core.gateway.held == 1)
+        await until(lambda: house.service.base.submitter.gateway.held == 1)
         stopping = asyncio.create_task(house.service.stop())
-        await until(lambda: house.service.core.state.stopping)
+        await until(lambda: house.service.base.state.stopping)
         refused = await house.register(event)
         await house.decide()
         assert (await waiting).status_code == 201
@@ -261,7 +261,7 @@ async def test_stopping_takes_bounded_time():
         event = await house.open_event()
         await house.pause()
         waiting = asyncio.create_task(house.register(event))
-        await until(lambda: house.service.core.gateway.held == 1)
+        await until(lambda: house.service.base.submitter.gateway.held == 1)
         await house.service.stop()
         answer = await waiting
         assert answer.status_code == 202
@@ -293,7 +293,7 @@ async def test_a_directory_is_bounded():
     """The directory keeps the latest used events, and reads the others anew."""
     async with a_house() as house:
         events = [await house.open_event() for _ in range(4)]
-        directory = house.service.core.event_cache
+        directory = house.service.base.event_cache
         directory._most = 2
         for event in events * 2:
             assert (await house.register(event)).status_code == 201
@@ -311,7 +311,7 @@ async def test_who_waits_by_a_receipt_hears_when_the_line_has_passed():
         queued = await house.register(event, prefer="wait=0")
         asked = house.public.get(queued.headers["location"], headers={"prefer": "wait=30"})
         waiting = asyncio.create_task(asked)
-        await until(lambda: house.service.core.gateway.held == 1)
+        await until(lambda: house.service.base.submitter.gateway.held == 1)
         await house.decide()
         assert (await waiting).json()["registration"]["status"] == "confirmed"
 

@@ -1,7 +1,7 @@
 """Links and devices of helpers, and people who come without a ticket."""
 
 from tests.support.house import a_house, quick
-from veltrix.door.access import DEVICE, DoorAccess
+from veltrix.door.access import DEVICE
 
 
 async def test_a_link_makes_phones_doors_until_it_ends():
@@ -10,15 +10,15 @@ async def test_a_link_makes_phones_doors_until_it_ends():
         event = await house.open_event(check_in_lists=[{"key": "day-1"}])
         path = f"/v1/events/{event}/doors"
         made = (await house.organizer.post(path, json={"label": "Main entrance", "lists": ["day-1"]})).json()
-        access = DoorAccess(house.service.core)
-        entry = await house.service.core.event_cache.find(event)
+        access = house.service.features.door_access
+        entry = await house.service.base.event_cache.find(event)
         secret = made["url"].rpartition("/")[2]
         link = await access.link(entry, secret)
         assert await access.link(entry, secret[:-1]) is None
         phones = [await access.join(entry, link, name, "Firefox") for name in ("Tom", "Eve")]
         devices = [await access.device(entry, phone) for phone in phones]
         assert [device.value.name for device in devices] == ["Tom", "Eve"]
-        other = await house.service.core.event_cache.find(await house.open_event())
+        other = await house.service.base.event_cache.find(await house.open_event())
         assert await access.device(other, phones[0]) is None, "it is a door of one event"
         assert (await house.organizer.delete(f"{path}/{devices[0].id}")).status_code == 204
         assert [await access.device(entry, phone) is None for phone in phones] == [True, False]

@@ -207,14 +207,14 @@ async def test_imports_have_a_bound_of_their_own():
     async with a_house(quick(import_in_flight=3)) as house:
         event = await house.open_event(pools=[{"key": "main", "capacity": 100}])
         most = 0
-        ask = house.service.core.gateway.append_and_wait
+        ask = house.service.base.submitter.gateway.append_and_wait
 
         async def counted(*arguments):
             nonlocal most
-            most = max(most, house.service.core.gateway.held + 1)
+            most = max(most, house.service.base.submitter.gateway.held + 1)
             return await ask(*arguments)
 
-        house.service.core.gateway.append_and_wait = counted
+        house.service.base.submitter.gateway.append_and_wait = counted
         rows, last = await imported(house, event, ndjson(*(person(f"P{n}") for n in range(40))))
         assert most <= 3
         assert last["summary"]["accepted"] == 40

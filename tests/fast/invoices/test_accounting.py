@@ -28,7 +28,7 @@ class Office:
 
     async def registrations(self):
         """Those of all events."""
-        queries = self.house.service.core.ports.queries
+        queries = self.house.service.base.ports.queries
         return [each for event in self.events for each in await queries.registrations(Filter(event), -1, 100)]
 
     async def post(self, found, what, **body):
@@ -40,7 +40,7 @@ class Office:
     async def due_minor(self, found):
         """What it owes, or is owed. Nobody pays for an event that is cancelled."""
         due_minor = found.total_minor() - found.payment.paid_minor
-        event = (await self.house.service.core.event_cache.latest(found.event)).event
+        event = (await self.house.service.base.event_cache.latest(found.event)).event
         return min(0, due_minor) if event.status is EventStatus.CANCELLED else due_minor
 
     async def step(self, number):
@@ -71,16 +71,16 @@ class Office:
         for found in await self.registrations():
             await self.post(found, "money-returns")
         for each in await self.registrations():
-            found = await self.house.service.core.ports.queries.registration(each.id)
+            found = await self.house.service.base.ports.queries.registration(each.id)
             await self.post(found, "payments", amount_minor=await self.due_minor(found))
 
     async def books(self):
         """This month."""
-        found, core = await self.registrations(), self.house.service.core
+        found, base = await self.registrations(), self.house.service.base
         month = Month(found[0].invoices[0].date[:7])
         for each in found:
             month.add(
-                (await core.event_cache.latest(each.event)).event, each, [None] * len(each.invoices or ()), ()
+                (await base.event_cache.latest(each.event)).event, each, [None] * len(each.invoices or ()), ()
             )
         return month
 

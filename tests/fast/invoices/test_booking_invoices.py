@@ -290,7 +290,7 @@ async def test_an_invoice_in_the_middle_of_a_course_names_no_past_day_to_pay():
     """The one before the course names its first day."""
     async with a_shop() as (house, _, _event):
         _, (first, *_) = await at_the_door(house)
-        found = await house.service.core.ports.queries.registration(first)
+        found = await house.service.base.ports.queries.registration(first)
         ((invoice, said),) = await house.service.features.invoices.read(found)
         assert "at the entrance of the event on" in str(sheet_of(invoice, said).data)
         late = replace(invoice, date="2040-01-01")
@@ -329,7 +329,7 @@ async def test_whoever_gets_a_date_does_not_get_the_invoice_for_all():
             to = {"contact": {"name": "Grace", "email": "grace@example.org"}}
             given = await house.organizer.post(f"/v1/registrations/{each}/transfer", json=to)
             assert given.status_code == 200, given.text
-            link = house.service.core.signer.link(each, 2)
+            link = house.service.base.signer.link(each, 2)
             theirs = (await house.public.get(f"/v1/registrations/{link}/invoices")).json()
             assert (theirs["items"], theirs["may_ask"]) == ([], False)
 
@@ -344,7 +344,7 @@ async def test_whoever_gets_a_single_ticket_of_a_later_date_gets_no_invoice_for_
         given = (await house.public.get(f"/v1/registrations/{second}")).json()["registration"]["id"]
         to = {"contact": {"name": "Grace", "email": "grace@example.org"}, "seat": 2}
         assert (await house.organizer.post(f"/v1/registrations/{given}/transfer", json=to)).status_code == 200
-        link = house.service.core.signer.link(received_id(given, 2), 1)
+        link = house.service.base.signer.link(received_id(given, 2), 1)
         assert not (await house.public.get(f"/v1/registrations/{link}/invoices")).json()["may_ask"]
         (holds,) = (await house.public.get(f"/v1/registrations/{first}/invoices")).json()["items"]
         assert (holds["total_minor"], holds["outdated"]) == (3 * CARD, False)

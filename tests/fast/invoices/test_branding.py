@@ -12,7 +12,7 @@ async def test_a_buyer_abroad_reads_the_sellers_country():
         for buyer, named in ((ADDRESS, True), (ADDRESS | {"country": "DE"}, False)):
             made, link = await registered(house, event, buyer["country"])
             await invoiced(house, link, buyer)
-            registration = await house.service.core.ports.queries.registration(made)
+            registration = await house.service.base.ports.queries.registration(made)
             [(invoice, texts)] = await house.service.features.invoices.read(registration)
             assert ("Germany" in sheet_of(invoice, texts).data["seller"]) == named
             earlier = msgspec.structs.replace(texts, look=None)
@@ -24,6 +24,6 @@ async def test_a_country_keeps_its_name():
     async with a_business() as (house, event):
         registration_id, link = await registered(house, event, "BA")
         await invoiced(house, link, ADDRESS | {"country": "BA"})
-        registration = await house.service.core.ports.queries.registration(registration_id)
+        registration = await house.service.base.ports.queries.registration(registration_id)
         [(invoice, texts)] = await house.service.features.invoices.read(registration)
         assert "Bosnia and Herzegovina" in sheet_of(invoice, texts).data["buyer"]

@@ -201,7 +201,7 @@ async def test_an_invoice_is_kept_as_long_as_its_corrections():
         registration, link = await registered(house, event)
         await invoiced(house, link)
         await invoiced(house, link, ADDRESS)
-        found = await house.service.core.ports.queries.registration(registration)
+        found = await house.service.base.ports.queries.registration(registration)
         first, cancellation, other = found.invoices
         found.invoices = (
             replace(first, date="2030-12-30"),
@@ -217,12 +217,12 @@ async def test_nobody_is_sent_to_the_door_of_an_event_that_is_over(monkeypatch):
     async with a_business(payment={"at_door": True, "transfer": BANK}) as (house, event):
         made = (await house.register(event, person("Ada") | {"payment": "at_door"})).json()
         assert "To pay at the door" in (await house.public.get(f"/r/{made['link']}")).text
-        entry = await house.service.core.event_cache.latest(event)
+        entry = await house.service.base.event_cache.latest(event)
         later_ms = entry.event.spec.ends_ms() + 86_400_000
         monkeypatch.setattr(SystemClock, "now_ms", lambda _: later_ms)
         assert "To pay at the door" not in (await house.public.get(f"/r/{made['link']}")).text
         await invoiced(house, made["link"])
-        found = await house.service.core.ports.queries.registration(made["registration"]["id"])
+        found = await house.service.base.ports.queries.registration(made["registration"]["id"])
         ((invoice, said),) = await house.service.features.invoices.read(found)
         sheet = str(sheet_of(invoice, said).data)
         assert ("Please pay €119.00." in sheet, "DE02 1203" in sheet) == (True, True)
@@ -251,9 +251,9 @@ async def test_the_books_have_what_is_left_of_deleted_invoices():
         for name in ("Ada", "Bo"):
             registration, link = await registered(house, event, name)
             await invoiced(house, link)
-        core = house.service.core
-        found = await core.ports.queries.registration(registration)
-        entry = await core.event_cache.latest(event)
+        base = house.service.base
+        found = await base.ports.queries.registration(registration)
+        entry = await base.event_cache.latest(event)
         await house.service.features.invoices.keys.destroy(entry, found.invoices[0].box.key_id)
 
         file = f"/v1/registrations/{registration}/invoices/2/pdf"
@@ -393,12 +393,12 @@ async def test_a_ticket_that_older_rules_charged_twice_is_corrected_after_the_up
         await house.organizer.put("/v1/invoice-details", json=SELLER)
         registration, _ = await registered(house, await house.open_event(**TAXED))
         assert (await invoiced(house, registration))["items"][-1]["total_minor"] == 2 * 11900
-        core, now_ms = house.service.core, house.clock.now_ms
+        base, now_ms = house.service.base, house.clock.now_ms
         adopt = Envelope("cmd_" + "9" * 32, "", "", AdoptRules(9), Actor.SYSTEM, now_ms(), "")
-        await core.gateway.append_and_wait(adopt, 0, limits.WAIT_MAX_S, "")
-        await core.rules.require(0, 9)
+        await base.submitter.gateway.append_and_wait(adopt, 0, limits.WAIT_MAX_S, "")
+        await base.submitter.rules.require(0, 9)
         house.clock.now_ms = lambda: now_ms() + limits.DAY_MS
-        assert await house.service.features.invoices.reviews.sweep() == 1
+        assert await house.service.features.invoice_reviews.sweep() == 1
         found = (await house.organizer.get(f"/v1/registrations/{registration}/invoices")).json()["items"]
         assert [each["total_minor"] for each in found[-2:]] == [2 * 11900, 11900]
 
@@ -468,8 +468,8 @@ async def test_an_address_for_an_invoice_that_was_never_written_is_erased():
     async with a_business() as (house, _):
         free = await house.open_event(slug="free", categories=[{"key": "std", "title": "Standard"}])
         made = (await house.register(free, person("Ada") | {"invoice": COMPANY})).json()
-        registration = await house.service.core.ports.queries.registration(made["registration"]["id"])
-        assert (await read_wish(house.service.core.ports.vault, registration)).buyer.name == COMPANY["name"]
+        registration = await house.service.base.ports.queries.registration(made["registration"]["id"])
+        assert (await read_wish(house.service.base.ports.vault, registration)).buyer.name == COMPANY["name"]
         erased = await house.organizer.post(
             f"/v1/events/{free}/erasures",
             json={"email": "ada@example.org"},
@@ -478,7 +478,7 @@ async def test_an_address_for_an_invoice_that_was_never_written_is_erased():
         assert erased.status_code == 200, erased.text
 
         async def is_gone():
-            return await read_wish(house.service.core.ports.vault, registration) is None
+            return await read_wish(house.service.base.ports.vault, registration) is None
 
         await eventually(is_gone)
 

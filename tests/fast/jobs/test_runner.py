@@ -67,7 +67,10 @@ async def test_another_process_continues_after_the_last_saved_step(monkeypatch):
         return step
 
     async with a_house(deciding=False) as house:
-        first, second = Jobs(house.service.core), Jobs(house.service.core)
+        first, second = (
+            Jobs(house.service.base.ports, house.service.base.signer, house.service.base.submitter.gateway),
+            Jobs(house.service.base.ports, house.service.base.signer, house.service.base.submitter.gateway),
+        )
         first.register(kind := kind_with(steps("first", 2)))
         second.register(kind_with(steps("second", None)))
         made = await first.start(KEY, kind, Params(), total=5)
@@ -144,7 +147,7 @@ async def test_a_failed_step_is_repeated_and_a_refusal_ends_the_job(monkeypatch)
 async def test_jobs_wait_while_many_requests_are_open():
     """Their own requests do not count."""
     async with a_house(deciding=False) as house:
-        jobs, gateway = house.service.jobs, house.service.core.gateway
+        jobs, gateway = house.service.jobs, house.service.base.submitter.gateway
         give_way = jobs.courtesy()
         jobs.requests = gateway.held = 5
         await give_way()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from tests.support.house import a_house
-from veltrix.commands.core import canonical
+from veltrix.commands.submitter import canonical
 from veltrix.jobs.runner import Job
 from veltrix.ports.access import ApiKey, Scope
 

@@ -95,7 +95,7 @@ async def test_nothing_personal_is_told():
         text = json.dumps((await everything(house, house.organizer))[0]).lower()
         assert "veltrix.registration.confirmed.v1" in text
         assert "veltrix.person.erased.v1" in text
-        entry = await house.service.core.event_cache.find(event)
+        entry = await house.service.base.event_cache.find(event)
         for secret in ("zaphod", "example.org", entry.hashes.person("zaphod@example.org"), "sealed", "box"):
             assert secret not in text
 

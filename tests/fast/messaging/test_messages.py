@@ -244,7 +244,7 @@ async def test_a_repeated_request_writes_one_message():
 async def test_nothing_is_sent_while_older_processes_run(monkeypatch):
     """Notification of the last release cannot read messages. A draft can be saved all the same."""
     async with an_office(sending=False) as office:
-        rules = office.house.service.core.rules
+        rules = office.house.service.base.submitter.rules
 
         async def older(partition):
             rules._versions[partition] = TICKETING - 1

@@ -240,12 +240,12 @@ async def answer(failure: Failure) -> tuple[int, dict[str, Any]]:
         ready_checks={"reply_slot_held": lambda: not failure.no_slot},
     )
     async with a_house(settings) as house:
-        gateway, clock = house.service.core.gateway, HandClock()
+        gateway, clock = house.service.base.submitter.gateway, HandClock()
         gateway.appends.clock = clock
         gateway.appends.checked(problem)
         clock.ms += round(limits.APPENDS_FAIL_S * 1000)
         if failure.no_keys:
-            house.service.core.reserve._keys.clear()
+            house.service.base.submitter.reserve._keys.clear()
         if failure.stuck:
             gateway.progress[0].stands_s = limits.STANDSTILL_S
         document = await house.public.get("/readyz")

@@ -70,7 +70,7 @@ async def test_what_was_promised_is_named_until_it_is_sent():
         office = Office(house, await house.open_event(**TERMS, **STEPS))
         ada = await office.paid("Ada")
         await office.cancel(ada)
-        page = await house.public.get(f"/r/{house.service.core.signer.link(ada['id'], 1)}?lang=en")
+        page = await house.public.get(f"/r/{house.service.base.signer.link(ada['id'], 1)}?lang=en")
         assert "At least €12.50 comes back: that was promised." in page.text
 
 

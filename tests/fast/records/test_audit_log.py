@@ -72,7 +72,7 @@ async def test_members_are_named():
 async def test_changes_are_kept_while_the_store_is_away(monkeypatch):
     """They are stored later, once; if too many wait, the oldest are dropped."""
     async with a_house() as house:
-        log, add = house.service.core.audit_log, house.documents.add
+        log, add = house.service.base.audit_log, house.documents.add
         await log.store()
 
         async def lost(documents):

@@ -40,7 +40,7 @@ async def test_notes_and_tags_are_found_and_exported():
         assert await names(house, event, tag="speaker") == []
         totals = (await house.organizer.get(f"/v1/events/{event}/summary")).json()
         assert totals["tags"] == {"press": 2, "VIP": 1}
-        later = PeopleIndex(house.ledger, house.vault, house.service.core.notes)
+        later = PeopleIndex(house.ledger, house.vault, house.service.base.stores.notes)
         assert (await later.totals(event)).tags == totals["tags"]
         rows = (await house.organizer.get(f"/v1/events/{event}/export?format=csv")).text.splitlines()
         assert ",note,tags," in rows[0]

@@ -181,7 +181,7 @@ async def test_a_group_is_chosen_by_what_is_known_of_people():
         scan = {"ticket": made[1]["seats"][0]["ticket"], "scan_id": "one"}
         assert (await house.organizer.post(f"/v1/events/{event}/check-ins", json=scan)).status_code == 200
         path = f"/v1/events/{event}/registrations"
-        entry = (await house.service.core.event_cache.find(event)).event
+        entry = (await house.service.base.event_cache.find(event)).event
         index = PeopleIndex(house.ledger, house.vault)
         for query, names in (
             ({"addon": "dinner"}, ["Ada", "Cy"]),

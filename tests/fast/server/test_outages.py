@@ -23,36 +23,32 @@ class Away:
     def __getattr__(self, name: str) -> Any:
         method = getattr(self._ledger, name)
 
-        async def call(*arguments: Any) -> Any:
+        async def call(*arguments: Any, **options: Any) -> Any:
             self.asked.append(name)
             if self.away:
                 raise Unavailable("the ledger is away")
-            return await method(*arguments)
+            return await method(*arguments, **options)
 
         return call
 
 
-def take_away(house: Any) -> Away:
-    """Put the switch between registration and the ledger."""
-    away = Away(house.ledger)
-    core = house.service.core
-    core.event_cache._queries = away
-    core.gateway._queries = away
-    house.service._offset_polling._queries = away
-    object.__setattr__(core.ports, "queries", away)
+def switch_of(house: Any) -> Away:
+    """The switch between registration and the ledger, counting from now on."""
+    away = house.service.base.ports.queries
+    away.asked.clear()
     return away
 
 
 async def test_a_known_event_takes_registrations_while_the_ledger_is_away():
     """After a gap in the facts, with no ledger to ask, what is cached serves; what is not gets 503."""
-    async with a_house() as house:
+    async with a_house(wrap_ledger=Away) as house:
         event, other = await house.open_event(), await house.open_event()
         assert (await house.register(event)).status_code == 201
-        away = take_away(house)
+        away = switch_of(house)
         away.away = True
-        core = house.service.core
-        core.event_cache._entries.pop(other, None)
-        core.event_cache.forget(0)
+        base = house.service.base
+        base.event_cache._entries.pop(other, None)
+        base.event_cache.forget(0)
         assert (await house.register(event, person("Eve"))).status_code == 201
         refused = await house.register(other, person("Eve"))
         assert refused.status_code == 503
@@ -61,11 +57,11 @@ async def test_a_known_event_takes_registrations_while_the_ledger_is_away():
 
 async def test_a_stale_event_is_read_anew_beside_the_request():
     """Once the ledger answers, one read makes a stale entry fresh again, however many asked."""
-    async with a_house() as house:
+    async with a_house(wrap_ledger=Away) as house:
         event = await house.open_event()
         assert (await house.register(event)).status_code == 201
-        away = take_away(house)
-        directory = house.service.core.event_cache
+        away = switch_of(house)
+        directory = house.service.base.event_cache
         directory.forget(0)
         answers = await asyncio.gather(*(house.register(event, person(f"P{n}")) for n in range(20)))
         assert {answer.status_code for answer in answers} <= {201, 202, 409}
@@ -81,21 +77,21 @@ async def test_facts_that_are_published_twice_do_no_harm():
         facts = await house.ledger.facts(0, 0, 100)
         house.service._facts._apply(Published(0, facts, 2))
         house.service._facts._apply(Published(0, facts[-1:], 2))
-        assert not house.service.core.event_cache.known(event).stale
+        assert not house.service.base.event_cache.known(event).stale
         later = [fact for fact in facts if fact.seq == facts[-1].seq]
         later[0].seq += 5
         house.service._facts._apply(Published(0, later, 3))
-        assert house.service.core.event_cache._entries[event].stale
+        assert house.service.base.event_cache._entries[event].stale
 
 
 async def test_the_ledger_is_asked_once_for_all_who_wait():
     """With every hint lost, who waits is answered from the ledger: one question a partition finds out."""
     settings = Settings(wait_default_s=10.0)
-    async with a_house(settings) as house:
+    async with a_house(settings, wrap_ledger=Away) as house:
         event = await house.open_event()
         assert (await house.register(event)).status_code == 201
-        away = take_away(house)
-        house.service.core.gateway._receive = lambda replies: None
+        away = switch_of(house)
+        house.service.base.submitter.gateway._receive = lambda replies: None
         house.replies.listen(lambda replies: None)
         house.service._tasks[0].cancel()  # the feed's
         waiting = [asyncio.create_task(house.register(event, person(f"P{n}"))) for n in range(30)]
@@ -127,10 +123,10 @@ class Stale:
 async def test_nobody_is_unknown_because_a_read_was_stale():
     """Who has just been registered is found, though the first read knew nothing yet; many misses at once
     cost two barriers."""
-    async with a_house() as house:
+    async with a_house(wrap_ledger=Stale) as house:
         made = (await house.register(await house.open_event())).json()
-        stale = Stale(house.ledger)
-        object.__setattr__(house.service.core.ports, "queries", stale)
+        stale = house.service.base.ports.queries
+        stale.passed = 0
         async with house.client() as client:
             asked = [client.get(f"/v1/registrations/{made['link']}") for _ in range(20)]
             assert {answer.status_code for answer in await asyncio.gather(*asked)} == {200}
@@ -152,9 +148,9 @@ async def test_a_link_that_was_given_out_is_never_unknown():
 
 async def test_what_is_said_of_a_request_has_its_trace():
     """A line about a request names the trace that the answer names, so that a complaint leads to it."""
-    async with a_house() as house:
+    async with a_house(wrap_ledger=Away) as house:
         event = await house.open_event()
-        away = take_away(house)
+        away = switch_of(house)
         away.away = True
         with captured() as lines:
             answers = [await house.public.get(f"/v1/events/{event}?consistency=strong") for _ in range(2)]

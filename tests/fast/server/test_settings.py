@@ -24,7 +24,7 @@ async def test_how_long_and_how_many_wait_changes_at_once():
         event = await house.open_event()
         await house.pause()
         waiting = asyncio.create_task(house.register(event))
-        await until(lambda: house.service.core.gateway.held == 1)
+        await until(lambda: house.service.base.submitter.gateway.held == 1)
         house.service.reconfigure(quick(held_requests_max=1, wait_default_s=5.0))
         assert (await house.register(event)).status_code == 202
         house.service.reconfigure(quick(wait_default_s=0.0))

@@ -235,7 +235,7 @@ async def address_link_over(house):
 
 
 async def upgrade_in_progress(house):
-    rules = house.service.core.rules
+    rules = house.service.base.submitter.rules
 
     async def older(partition):
         rules._versions[partition] = 3
@@ -535,7 +535,7 @@ async def too_many_requests(house):
 
 
 async def internal(house):
-    house.service.core.ports.queries.events = None
+    house.service.base.ports.queries.events = None
     return await house.organizer.get("/v1/events")
 
 
@@ -549,7 +549,7 @@ async def event_busy(house):
 
 async def imports_busy(house):
     event = await house.open_event()
-    house.service.core.settings = quick(imports_at_once=0)
+    house.service.reconfigure(quick(imports_at_once=0))
     headers = {"content-type": "application/x-ndjson"}
     return await house.organizer.post(f"/v1/events/{event}/imports", content=b"", headers=headers)
 
@@ -798,7 +798,7 @@ async def test_what_no_request_leads_to_is_shown_all_the_same(code):
     async with a_house() as house:
         decision = Decision(0, 1, Outcome.REFUSED, 0, 1, refusal=Refusal(code))
         call = a_call()
-        problem = house.service.core.refused(call, Settled(decision, None, False))
+        problem = house.service.base.submitter.refused(call, Settled(decision, None, False))
         assert problem.body("en", "").type.endswith(code)
         assert problem.status == STATUS[code]
 
@@ -809,7 +809,7 @@ async def test_a_quarantined_command_is_answered():
         decision = Decision(0, 1, Outcome.QUARANTINED, 0, 1)
         call = a_call()
         with pytest.raises(Problem, match="quarantined"):
-            await house.service.core.decided(call, Settled(decision, None, False))
+            await house.service.base.submitter.decided(call, Settled(decision, None, False))
 
 
 async def test_what_is_too_large_for_the_log_is_refused():

@@ -86,7 +86,7 @@ class AtPractice(AtProvider):
     @classmethod
     async def open(cls, _: Path) -> AtPractice:
         """Open it in a house of its own."""
-        return cls(House().service.base.practice)
+        return cls(House().service.base.stores.practice)
 
     async def pay(self, payment: str) -> None:
         """Pay."""

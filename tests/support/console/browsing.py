@@ -87,7 +87,9 @@ async def a_console(settings=QUICK, provider=None, **changes):
     """A house with a console, and a function that signs a new member in. `provider`: of identities."""
     members = MemoryMembers()
     async with a_house(settings, console=ConsolePorts(members, provider), **changes) as house:
-        sign_ins = SignIns(members, house.signer, house.clock, house.entropy, house.service.base.series_store)
+        sign_ins = SignIns(
+            members, house.signer, house.clock, house.entropy, house.service.base.stores.series
+        )
 
         async def browser(
             role: Role = Role.OWNER, organizer: str = "acme", events: tuple[str, ...] = ()

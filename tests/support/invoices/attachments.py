@@ -18,6 +18,8 @@ async def found(files, *notice):
 
 async def files_of(house, isolation):
     """The port, with the house's stores."""
-    core = house.service.core
-    ports = core.ports
-    return MailedInvoices(ports.vault, ports.documents, core.brandings, core.signer, ports.entropy, isolation)
+    base = house.service.base
+    ports = base.ports
+    return MailedInvoices(
+        ports.vault, ports.documents, base.stores.brandings, base.signer, ports.entropy, isolation
+    )

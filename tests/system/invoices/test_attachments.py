@@ -28,8 +28,8 @@ async def test_a_mail_gets_its_files_once():
     async with a_business() as (house, event):
         registration, link = await registered(house, event)
         await invoiced(house, link)
-        registration = await house.service.core.ports.queries.registration(registration)
-        entry = await house.service.core.event_cache.find(event)
+        registration = await house.service.base.ports.queries.registration(registration)
+        entry = await house.service.base.event_cache.find(event)
         notice = "ntc_1", entry.event, registration, registration.invoices
         good, bad = await files_of(house, Processes(1)), await files_of(house, Broken())
         assert isinstance(good.find(*notice), float)
@@ -48,8 +48,8 @@ async def test_a_rush_gets_links(monkeypatch):
     async with a_business() as (house, event):
         registration, link = await registered(house, event)
         await invoiced(house, link)
-        registration = await house.service.core.ports.queries.registration(registration)
-        entry = await house.service.core.event_cache.find(event)
+        registration = await house.service.base.ports.queries.registration(registration)
+        entry = await house.service.base.event_cache.find(event)
         files = await files_of(house, Processes(1))
         about = entry.event, registration, registration.invoices
         assert isinstance(files.find("ntc_1", *about), float)
@@ -62,8 +62,8 @@ async def test_the_mail_with_an_invoice_for_several_dates_is_about_all():
     """It has their days and the sum of the invoice, and not the place, tickets and sum of the first one."""
     async with a_shop() as (house, _, _event):
         events, (first, *_) = await at_the_door(house)
-        registration = await house.service.core.ports.queries.registration(first)
-        event = (await house.service.core.event_cache.find(events[0])).event
+        registration = await house.service.base.ports.queries.registration(first)
+        event = (await house.service.base.event_cache.find(events[0])).event
         files = await files_of(house, Broken())
         attached = await found(files, "ntc_1", event, registration, registration.invoices)
         await files.close()

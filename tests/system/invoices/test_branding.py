@@ -27,7 +27,7 @@ async def test_a_document_keeps_its_logo_and_colour(monkeypatch):
     """As a download, in the books and in a mail. Its logo is kept beyond the limit until it is deleted."""
     monkeypatch.setattr(limits, "LOGOS_PER_ORGANIZER_MAX", 1)
     async with a_business() as (house, event):
-        core, logo = house.service.core, await branded(house, "#aa0000")
+        base, logo = house.service.base, await branded(house, "#aa0000")
         made = (await house.register(event, person() | {"invoice": {}})).json()["registration"]["id"]
         path = f"/v1/registrations/{made}/invoices/1/pdf"
         first = (await house.organizer.get(path)).content
@@ -38,7 +38,7 @@ async def test_a_document_keeps_its_logo_and_colour(monkeypatch):
 
         await house.organizer.put("/v1/branding", json={})
         await invoiced(house, (await registered(house, event, "Bo"))[1])
-        registration, entry = await core.ports.queries.registration(made), await core.event_cache.find(event)
+        registration, entry = await base.ports.queries.registration(made), await base.event_cache.find(event)
         with zipfile.ZipFile(io.BytesIO(await books(house, registration.invoices[0].date[:7]))) as archive:
             assert archive.read("PARTY-0001.pdf") == first
             assert b"/Subtype/Image" not in archive.read("PARTY-0002.pdf")

@@ -8,8 +8,9 @@ from typing import Final
 
 import msgspec
 
-from veltrix.commands.core import Core
 from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
+from veltrix.ports.registration import Ports
 from veltrix.records.store import Record, Records
 
 _EVERYBODY: Final = "-"  # no organizer has this name
@@ -26,11 +27,10 @@ class Recent(msgspec.Struct):
 class Attempts:
     """Limits of attempts in `limits.SIGN_IN_WINDOW_S`. Names are stored as keyed hashes."""
 
-    def __init__(self, core: Core) -> None:
-        ports = core.ports
+    def __init__(self, ports: Ports, signer: Signer) -> None:
         self._clock = ports.clock
-        self._key = hashlib.blake2b(core.signer.secret, digest_size=32, person=b"veltrix-attempts").digest()
-        self._records = Records(ports.documents, core.signer, ports.entropy, "attempts", Recent)
+        self._key = hashlib.blake2b(signer.secret, digest_size=32, person=b"veltrix-attempts").digest()
+        self._records = Records(ports.documents, signer, ports.entropy, "attempts", Recent)
 
     async def take(self, *limited: tuple[str, int]) -> int:
         """Count an attempt under each of these names, with the number that each may have.

@@ -11,10 +11,11 @@ from typing import Final
 
 import msgspec
 
-from veltrix.commands.core import Core
 from veltrix.console.common.sessions import SignIns
+from veltrix.domain.credentials import Signer
 from veltrix.ports.identity import Identity
 from veltrix.ports.members import Member
+from veltrix.ports.registration import Ports
 from veltrix.records.store import Record, Records
 
 _EVERYBODY: Final = "-"  # no organizer has this name
@@ -32,12 +33,11 @@ class Linked(msgspec.Struct):
 class Identities:
     """Links and finds members. The link is a record of the member; an index finds it by the account."""
 
-    def __init__(self, core: Core, sign_ins: SignIns) -> None:
-        ports = core.ports
+    def __init__(self, ports: Ports, signer: Signer, sign_ins: SignIns) -> None:
         self._sign_ins = sign_ins
         self._clock = ports.clock
-        self._records = Records(ports.documents, core.signer, ports.entropy, "identity", Linked)
-        self._index = Records(ports.documents, core.signer, ports.entropy, "identity-member", str)
+        self._records = Records(ports.documents, signer, ports.entropy, "identity", Linked)
+        self._index = Records(ports.documents, signer, ports.entropy, "identity-member", str)
 
     async def of(self, member: Member) -> list[Record[Linked]]:
         """The accounts that a member is linked with."""

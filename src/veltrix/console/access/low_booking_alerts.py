@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from veltrix.commands.core import Core
+from veltrix.commands.settings import LiveSettings
 from veltrix.console.access.sign_in_mails import SignInMails
 from veltrix.console.common.sessions import SignIns
 from veltrix.domain.event import Text
@@ -29,15 +29,15 @@ class LowBookingsMail(DirectMail):
 class SeriesWarnings:
     """Writes these mails. `warn` may be repeated: nobody gets the same warning twice."""
 
-    def __init__(self, core: Core, sign_ins: SignIns, mails: SignInMails) -> None:
-        self._core = core
+    def __init__(self, settings: LiveSettings, sign_ins: SignIns, mails: SignInMails) -> None:
+        self._settings = settings
         self._sign_ins = sign_ins
         self._mails = mails
 
     async def warn(self, organizer: str, series: str, title: Text, dates: Sequence[EventView]) -> None:
         """Warn everybody who can decide whether these dates take place."""
         language = language_of(title.default)
-        url = f"{self._core.settings.base_url}/console/series/{series}"
+        url = f"{self._settings.current.base_url}/console/series/{series}"
         days = [day_and_time(view.event.spec.starts_local, language) for view in dates]
         mail = LowBookingsMail(language, title.best(language), days, url)
         once = f"few {series} {' '.join(each.event.id for each in dates)}"

@@ -9,13 +9,16 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
-from veltrix.commands.core import Core
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.feature_interfaces import SeriesReader
+from veltrix.commands.settings import LiveSettings
 from veltrix.console.access.sign_in_mails import SignInMails
 from veltrix.console.common.sessions import Profile, SignIns
 from veltrix.domain import limits
 from veltrix.domain.identifiers import EVENT, SERIES, is_id
 from veltrix.ports.access import Scope
 from veltrix.ports.members import Member, Role
+from veltrix.ports.registration import Ports
 from veltrix.schemas.registration_requests import Email, Name, check_email, check_line
 from veltrix.schemas.registration_responses import time_of
 from veltrix.web.operations import TEAM, Operation, Shape
@@ -79,8 +82,19 @@ _change: Final = msgspec.json.Decoder(MemberChange)
 class MemberHandlers:
     """Handlers of members."""
 
-    def __init__(self, core: Core, sign_ins: SignIns, mails: SignInMails) -> None:
-        self._core = core
+    def __init__(
+        self,
+        ports: Ports,
+        settings: LiveSettings,
+        event_cache: EventCache,
+        series_reader: SeriesReader,
+        sign_ins: SignIns,
+        mails: SignInMails,
+    ) -> None:
+        self._ports = ports
+        self._settings = settings
+        self._event_cache = event_cache
+        self._series_reader = series_reader
         self._sign_ins = sign_ins
         self._mails = mails
 
@@ -114,10 +128,10 @@ class MemberHandlers:
     async def invite(self, call: Call) -> Answer:
         """Add a member, and invite them by mail."""
         call.query()
-        body = await call.json(_new, self._core.settings.body_max_bytes)
+        body = await call.json(_new, self._settings.current.body_max_bytes)
         faults = list(check_line("/name", body.name))
         if body.email:
-            faults += check_email("/email", body.email, self._core.settings.private_domains)
+            faults += check_email("/email", body.email, self._settings.current.private_domains)
         faults += _event_faults(body.role, body.events)
         if faults:
             raise invalid_body(*faults)
@@ -166,7 +180,7 @@ class MemberHandlers:
     async def change(self, call: Call) -> Answer:
         """Change a member, with immediate effect."""
         call.query()
-        body = await call.json(_change, self._core.settings.body_max_bytes)
+        body = await call.json(_change, self._settings.current.body_max_bytes)
         member = await self._member(call)
         role = member.role if body.role is UNSET else body.role
         events = list(member.events) if body.events is UNSET else body.events
@@ -203,7 +217,7 @@ class MemberHandlers:
         await self._keep_an_owner(member)
         await self._sign_ins.members.remove(member.id)
         await self._mails.forget(member)
-        await self._core.ports.documents.forget(member.organizer, member.id)
+        await self._ports.documents.forget(member.organizer, member.id)
         return Answer(204)
 
     @Operation(
@@ -220,13 +234,13 @@ class MemberHandlers:
     async def link(self, call: Call) -> Answer:
         """Make a link to hand over."""
         call.query()
-        await call.no_body(self._core.settings.body_max_bytes)
+        await call.no_body(self._settings.current.body_max_bytes)
         return json_answer(await self._link(call, await self._member(call)))
 
     async def _link(self, call: Call, member: Member) -> SignInLink:
         token = await self._sign_ins.link_by(call.organizer_key.id, member)
-        expires_ms = self._core.ports.clock.now_ms() + limits.SIGN_IN_LINK_S * 1000
-        url = f"{self._core.settings.base_url}/console/sign-in/{token}"
+        expires_ms = self._ports.clock.now_ms() + limits.SIGN_IN_LINK_S * 1000
+        url = f"{self._settings.current.base_url}/console/sign-in/{token}"
         return SignInLink(await self._shown(member), url, time_of(expires_ms))
 
     async def _member(self, call: Call) -> Member:
@@ -243,11 +257,11 @@ class MemberHandlers:
 
     async def _check_events(self, organizer: str, events: list[str]) -> None:
         """Raise `Problem` if one is not the organizer's."""
-        series = set((await self._core.series_reader.dates(organizer)).values())
+        series = set((await self._series_reader.dates(organizer)).values())
         for each in events:
             if each in series:
                 continue
-            if (await self._core.event_cache.find(each)).event.organizer != organizer:
+            if (await self._event_cache.find(each)).event.organizer != organizer:
                 raise Problem("unknown_event")
 
     async def _shown(self, member: Member) -> MemberOut:

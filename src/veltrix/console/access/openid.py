@@ -8,6 +8,7 @@ from typing import Final
 
 import msgspec
 
+from veltrix.commands.submitter import RandomBytes
 from veltrix.console.access.identities import Identities
 from veltrix.console.common.cookies import cookies_of
 from veltrix.console.common.pages import (
@@ -20,6 +21,7 @@ from veltrix.console.common.pages import (
     signed_in,
 )
 from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
 from veltrix.encoding.encryption import NONCE_BYTES, PayloadBroken, open_secret, seal_secret
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import Rejected
@@ -55,12 +57,19 @@ class Attempt(msgspec.Struct):
 class OpenIdPages:
     """Handlers to sign in with an account at the provider."""
 
-    def __init__(self, console: ConsolePages, identities: Identities, provider: IdentityProvider) -> None:
+    def __init__(
+        self,
+        console: ConsolePages,
+        signer: Signer,
+        random_bytes: RandomBytes,
+        identities: Identities,
+        provider: IdentityProvider,
+    ) -> None:
         self.console = console
         self.provider = provider
         self._identities = identities
-        self._core = console.core
-        secret = self._core.signer.secret
+        self._random_bytes = random_bytes
+        secret = signer.secret
         self._key = hashlib.blake2b(secret, digest_size=32, person=b"veltrix-openid").digest()
 
     @open_page("GET", "/sign-in/openid/begin", "openIdBegin", Who.EVERYBODY)
@@ -97,13 +106,12 @@ class OpenIdPages:
 
     async def lead(self, call: Call, *, member: str = "", link: str = "") -> Answer:
         """A page that leads to the provider at once. Browsers refuse to follow a form to another site."""
-        core = self._core
-        state, nonce, verifier = (core.random_bytes.token(_TOKEN_BYTES).hex() for _ in range(3))
-        until_ms = core.ports.clock.now_ms() + limits.SIGN_IN_LINK_S * 1000
+        state, nonce, verifier = (self._random_bytes.token(_TOKEN_BYTES).hex() for _ in range(3))
+        until_ms = self.console.clock.now_ms() + limits.SIGN_IN_LINK_S * 1000
         attempt = Attempt(state, nonce, verifier, until_ms, member, link)
         address = await self.provider.address(self._request(attempt))
         sealed = seal_secret(
-            msgspec.json.encode(attempt), self._key, core.random_bytes.token(NONCE_BYTES), "", _COOKIE
+            msgspec.json.encode(attempt), self._key, self._random_bytes.token(NONCE_BYTES), "", _COOKIE
         )
         answer = self.console.render(call, "leave.html", address=address, name=self.provider.name)
         cookie = self.console.cookie(_COOKIE, sealed.hex(), limits.SIGN_IN_LINK_S)
@@ -139,7 +147,7 @@ class OpenIdPages:
         return self.console.render(call, "choose_team.html", links=links)
 
     def _request(self, attempt: Attempt) -> Request:
-        back_url = f"{self._core.settings.base_url}{_PATH}"
+        back_url = f"{self.console.settings.current.base_url}{_PATH}"
         return Request(back_url, attempt.state, attempt.nonce, attempt.verifier)
 
     def _attempt(self, call: Call) -> Attempt | None:
@@ -149,4 +157,4 @@ class OpenIdPages:
             attempt = msgspec.json.decode(open_secret(sealed, self._key, "", _COOKIE), type=Attempt)
         except (ValueError, PayloadBroken):
             return None
-        return attempt if attempt.until_ms > self._core.ports.clock.now_ms() else None
+        return attempt if attempt.until_ms > self.console.clock.now_ms() else None

@@ -14,11 +14,14 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from veltrix.commands.core import Core
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import RandomBytes
 from veltrix.console.common.sessions import SignIns
 from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
 from veltrix.observability.logging import get_logger
 from veltrix.ports.members import Member
+from veltrix.ports.registration import Ports
 from veltrix.records.store import Record, Records
 from veltrix.web.problems import Problem
 
@@ -58,19 +61,26 @@ class _ClientData(msgspec.Struct):
 class Passkeys:
     """Adds, finds and checks passkeys."""
 
-    def __init__(self, core: Core, sign_ins: SignIns) -> None:
-        ports = core.ports
-        self._core = core
+    def __init__(
+        self,
+        ports: Ports,
+        settings: LiveSettings,
+        signer: Signer,
+        random_bytes: RandomBytes,
+        sign_ins: SignIns,
+    ) -> None:
+        self._settings = settings
+        self._random_bytes = random_bytes
         self._sign_ins = sign_ins
         self._clock = ports.clock
-        self._key = hashlib.blake2b(core.signer.secret, digest_size=32, person=b"veltrix-passkeys").digest()
-        self._records = Records(ports.documents, core.signer, ports.entropy, "passkey", Passkey)
-        self._answered = Records(ports.documents, core.signer, ports.entropy, "passkey-answer", bytes)
+        self._key = hashlib.blake2b(signer.secret, digest_size=32, person=b"veltrix-passkeys").digest()
+        self._records = Records(ports.documents, signer, ports.entropy, "passkey", Passkey)
+        self._answered = Records(ports.documents, signer, ports.entropy, "passkey-answer", bytes)
 
     @property
     def possible(self) -> bool:
         """Whether browsers offer passkeys for the public URL: it needs a name, and HTTPS or this machine."""
-        url = urlsplit(self._core.settings.base_url)
+        url = urlsplit(self._settings.current.base_url)
         try:
             ipaddress.ip_address(url.hostname or "")
         except ValueError:
@@ -207,7 +217,7 @@ class Passkeys:
 
     def _challenge(self, purpose: str) -> bytes:
         until_ms = self._clock.now_ms() + limits.PASSKEY_ANSWER_S * 1000
-        content = until_ms.to_bytes(_TIME_BYTES, "big") + self._core.random_bytes.token(_RANDOM_BYTES)
+        content = until_ms.to_bytes(_TIME_BYTES, "big") + self._random_bytes.token(_RANDOM_BYTES)
         return content + self._tag(content, purpose)
 
     def _tag(self, content: bytes, purpose: str) -> bytes:
@@ -215,11 +225,11 @@ class Passkeys:
 
     @property
     def _host(self) -> str:
-        return urlsplit(self._core.settings.base_url).hostname or ""
+        return urlsplit(self._settings.current.base_url).hostname or ""
 
     @property
     def _origin(self) -> str:
-        url = urlsplit(self._core.settings.base_url)
+        url = urlsplit(self._settings.current.base_url)
         return f"{url.scheme}://{url.netloc}"
 
 

@@ -9,18 +9,22 @@ import asyncio
 from dataclasses import dataclass
 from typing import Final
 
-from veltrix.commands.core import Core
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import RandomBytes
 from veltrix.console.access.attempt_limits import Attempts
 from veltrix.console.common.sessions import SignIns
 from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
 from veltrix.messaging.direct_mail_rendering import DirectMail, render_mail
 from veltrix.messaging.direct_mails import Letters
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
 from veltrix.ports.members import Member
 from veltrix.ports.notification.notices import INVITATION, SIGN_IN
+from veltrix.ports.registration import NotificationPorts, Ports
+from veltrix.records.brandings import BrandingStore
 from veltrix.web.problems import Problem
-from veltrix.web.rate_limits import household
+from veltrix.web.rate_limits import RateLimits, household
 from veltrix.web.requests import Call
 
 _log = get_logger("registration")
@@ -47,8 +51,25 @@ class InvitationMail(DirectMail):
 class SignInMails:
     """Asks notification to send them."""
 
-    def __init__(self, core: Core, sign_ins: SignIns, attempts: Attempts) -> None:
-        self._core = core
+    def __init__(
+        self,
+        ports: Ports,
+        settings: LiveSettings,
+        signer: Signer,
+        random_bytes: RandomBytes,
+        code_guesses: RateLimits,
+        brandings: BrandingStore,
+        notification: NotificationPorts | None,
+        sign_ins: SignIns,
+        attempts: Attempts,
+    ) -> None:
+        self._ports = ports
+        self._settings = settings
+        self._signer = signer
+        self._random_bytes = random_bytes
+        self._code_guesses = code_guesses
+        self._brandings = brandings
+        self._notification = notification
         self._sign_ins = sign_ins
         self._attempts = attempts
         self._tasks: set[asyncio.Task[None]] = set()
@@ -56,14 +77,14 @@ class SignInMails:
     @property
     def possible(self) -> bool:
         """Whether mail is sent at all."""
-        return self._core.notification is not None and self._core.notification.previews is not None
+        return self._notification is not None and self._notification.previews is not None
 
     async def ask(self, call: Call, email: str, language: str) -> None:
         """Mail a sign-in link to an address, if it belongs to a member.
 
         Raises `Problem` if the address or the network asked too often, whether or not there is a member.
         """
-        network = household(self._core.code_guesses.address(call.scope, call.headers))
+        network = household(self._code_guesses.address(call.scope, call.headers))
         address = self._sign_ins.address(email)
         wait_s = await self._attempts.take(
             (f"network {network}", limits.SIGN_INS_PER_NETWORK),
@@ -84,8 +105,8 @@ class SignInMails:
 
     async def forget(self, member: Member) -> None:
         """Delete the mails to a member who was removed."""
-        if self._core.notification is not None and member.address:
-            settings = self._core.notification.notification_settings
+        if self._notification is not None and member.address:
+            settings = self._notification.notification_settings
             await settings.forget_mails(member.organizer, [member.address])
 
     async def _send_link(self, email: str, language: str) -> None:
@@ -97,13 +118,13 @@ class SignInMails:
             _log.warning("sign_in_not_mailed", error=str(error))
 
     def _url(self, token: str) -> str:
-        return f"{self._core.settings.base_url}/console/sign-in/{token}"
+        return f"{self._settings.current.base_url}/console/sign-in/{token}"
 
     async def tell(self, member: Member, kind: str, mail: DirectMail, once: str = "") -> None:
         """Mail a member, as a notice of this kind. The same mail goes out `once` under this name."""
-        if self._core.notification is None:
+        if self._notification is None:
             return
         profile = self._sign_ins.profile(member)
         letter, request = render_mail(mail, profile.name), f"{once} {member.id}" if once else ""
-        letters = Letters(self._core, self._core.notification)
+        letters = Letters(self._ports, self._signer, self._random_bytes, self._brandings, self._notification)
         await letters.queue(member.organizer, profile.email, letter, kind, "sgi", member.address, request)

@@ -26,6 +26,7 @@ from veltrix.console.common.pages import (
 from veltrix.console.common.sessions import COOKIE, Profile
 from veltrix.domain import limits
 from veltrix.ports.members import Member, Role, SignIn
+from veltrix.ports.registration import Ports
 from veltrix.schemas.registration_requests import check_email, check_line
 from veltrix.site.common.pages import FORM, SECURITY
 from veltrix.web.authorization import Who
@@ -40,9 +41,15 @@ class Welcome:
     """Handlers to sign in and out."""
 
     def __init__(
-        self, console: ConsolePages, mails: SignInMails, passkeys: Passkeys, openid: OpenIdPages | None
+        self,
+        console: ConsolePages,
+        ports: Ports,
+        mails: SignInMails,
+        passkeys: Passkeys,
+        openid: OpenIdPages | None,
     ) -> None:
         self.console = console
+        self._ports = ports
         self._openid = openid
         self._passkeys = passkeys
         self._mails = mails
@@ -57,7 +64,7 @@ class Welcome:
         """Mail a link to an address. The answer is the same whether or not it belongs to a member."""
         fields = await self._fields(call)
         email = fields.get("email", "").strip()
-        faults = list(check_email("email", email, self.console.core.settings.private_domains))
+        faults = list(check_email("email", email, self.console.settings.current.private_domains))
         try:
             if faults:
                 raise invalid_body(*faults)
@@ -129,7 +136,7 @@ class Welcome:
         organizer = short_name(fields.get("organizer", "")) or fields.get("existing", "")
         faults = list(check_line("name", fields.get("name", "")))
         if fields.get("email", "").strip():
-            faults += check_email("email", fields["email"], self.console.core.settings.private_domains)
+            faults += check_email("email", fields["email"], self.console.settings.current.private_domains)
         if not _ORGANIZER.fullmatch(organizer):
             faults.append(FaultAt("organizer", "blank"))
         if faults:
@@ -141,7 +148,7 @@ class Welcome:
 
     async def _name(self, organizer: str, typed: str) -> None:
         """Keep the name of a new organization as it was typed, for its pages and mails."""
-        brandings = self.console.core.brandings
+        brandings = self.console.brandings
         known = await brandings.stored(organizer)
         if typed and not known.name:
             name = typed[: limits.TEXT_MAX_CHARS]
@@ -149,7 +156,7 @@ class Welcome:
 
     async def _organizers(self) -> list[str]:
         """Those that exist although nobody has signed in yet: by their events and API keys."""
-        ports = self.console.core.ports
+        ports = self._ports
         with_keys = {key.organizer for key in await ports.access.keys()}
         with_events = await ports.queries.organizers(limits.ORGANIZERS_OFFERED_MAX)
         return [*with_events, *sorted(with_keys - {*with_events})][: limits.ORGANIZERS_OFFERED_MAX]
@@ -159,7 +166,7 @@ class Welcome:
         if call.headers.get(b"sec-fetch-site", b"none") not in _OWN_SITE:
             raise Problem("form_expired")
         require_type(call.headers.get(b"content-type"), FORM)
-        raw = await call.body(self.console.core.settings.body_max_bytes)
+        raw = await call.body(self.console.settings.current.body_max_bytes)
         return dict(parse_qsl(raw.decode("latin-1"), keep_blank_values=True, max_num_fields=20))
 
     async def _page(

@@ -94,7 +94,7 @@ async def settings_question(
     if event["status"] == "draft":
         return None
     people = await people_of(visitor, event)
-    now_ms = visitor.console.core.ports.clock.now_ms()
+    now_ms = visitor.console.clock.now_ms()
     windows = changes.get("windows", event["windows"])
     closes = _open_at(event["windows"], now_ms) and not _open_at(windows, now_ms)
     known = {each["id"] for each in event["access_codes"]}

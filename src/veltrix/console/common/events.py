@@ -19,7 +19,7 @@ async def event_of(visitor: Visitor) -> dict[str, Any]:
     event: dict[str, Any] = await visitor.api.get(f"/v1/events/{visitor.call.params['event']}")
     if event["organizer"] != visitor.member.organizer:
         raise Problem("unknown_event")
-    series, reader = event["series"], visitor.console.core.series_reader
+    series, reader = event["series"], visitor.console.series_reader
     if series and not (visitor.api.sees(series) and await reader.has(event["organizer"], series)):
         event["series"] = None
     return event

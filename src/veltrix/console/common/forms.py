@@ -16,7 +16,7 @@ CURRENCIES: Final = sorted(MINOR_DIGITS)
 
 def new_key(visitor: Visitor) -> str:
     """An Idempotency-Key for a form, so that sending it twice has one effect."""
-    return visitor.console.core.random_bytes.token(18).hex()
+    return visitor.console.random_bytes.token(18).hex()
 
 
 def price_of(fields: Fields, name: str) -> dict[str, Any]:

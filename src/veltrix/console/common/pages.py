@@ -13,7 +13,9 @@ from urllib.parse import parse_qsl, quote, unquote
 import msgspec
 from jinja2 import Environment
 
-from veltrix.commands.core import Core
+from veltrix.commands.feature_interfaces import SeriesReader
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import RandomBytes
 from veltrix.console.common.api import MemberApi
 from veltrix.console.common.cookies import cookies_of
 from veltrix.console.common.failed_refunds import why_failed
@@ -36,6 +38,8 @@ from veltrix.formatting.formats import (
 )
 from veltrix.ports.access import Scope
 from veltrix.ports.members import Member
+from veltrix.ports.system import Clock
+from veltrix.records.brandings import BrandingStore
 from veltrix.schemas.payment_methods import TextOut
 from veltrix.site.common.pages import FORM, SECURITY
 from veltrix.texts import language_names, texts
@@ -148,7 +152,7 @@ class Visitor:
 
         Raises `Problem` forbidden for another site's.
         """
-        fields = await form_of(self.call, max(max_bytes, self.console.core.settings.body_max_bytes))
+        fields = await form_of(self.call, max(max_bytes, self.console.settings.current.body_max_bytes))
         ours = self.call.headers.get(b"sec-fetch-site") == b"same-origin"  # maybe from an earlier session
         if not ours and not self.visit.sent_by_us(fields.get("csrf", "")):
             raise Problem("form_expired")
@@ -205,7 +209,7 @@ def signed_in(
             return await console.sign_in_first(call)
         visitor = Visitor(console, call, visit, console.router)
         visitor.check()
-        call.branding = await console.core.brandings.find(visit.member.organizer)
+        call.branding = await console.brandings.find(visit.member.organizer)
         call.still = partial(_still_open, console, call)
         return await method(self, visitor)
 
@@ -234,8 +238,25 @@ def open_page(method: str, path: str, name: str, open_to: Who) -> Operation:
 class ConsolePages:
     """Renders pages, and serves their assets."""
 
-    def __init__(self, core: Core, sign_ins: SignIns, router: InProcessRouter) -> None:
-        self.core = core
+    def __init__(
+        self,
+        clock: Clock,
+        settings: LiveSettings,
+        random_bytes: RandomBytes,
+        series_reader: SeriesReader,
+        brandings: BrandingStore,
+        sign_ins: SignIns,
+        router: InProcessRouter,
+        *,
+        sends_mail: bool,
+    ) -> None:
+        self.settings = settings
+        self.clock = clock
+        self.random_bytes = random_bytes
+        self.brandings = brandings
+        self.series_reader = series_reader
+        self.sends_mail = sends_mail
+        """Whether notification runs."""
         self.sign_ins = sign_ins
         self.router = router
         self.console = self
@@ -249,11 +270,6 @@ class ConsolePages:
     def file(self, name: str) -> Answer:
         """A static file, for an address of its own."""
         return self._files.file(name)
-
-    @property
-    def sends_mail(self) -> bool:
-        """Whether notification runs."""
-        return self.core.notification is not None
 
     @open_page("GET", "/assets/{name}", "asset", Who.EVERYBODY)
     async def asset(self, call: Call) -> Answer:
@@ -273,7 +289,7 @@ class ConsolePages:
         signing in, so that nobody loses what they typed."""
         if call.scope["method"] == "POST":
             try:
-                sent = await form_of(call, self.core.settings.body_max_bytes)
+                sent = await form_of(call, self.settings.current.body_max_bytes)
             except Problem:  # a file
                 sent = {}
             if sent and call.headers.get(b"sec-fetch-site") == b"same-origin":
@@ -287,7 +303,7 @@ class ConsolePages:
 
     def cookie(self, name: str, value: str, seconds: int, *, path: str = "/console") -> tuple[bytes, bytes]:
         """A header that sets a cookie for pages of the console, or deletes it after 0 seconds."""
-        secure = "; Secure" if self.core.settings.base_url.startswith("https://") else ""
+        secure = "; Secure" if self.settings.current.base_url.startswith("https://") else ""
         text = f"{name}={value}; Path={path}; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}"
         return b"set-cookie", text.encode()
 
@@ -295,7 +311,7 @@ class ConsolePages:
         """Render a page in the member's language."""
         language = self.language(call)
         words = texts(language, "console")
-        given, now_ms = parameters(call.scope), self.core.ports.clock.now_ms()
+        given, now_ms = parameters(call.scope), self.clock.now_ms()
         text = self._files.environment.get_template(template).render(
             {
                 "t": words,

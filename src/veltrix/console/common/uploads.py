@@ -27,7 +27,7 @@ async def read_upload(visitor: Visitor) -> Upload:
     kind = call.headers.get(b"content-type", b"")
     if media_type(kind) != "multipart/form-data":
         raise Problem("unsupported_media_type", params={"types": "multipart/form-data"})
-    body = await call.body(visitor.console.core.settings.import_max_bytes, _BODY_TIMEOUT_S)
+    body = await call.body(visitor.console.settings.current.import_max_bytes, _BODY_TIMEOUT_S)
     message = BytesParser(policy=HTTP).parsebytes(b"Content-Type: " + kind + b"\r\n\r\n" + body)
     fields: dict[str, str] = {}
     name, content = "", b""

@@ -7,7 +7,7 @@ import hmac
 from dataclasses import dataclass
 from typing import Final
 
-from veltrix.commands.event_cache import CachedEvent
+from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.console.common.api import MemberApi
 from veltrix.console.common.cookies import cookies_of
 from veltrix.console.common.pages import ConsolePages
@@ -44,13 +44,14 @@ class Helper:
 class Devices:
     """Finds the device of a request by its cookie. A phone can be a door of several events."""
 
-    def __init__(self, console: ConsolePages) -> None:
+    def __init__(self, console: ConsolePages, event_cache: EventCache, access: DoorAccess) -> None:
+        self._event_cache = event_cache
         self._console = console
-        self.access = DoorAccess(console.core)
+        self.access = access
 
     async def helper(self, call: Call, event: str) -> Helper | None:
         """The helper who sent a request; None if this browser is no door of the event."""
-        entry = await self._console.core.event_cache.find(event)
+        entry = await self._event_cache.find(event)
         secret = cookies_of(call).get(_name(event), "")
         device = await self.access.device(entry, secret)
         if device is None:
@@ -79,9 +80,8 @@ class Devices:
 
     def cookie(self, event: str, secret: str, until_ms: int) -> tuple[bytes, bytes]:
         """A header that makes the browser a door of an event."""
-        core = self._console.core
-        seconds = max(0, until_ms - core.ports.clock.now_ms()) // 1000
-        secure = "; Secure" if core.settings.base_url.startswith("https://") else ""
+        seconds = max(0, until_ms - self._console.clock.now_ms()) // 1000
+        secure = "; Secure" if self._console.settings.current.base_url.startswith("https://") else ""
         text = f"{_name(event)}={secret}; Path=/; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}"
         return b"set-cookie", text.encode()
 

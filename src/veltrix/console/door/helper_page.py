@@ -8,6 +8,8 @@ from urllib.parse import parse_qsl
 import msgspec
 from msgspec import Meta
 
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.feature_interfaces import OnlineSales
 from veltrix.console.common.pages import HTML, ConsolePages, faults_of
 from veltrix.console.door.devices import Devices, Helper
 from veltrix.console.door.scans import Result, Scanner, Scans, ticket_of
@@ -18,10 +20,12 @@ from veltrix.domain.event import EventStatus
 from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.formatting.formats import language_of, span
 from veltrix.formatting.qr_codes import qr_code
+from veltrix.ports.queries import Queries
 from veltrix.schemas.registration_responses import time_of
 from veltrix.site.common.pages import FORM, SECURITY
 from veltrix.texts import texts
 from veltrix.web.authorization import Who
+from veltrix.web.links import Links
 from veltrix.web.operations import Operation, html_page
 from veltrix.web.problems import Problem
 from veltrix.web.requests import Answer, Call, json_answer, require_type
@@ -76,10 +80,23 @@ def _request(method: str, path: str, name: str) -> Operation:
 class HelperPages:
     """Handlers of the helpers' page."""
 
-    def __init__(self, console: ConsolePages) -> None:
+    def __init__(
+        self,
+        console: ConsolePages,
+        queries: Queries,
+        links: Links,
+        event_cache: EventCache,
+        online_sales: OnlineSales,
+        devices: Devices,
+        scanner: Scanner,
+    ) -> None:
+        self._queries = queries
+        self._links = links
+        self._event_cache = event_cache
+        self._online_sales = online_sales
         self.console = console
-        self._devices = Devices(console)
-        self._scanner = Scanner(console.core, self._devices)
+        self._devices = devices
+        self._scanner = scanner
 
     @_page("GET", "/door/worker.js", "worker", Who.EVERYBODY)
     async def worker(self, call: Call) -> Answer:
@@ -96,9 +113,9 @@ class HelperPages:
         """Make this browser a door of the event."""
         access, event = self._devices.access, call.params["event"]
         require_type(call.headers.get(b"content-type"), FORM)
-        raw = await call.body(self.console.core.settings.body_max_bytes)
+        raw = await call.body(self.console.settings.current.body_max_bytes)
         name = dict(parse_qsl(raw.decode("latin-1"), max_num_fields=_FIELDS_MAX)).get("name", "").strip()
-        entry = await self.console.core.event_cache.find(event)
+        entry = await self._event_cache.find(event)
         link = await access.link(entry, call.params["secret"])
         if link is None:
             return await self._join(call)
@@ -115,7 +132,7 @@ class HelperPages:
         return Answer(303, b"", [cookie, (b"location", f"/door/{event}".encode()), *SECURITY], HTML)
 
     async def _join(self, call: Call, name: str = "", problem: Problem | None = None) -> Answer:
-        entry = await self.console.core.event_cache.find(call.params["event"])
+        entry = await self._event_cache.find(call.params["event"])
         link = await self._devices.access.link(entry, call.params["secret"])
         language = self.console.language(call)
         title = entry.event.spec.title.best(language)
@@ -165,7 +182,7 @@ class HelperPages:
     async def scans(self, call: Call) -> Answer:
         """Check tickets in, or undo that."""
         helper = await self._devices.required(call)
-        sent = await call.json(_scans, self.console.core.settings.body_max_bytes)
+        sent = await call.json(_scans, self.console.settings.current.body_max_bytes)
         return json_answer({"results": await self._scanner.scan_all(helper, sent.scans)})
 
     @_request("POST", "find", "find")
@@ -173,7 +190,7 @@ class HelperPages:
         """The registrations with an e-mail address that has all these words. Phones keep no addresses. `gone`
         are the names of people in them who have no valid ticket any more, which explains what is found."""
         helper = await self._devices.required(call)
-        words = (await call.json(_find, self.console.core.settings.body_max_bytes)).text.casefold().split()
+        words = (await call.json(_find, self.console.settings.current.body_max_bytes)).text.casefold().split()
         path = f"/v1/events/{helper.entry.event.id}/registrations"
         page = await self._devices.reader(helper, call).get(path, q=" ".join(words), limit=_FOUND_MAX)
         found = [each for each in page["items"] if all(word in _addresses(each) for word in words)]
@@ -191,7 +208,7 @@ class HelperPages:
         """What tells people with the same name apart: parts of their addresses, by seat. Phones show them and
         keep none."""
         helper = await self._devices.required(call)
-        wanted = (await call.json(_namesakes, self.console.core.settings.body_max_bytes)).registrations
+        wanted = (await call.json(_namesakes, self.console.settings.current.body_max_bytes)).registrations
         reader, told = self._devices.reader(helper, call), {}
         for each in wanted:
             found = await reader.get(f"/v1/registrations/{each}")
@@ -205,17 +222,17 @@ class HelperPages:
     async def payer(self, call: Call) -> Answer:
         """The QR code with which somebody pays by phone, as a picture."""
         helper = await self._devices.required(call)
-        core, identity = self.console.core, call.params["registration"]
-        found = await core.ports.queries.registration(identity) if is_id(REGISTRATION, identity) else None
+        identity = call.params["registration"]
+        found = await self._queries.registration(identity) if is_id(REGISTRATION, identity) else None
         if found is None or found.event != helper.entry.event.id:
             raise Problem("unknown_registration")
-        return Answer(200, qr_code(core.links.payer_page(found)).svg().encode(), [*SECURITY], _SVG)
+        return Answer(200, qr_code(self._links.payer_page(found)).svg().encode(), [*SECURITY], _SVG)
 
     @_request("POST", "sales", "sales")
     async def sell(self, call: Call) -> Answer:
         """Register somebody who has no ticket, and check them in; or take that back."""
         helper = await self._devices.required(call)
-        sale = await call.json(_sale, self.console.core.settings.body_max_bytes)
+        sale = await call.json(_sale, self.console.settings.current.body_max_bytes)
         if not helper.may_use(sale.list):
             return json_answer(Result(sale.scan_id, "not_on_list"))
         body = msgspec.to_builtins(sale)
@@ -228,14 +245,14 @@ class HelperPages:
     @_page("GET", "/t/{code}/{ticket}", "ticket", Who.FINDER)
     async def ticket(self, call: Call) -> Answer:
         """The page of a ticket's QR code: for helpers the check-in page, for others only event and code."""
-        core, ticket = self.console.core, call.params["ticket"].upper()
+        ticket = call.params["ticket"].upper()
         event = read_short_event(call.params["code"].upper())
         if event is None:
             raise Problem("invalid_ticket")
         if await self._devices.helper(call, event) is not None:
             return Answer(303, b"", [(b"location", f"/door/{event}#{ticket}".encode()), *SECURITY], HTML)
-        entry = await core.event_cache.find(event)
-        claim = core.links.prove_ticket(event, ticket)
+        entry = await self._event_cache.find(event)
+        claim = self._links.prove_ticket(event, ticket)
         if claim is None or entry.event.status is EventStatus.DRAFT:
             raise Problem("invalid_ticket")
         spec, language = entry.event.spec, self.console.language(call)
@@ -249,7 +266,7 @@ class HelperPages:
         """What the page needs to know about the event and its device."""
         event, device, language = helper.entry.event, helper.device, self.console.language(call)
         spec = event.spec
-        view = await self.console.core.ports.queries.event(event.id)
+        view = await self._queries.event(event.id)
         free = {} if view is None else {pool.key: pool.free for pool in view.pools}
         lists = [
             {
@@ -292,7 +309,7 @@ class HelperPages:
             "sale": sale,
             "most": spec.seats_per_registration,
             "cash": spec.payment is not None and spec.payment.cash_at_door,
-            "online": await self.console.core.takes_money(event),
+            "online": await self._online_sales.takes_money(event),
         }
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
+from veltrix.commands.event_cache import EventCache
 from veltrix.console.common.events import event_of, titles_of
 from veltrix.console.common.forms import new_key, short_name, unique
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
@@ -22,10 +23,13 @@ _HERE_MS: Final = 18 * 3_600_000
 class DoorPages:
     """Handlers of the check-in tab."""
 
-    def __init__(self, console: ConsolePages) -> None:
+    def __init__(
+        self, console: ConsolePages, event_cache: EventCache, devices: Devices, helpers: HelperPages
+    ) -> None:
+        self._event_cache = event_cache
         self.console = console
-        self._devices = Devices(console)
-        self._helpers = HelperPages(console)
+        self._devices = devices
+        self._helpers = helpers
 
     @console_page("GET", "/events/{event}/door", "door", Scope.CHECK_IN)
     @signed_in
@@ -59,9 +63,9 @@ class DoorPages:
         if known is not None:
             await self._devices.access.tie(known.device, visitor.visit.session)
             return visitor.go(f"/door/{event['id']}")
-        entry = await self.console.core.event_cache.find(event["id"])
+        entry = await self._event_cache.find(event["id"])
         name = self.console.sign_ins.profile(visitor.member).name or visitor.member.organizer
-        until_ms = self.console.core.ports.clock.now_ms() + _HERE_MS
+        until_ms = self.console.clock.now_ms() + _HERE_MS
         browser = visitor.call.headers.get(b"user-agent", b"").decode("latin-1")
         secret = await self._devices.access.admit(
             entry, name, browser, until_ms, [], session=visitor.visit.session
@@ -95,7 +99,7 @@ class DoorPages:
             doors = await visitor.api.get(f"/v1/events/{event['id']}/doors")
         shown: dict[str, object] = {"seat": None, "undone": False, "ticket": "", "list": "", "fields": {}}
         shown["faults"] = [] if problem is None else list(visitor.faults(problem).values())
-        shown["secure"] = _can_scan(self.console.core.settings.base_url)
+        shown["secure"] = _can_scan(self.console.settings.current.base_url)
         return visitor.page(
             "door.html", problem, event=event, key=new_key(visitor), doors=doors, qr=qr_code,
             titles=titles_of(visitor, event), reasons=RESULTS, **(shown | values),

@@ -8,13 +8,13 @@ from typing import Annotated, Any, Final
 import msgspec
 from msgspec import Meta
 
-from veltrix.commands.core import Core
 from veltrix.console.door.devices import Devices, Helper
 from veltrix.domain import limits
 from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.domain.outcomes import Refusal
 from veltrix.door.access import OfflineConflict
 from veltrix.formatting.formats import day_and_time
+from veltrix.ports.queries import Queries
 from veltrix.schemas.registration_requests import instant
 from veltrix.web.problems import Problem
 
@@ -78,8 +78,8 @@ class Result(msgspec.Struct, omit_defaults=True):
 class Scanner:
     """Sends scans to the API, and reports whom an offline phone let in although it should not have."""
 
-    def __init__(self, core: Core, devices: Devices) -> None:
-        self._core = core
+    def __init__(self, queries: Queries, devices: Devices) -> None:
+        self._queries = queries
         self._devices = devices
 
     async def scan_all(self, helper: Helper, scans: list[Scan]) -> list[Result]:
@@ -153,7 +153,7 @@ class Scanner:
         """Tell the organizer whom the phone let in."""
         found = None
         if is_id(REGISTRATION, scan.registration):
-            found = await self._core.ports.queries.registration(scan.registration)
+            found = await self._queries.registration(scan.registration)
         if found is None or scan.seat not in [seat.number for seat in found.seats]:
             return
         if found.event != helper.entry.event.id:

@@ -78,7 +78,7 @@ class EventListPages:
 
     async def _cards(self, visitor: Visitor, events: list[Event]) -> tuple[list[Card | SeriesCard], bool]:
         """The events with their figures, and whether all money is counted."""
-        now_s, cards, counted = self.console.core.ports.clock.monotonic_s, list[Card | SeriesCard](), True
+        now_s, cards, counted = self.console.clock.monotonic_s, list[Card | SeriesCard](), True
         until_s, sums_left = now_s() + _COUNTING_S, limits.SEARCHED_EVENTS_MAX
         for event in events:
             if "coming" in event:

@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator, Iterator, Mapping
 from datetime import datetime
 from typing import Final, NamedTuple
 
+from veltrix.commands.event_cache import EventCache
 from veltrix.console.common.confirmation import ask, confirmed, people_of
 from veltrix.console.common.cookies import cookies_of
 from veltrix.console.common.events import best, event_of, is_paid, payment_account, titles_of
@@ -54,7 +55,8 @@ class Task(NamedTuple):
 class OverviewPages:
     """Handlers of an event's overview."""
 
-    def __init__(self, console: ConsolePages) -> None:
+    def __init__(self, console: ConsolePages, event_cache: EventCache) -> None:
+        self._event_cache = event_cache
         self.console = console
         self._counting: set[asyncio.Task[Event]] = set()
 
@@ -88,7 +90,7 @@ class OverviewPages:
             if action == "open" and shown["status"] == "draft" and is_paid(shown):
                 return visitor.go(f"/console/events/{event}/opening")
             if action == "cancel":
-                return await _ask_to_cancel(visitor, shown, fields, self.console.core.ports.clock.now_ms())
+                return await _ask_to_cancel(visitor, shown, fields, self.console.clock.now_ms())
             return ask(visitor, shown, fields, f"{action}_event", await people_of(visitor, shown))
         method, path = ("DELETE", "") if action == "delete" else ("POST", f"/{action}")
         try:
@@ -114,14 +116,14 @@ class OverviewPages:
         return visitor.go(f"/console/events/{event}", f"event_{action}")
 
     async def _overview(self, visitor: Visitor, problem: Problem | None = None) -> Answer:
-        event, now_ms = await event_of(visitor), self.console.core.ports.clock.now_ms()
+        event, now_ms = await event_of(visitor), self.console.clock.now_ms()
         path = f"/v1/events/{event['id']}"
         seats, totals = await visitor.api.get(f"{path}/seats"), await self._totals(visitor, event)
         questions, problems = [], []
         if event["payment"]:
             questions = (await visitor.api.get(f"{path}/payment-questions"))["items"]
             problems = (await visitor.api.get(f"{path}/online-payment-problems"))["items"]
-        spec = (await self.console.core.event_cache.latest(event["id"])).event.spec
+        spec = (await self._event_cache.latest(event["id"])).event.spec
         ours = curve_of(event, totals)
         others = [*await all_events(visitor), *await earlier_dates(visitor, event)]
         choices = choices_for(event, others, limits.COMPARED_EVENTS_MAX)
@@ -178,7 +180,7 @@ class OverviewPages:
         if beside is not None:
             totals = await visitor.api.get(f"/v1/events/{beside['id']}/summary")
             theirs = curve_of(beside, totals) if totals["complete"] else None
-        now_ms = self.console.core.ports.clock.now_ms()
+        now_ms = self.console.clock.now_ms()
         return chart_of(ours, theirs, now_ms, event["time_zone"], visitor.language)
 
 

@@ -195,7 +195,7 @@ class InvoicePages:
         jobs = (await visitor.api.read(JobPage, "/v1/jobs", limit=_JOBS)).items if may_save else []
         books = next((job for job in jobs if job.kind == "invoice_books"), None)
         unpaid = [] if books is None else books.open_invoices or []
-        now = datetime.fromtimestamp(self.console.core.ports.clock.now_ms() / 1000, UTC)
+        now = datetime.fromtimestamp(self.console.clock.now_ms() / 1000, UTC)
         months = [divmod(now.year * 12 + now.month - 1 - back, 12) for back in range(_MONTHS)]
         receipts = "receipts" in await self._details(visitor)
         return visitor.page(

@@ -61,7 +61,7 @@ class BrandingPages:
         """The colour if none is saved here."""
         if "event" not in visitor.call.params:
             return _USUAL_COLOUR
-        found = await self.console.core.brandings.find(visitor.member.organizer)
+        found = await self.console.brandings.find(visitor.member.organizer)
         return found.colour or _USUAL_COLOUR
 
     async def _page(
@@ -69,7 +69,7 @@ class BrandingPages:
     ) -> Answer:
         event = await event_of(visitor) if "event" in visitor.call.params else None
         inherited = await self._inherited_colour(visitor)
-        shown = await self.console.core.brandings.find(visitor.member.organizer, event["id"] if event else "")
+        shown = await self.console.brandings.find(visitor.member.organizer, event["id"] if event else "")
         faults, colour = faults_in(visitor, problem), branding["colour"]
         saved = branding if problem is None else await visitor.api.get(_operation(visitor))
         return visitor.page(

@@ -52,7 +52,7 @@ class WebsitePages:
             if each["status"] in _PUBLIC
         ]
         faults = {} if problem is None else visitor.faults(problem)
-        base_url, organizer = self.console.core.settings.base_url, visitor.member.organizer
+        base_url, organizer = self.console.settings.current.base_url, visitor.member.organizer
         return visitor.page(
             "website.html",
             problem,

@@ -158,7 +158,7 @@ def standing(visitor: Visitor, event: dict[str, Any], titles: dict[str, str], it
 def _day(visitor: Visitor, time: str, zone: str) -> str:
     """The day of a time, as people say it now."""
     last_minute = datetime.fromisoformat(time).astimezone(ZoneInfo(zone)).replace(hour=23, minute=59)
-    now_ms, at_ms = visitor.console.core.ports.clock.now_ms(), round(last_minute.timestamp() * 1000)
+    now_ms, at_ms = visitor.console.clock.now_ms(), round(last_minute.timestamp() * 1000)
     return day_near(at_ms, now_ms, zone, visitor.language, ends=True)
 
 

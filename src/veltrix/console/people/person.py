@@ -271,10 +271,8 @@ class PersonPages:
             key=new_key(visitor),
             titles=titles,
             standing=standing(visitor, event, titles, view["registration"]),
-            asks=await asks_of(
-                visitor, event, view, online["items"], together, self.console.core.ports.clock.now_ms()
-            ),
-            now=time_of(self.console.core.ports.clock.now_ms()),
+            asks=await asks_of(visitor, event, view, online["items"], together, self.console.clock.now_ms()),
+            now=time_of(self.console.clock.now_ms()),
             **card_days(event, view["registration"], visitor.language),
             parts=parts,
             countries=country_names(visitor.language),

@@ -31,7 +31,7 @@ class CopyPages:
     async def ask(self, visitor: Visitor) -> Answer:
         """What differs in the copy. The dates are as the event's, in a later year if it is over."""
         event = await event_of(visitor)
-        starts, ends = next_times(event, self.console.core.ports.clock.now_ms())
+        starts, ends = next_times(event, self.console.clock.now_ms())
         times = {"begins": f"{starts:%Y-%m-%dT%H:%M}", "ends": f"{ends:%Y-%m-%dT%H:%M}"}
         return await self._page(visitor, event, times | {"title": plain(event["title"]), "messages": "1"})
 

@@ -100,7 +100,7 @@ class NewEventPages:
         return visitor.go(f"/console/events/{made}", "created")
 
     def _now(self) -> datetime:
-        return datetime.fromtimestamp(self.console.core.ports.clock.now_ms() / 1000, ZoneInfo("UTC"))
+        return datetime.fromtimestamp(self.console.clock.now_ms() / 1000, ZoneInfo("UTC"))
 
     async def _drawn(self, visitor: Visitor, fields: Fields) -> Answer | None:
         """The event's page. What is not typed yet has an example."""
@@ -119,7 +119,7 @@ class NewEventPages:
     async def _inside(self, visitor: Visitor, fields: Fields) -> str:
         """The HTML of the event's page, to be shown inside another one."""
         answer = await self._drawn(visitor, fields | {"lang": visitor.language})
-        public = PublicPath(self.console.core.settings.base_url)
+        public = PublicPath(self.console.settings.current.base_url)
         return "" if answer is None else public.added(answer).body.decode()
 
     async def _form(

@@ -79,7 +79,7 @@ class OpeningPages:
             if "categories" in faults:
                 faults["percent"] = faults.pop("categories")
             return await self._page(visitor, fields, problem, faults)
-        sale = sale_of(event | {"status": "open"}, self.console.core.ports.clock.now_ms())
+        sale = sale_of(event | {"status": "open"}, self.console.clock.now_ms())
         return visitor.go(
             f"/console/events/{event['id']}", "event_planned" if sale.state == "planned" else "event_open"
         )
@@ -130,7 +130,7 @@ class OpeningPages:
         body = msgspec.json.encode(body_of(event))
         answer = await visitor.api.send("POST", "/v1/preview", body)
         assert isinstance(answer, Answer), "a page does not stream"
-        return PublicPath(self.console.core.settings.base_url).added(answer).body.decode()
+        return PublicPath(self.console.settings.current.base_url).added(answer).body.decode()
 
 
 async def _drafts(visitor: Visitor, event: dict[str, Any], fields: Fields) -> dict[str, Any] | None:

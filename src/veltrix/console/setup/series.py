@@ -182,7 +182,7 @@ class SeriesPages:
 
     def _now(self, what: dict[str, Any]) -> datetime:
         """The local time where an event or a series takes place."""
-        now_s = self.console.core.ports.clock.now_ms() / 1000
+        now_s = self.console.clock.now_ms() / 1000
         return datetime.fromtimestamp(now_s, ZoneInfo(what["time_zone"])).replace(tzinfo=None)
 
     async def _form(

@@ -27,7 +27,7 @@ class SharePages:
     async def cover(self, visitor: Visitor) -> Answer:
         """The event's picture, for lists of events."""
         event = visitor.call.params["event"]
-        branding = await self.console.core.brandings.find(visitor.member.organizer, event)
+        branding = await self.console.brandings.find(visitor.member.organizer, event)
         if branding.picture:
             return visitor.go(branding.picture)
         headers = [(b"cache-control", b"private, max-age=60"), (b"x-content-type-options", b"nosniff")]
@@ -85,7 +85,7 @@ class SharePages:
         problem: Problem | None = None,
     ) -> Answer:
         short = await visitor.api.get(f"/v1/events/{event['id']}/short-address")
-        base_url = self.console.core.settings.base_url
+        base_url = self.console.settings.current.base_url
         return visitor.page(
             "share.html",
             problem,

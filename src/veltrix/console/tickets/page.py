@@ -110,7 +110,7 @@ class TicketPages:
 
     @property
     def _now_ms(self) -> int:
-        return self.console.core.ports.clock.now_ms()
+        return self.console.clock.now_ms()
 
     def _fields(self, visitor: Visitor, event: dict[str, Any]) -> Fields:
         return fields_of(event, visitor.language, self._now_ms)

@@ -52,7 +52,7 @@ class Views:
         self._sales = sales
         self._form = Row(fields | {"lang": visitor.language}, {})
         self._closed = closed_to_public(event)
-        self._now_ms = visitor.console.core.ports.clock.now_ms()
+        self._now_ms = visitor.console.clock.now_ms()
         self._capacities = {pool["key"]: pool["capacity"] for pool in event["pools"]}
         self._kinds = {kind.key: kind for extras in ROWS.values() for kind in kinds_of(event, extras=extras)}
         self.names = {key: best(kind.last["title"], visitor) for key, kind in self._kinds.items()}

@@ -15,9 +15,11 @@ from typing import Annotated, Any, Final, Protocol
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
-from veltrix.commands.core import Core
-from veltrix.commands.event_cache import CachedEvent
+from veltrix.commands.event_cache import CachedEvent, EventCache
+from veltrix.commands.rules_versions import RulesInForce
+from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
 from veltrix.domain.event import EventStatus
 from veltrix.domain.money.refunds import returnable_minor
 from veltrix.domain.outcomes import Refusal
@@ -30,7 +32,7 @@ from veltrix.messaging.message_schemas import Texts, text_faults
 from veltrix.organizers.bulk import ticket_discontinuation
 from veltrix.organizers.bulk.job_operations import JobOut, job_out
 from veltrix.organizers.bulk.job_reports import JobReports, Result, explained
-from veltrix.organizers.bulk.tags import change_tags
+from veltrix.organizers.bulk.tags import TagChanges
 from veltrix.organizers.bulk.ticket_discontinuation import (
     DiscontinuationProgress,
     TicketEndings,
@@ -40,6 +42,7 @@ from veltrix.organizers.bulk.ticket_discontinuation import (
 from veltrix.ports.access import Scope
 from veltrix.ports.people_search import PeopleSearch
 from veltrix.ports.queries import Filter, Queries
+from veltrix.ports.registration import NotificationPorts, Ports
 from veltrix.records.store import Records
 from veltrix.registrations.note_operations import NoteBody
 from veltrix.registrations.selections import people_query, selected
@@ -164,32 +167,26 @@ async def read_registrations(
         after = page[-1].arrival
 
 
-class BulkActions:
-    """Previews actions and carries them out."""
+class BulkActionOperations:
+    """The handler that starts an action."""
 
     def __init__(
         self,
-        core: Core,
+        settings: LiveSettings,
+        signer: Signer,
+        event_cache: EventCache,
+        rules: RulesInForce,
+        notification: NotificationPorts | None,
         jobs: Jobs,
-        reports: JobReports,
-        requests: JobRequests,
-        people: PeopleSearch,
-        send_tickets: SendTickets | None,
-        read_unsent: ReadUnsent,
+        job_kind: JobKind[ActionParams, ActionProgress],
     ) -> None:
-        self._core = core
+        self._settings = settings
+        self._signer = signer
+        self._event_cache = event_cache
+        self._rules = rules
+        self._notification = notification
         self._jobs = jobs
-        self._reports = reports
-        self._requests = requests
-        self._people = people
-        self._send_tickets = send_tickets
-        self._read_unsent = read_unsent
-        ports = core.ports
-        self._chosen = Records(
-            ports.documents, core.signer, ports.entropy, "job-people", list[tuple[str, int]]
-        )
-        self._endings = TicketEndings(core, requests)
-        self.job_kind = JobKind("action", ActionParams, ActionProgress, self.step)
+        self._job_kind = job_kind
 
     @Operation(
         "POST",
@@ -207,9 +204,9 @@ class BulkActions:
     )
     async def preview(self, call: Call) -> Answer:
         """Start a job that finds the people and waits for its beginning."""
-        body = await call.json(_decoder, self._core.settings.body_max_bytes)
-        entry, key = await owned(self._core, call), call.organizer_key
-        people_query(self._core.signer, entry.event, body.people)  # refuses wrong parameters
+        body = await call.json(_decoder, self._settings.current.body_max_bytes)
+        entry, key = await owned(self._event_cache, call), call.organizer_key
+        people_query(self._signer, entry.event, body.people)  # refuses wrong parameters
         if body.action in _TAGS and (not body.tag.strip() or "," in body.tag):
             raise invalid_body(FaultAt("/tag", "comma" if body.tag.strip() else "blank"))
         if body.action in ENDINGS:
@@ -222,11 +219,11 @@ class BulkActions:
         if body.action is Action.RETURN_PART and body.percent is None:
             raise invalid_body(FaultAt("/percent", "missing"))
         if body.action in _RETURNS:
-            await self._core.rules.require(entry.partition, VERSION_7)
+            await self._rules.require(entry.partition, VERSION_7)
         if body.action is Action.SEND_TICKETS:
-            await self._core.rules.require_ticketing(entry.partition)
+            await self._rules.require_ticketing(entry.partition)
         started = await self._jobs.start(
-            key, self.job_kind, ActionParams(**msgspec.structs.asdict(body)),
+            key, self._job_kind, ActionParams(**msgspec.structs.asdict(body)),
             event=entry.event.id, once=call.idempotency_key() or "", language=call.language,
         )  # fmt: skip
         job = await self._jobs.rested(started, limits.JOB_PREVIEW_WAIT_S)
@@ -236,13 +233,43 @@ class BulkActions:
         """Raise `Problem` if the message cannot be sent."""
         if body.message is None:
             return
-        notification = self._core.notification
+        notification = self._notification
         if notification is None or notification.previews is None:
             raise Problem("unavailable")
         if faults := list(text_faults(notification.previews, body.message)):
             raise invalid_body(
                 *(each._replace(field=each.field.replace("/texts", "/message", 1)) for each in faults)
             )
+
+
+class BulkActions:
+    """The job that chooses the people of an action, and changes them."""
+
+    def __init__(
+        self,
+        ports: Ports,
+        signer: Signer,
+        event_cache: EventCache,
+        reports: JobReports,
+        requests: JobRequests,
+        people: PeopleSearch,
+        send_tickets: SendTickets | None,
+        read_unsent: ReadUnsent,
+        endings: TicketEndings,
+        tags: TagChanges,
+    ) -> None:
+        self._ports = ports
+        self._signer = signer
+        self._event_cache = event_cache
+        self._tags = tags
+        self._reports = reports
+        self._requests = requests
+        self._people = people
+        self._send_tickets = send_tickets
+        self._read_unsent = read_unsent
+        self._chosen = Records(ports.documents, signer, ports.entropy, "job-people", list[tuple[str, int]])
+        self._endings = endings
+        self.job_kind = JobKind("action", ActionParams, ActionProgress, self.step)
 
     async def step(self, context: _Context) -> int | None:
         """Choose the people, then change them in chunks. Each is planned and saved before it is sent."""
@@ -263,7 +290,7 @@ class BulkActions:
         if at_once:
             await self._reports.add(context, await self._change_together(context))
         elif planned:
-            gate = asyncio.Semaphore(self._jobs.requests_at_once)
+            gate = asyncio.Semaphore(self._requests.at_once)
 
             async def one(each: _Planned) -> Result:
                 async with gate:
@@ -284,12 +311,12 @@ class BulkActions:
         if params.action is Action.SEND_TICKETS:
             if self._send_tickets is None:
                 raise Problem("unavailable")
-            entry = await self._core.event_cache.find(context.event)
+            entry = await self._event_cache.find(context.event)
             requests = {each.person: f"tickets {context.id} {each.person}" for each in there}
             await self._send_tickets(entry, requests)
         else:
             body = msgspec.convert({_TAGS[params.action]: [params.tag]}, NoteBody)
-            problems = await change_tags(self._core, context.organizer, context.job.by, there, body)
+            problems = await self._tags.change_tags(context.organizer, context.job.by, there, body)
         return [
             Result(REFUSED, registration, explanation=explained(problems[registration], context.job.language))
             if registration in problems
@@ -299,12 +326,12 @@ class BulkActions:
 
     async def _choose(self, context: _Context) -> int:
         """Store who is meant, and in which version."""
-        entry = await self._core.event_cache.latest(context.event)  # it may just have been cancelled
+        entry = await self._event_cache.latest(context.event)  # it may just have been cancelled
         params = context.params
-        ids = await selected(self._people, self._core.signer, entry.event, params.people)
+        ids = await selected(self._people, self._signer, entry.event, params.people)
         found: list[tuple[bool, str, int]] = []
         progress, unsent = context.progress, await self._read_unsent(context.organizer)
-        async for page in read_registrations(self._core.ports.queries, context.event, ids):
+        async for page in read_registrations(self._ports.queries, context.event, ids):
             for each in page:
                 percent = params.percent or 0 if params.action is Action.RETURN_PART else 0
                 cancelled = entry.event.status is EventStatus.CANCELLED
@@ -324,7 +351,7 @@ class BulkActions:
                         progress.payments_minor = (progress.payments_minor or 0) + _due_minor(each)
             await context.give_way()
         chosen = [(each, version) for _, each, version in sorted(found, key=lambda one: one[0])]
-        now_ms, claim = self._core.ports.clock.now_ms(), context.job.claim
+        now_ms, claim = self._ports.clock.now_ms(), context.job.claim
         expires_ms = now_ms + limits.JOB_KEPT_DAYS * limits.DAY_MS
         for start in range(0, len(chosen), _PART):
             part = self._chosen.new(
@@ -353,7 +380,7 @@ class BulkActions:
         for registration, version in part.value[done % _PART :][: limits.JOB_CHUNK]:
             if len(found) % _PAGE == _PAGE - 1:
                 await context.give_way()
-            now = await self._core.ports.queries.registration(registration)
+            now = await self._ports.queries.registration(registration)
             meant = now is not None and (now.version == version or _in_any_version(context.params))
             found.append((registration, version, now if meant else None))
         return found
@@ -384,7 +411,7 @@ class BulkActions:
         elif action is Action.CONFIRM:
             made.requests = [(f"{path}/confirm", {})]
         else:
-            ticket = self._core.signer.ticket
+            ticket = self._signer.ticket
             made.requests = [
                 (
                     f"/v1/events/{found.event}/check-ins",

@@ -9,8 +9,10 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
-from veltrix.commands.core import Core
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
 from veltrix.domain.registration import Registration
 from veltrix.events.operations import owned
 from veltrix.jobs.files import FileProgress, Files
@@ -19,6 +21,7 @@ from veltrix.organizers.bulk.actions import read_registrations
 from veltrix.organizers.bulk.job_operations import JobOut, job_out
 from veltrix.ports.access import Scope
 from veltrix.ports.people_search import PeopleSearch
+from veltrix.ports.queries import Queries
 from veltrix.registrations.exports import Exports
 from veltrix.registrations.selections import people_query, selected
 from veltrix.spreadsheets.xlsx_export import XLSX
@@ -75,8 +78,21 @@ _TYPES: Final = {
 class ExportJobs:
     """Starts exports and writes their files."""
 
-    def __init__(self, core: Core, jobs: Jobs, files: Files, exports: Exports, people: PeopleSearch) -> None:
-        self._core = core
+    def __init__(
+        self,
+        queries: Queries,
+        settings: LiveSettings,
+        signer: Signer,
+        event_cache: EventCache,
+        jobs: Jobs,
+        files: Files,
+        exports: Exports,
+        people: PeopleSearch,
+    ) -> None:
+        self._queries = queries
+        self._settings = settings
+        self._signer = signer
+        self._event_cache = event_cache
         self._jobs = jobs
         self._files = files
         self._exports = exports
@@ -99,9 +115,9 @@ class ExportJobs:
     )
     async def start(self, call: Call) -> Answer:
         """Start an export."""
-        body = await call.json(_decoder, self._core.settings.body_max_bytes)
-        entry = await owned(self._core, call)
-        people_query(self._core.signer, entry.event, body.people)  # refuses wrong parameters
+        body = await call.json(_decoder, self._settings.current.body_max_bytes)
+        entry = await owned(self._event_cache, call)
+        people_query(self._signer, entry.event, body.people)  # refuses wrong parameters
         started = await self._jobs.start(
             call.organizer_key, self.job_kind, body,
             event=entry.event.id, once=call.idempotency_key() or "", language=call.language,
@@ -111,13 +127,13 @@ class ExportJobs:
 
     async def step(self, context: JobContext[ExportBody, FileProgress]) -> int | None:
         """Write the whole file. If the process dies, another begins again."""
-        core, body = self._core, context.params
-        entry = await core.event_cache.latest(context.event)
-        ids = await selected(self._people, core.signer, entry.event, body.people)
+        body = context.params
+        entry = await self._event_cache.latest(context.event)
+        ids = await selected(self._people, self._signer, entry.event, body.people)
         context.job.done, context.job.total = 0, len(ids)
 
         async def pages() -> AsyncIterator[list[Registration]]:
-            async for page in read_registrations(core.ports.queries, context.event, ids):
+            async for page in read_registrations(self._queries, context.event, ids):
                 yield page
                 context.job.done += len(page)
                 await context.give_way()

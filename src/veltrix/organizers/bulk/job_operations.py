@@ -8,7 +8,7 @@ from typing import Any, Final
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from veltrix.commands.core import Core
+from veltrix.commands.settings import LiveSettings
 from veltrix.jobs.files import FileProgress
 from veltrix.jobs.runner import Job, Jobs, JobStatus
 from veltrix.ports.access import Scope
@@ -163,8 +163,8 @@ def job_out(record: Record[Job], language: str) -> JobOut:
 class JobHandlers:
     """Handlers of jobs of all kinds."""
 
-    def __init__(self, core: Core, jobs: Jobs) -> None:
-        self._core = core
+    def __init__(self, settings: LiveSettings, jobs: Jobs) -> None:
+        self._settings = settings
         self._jobs = jobs
 
     @Operation(
@@ -231,7 +231,7 @@ class JobHandlers:
     )
     async def begin(self, call: Call) -> Answer:
         """Begin a job whose preview somebody has seen."""
-        body = await call.json(_begin, self._core.settings.body_max_bytes, b"{}")
+        body = await call.json(_begin, self._settings.current.body_max_bytes, b"{}")
         found = await self._jobs.find(call.organizer_key, call.params["job"])
         begun = await self._jobs.begin(found.document.organizer, found.id, quiet=not body.mail)
         return json_answer(job_out(begun, call.language))

@@ -8,11 +8,12 @@ from typing import Any, Final
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from veltrix.commands.core import Core
 from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
 from veltrix.jobs.runner import Job, JobContext, Jobs
 from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
+from veltrix.ports.registration import Ports
 from veltrix.records.store import Record, Records
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.spreadsheets import xlsx_export
@@ -79,12 +80,11 @@ def explained(problem: Problem, language: str) -> str:
 class JobReports:
     """Stores and shows reports. The last rows are in the job itself, the others in documents of their own."""
 
-    def __init__(self, core: Core, jobs: Jobs, isolation: Isolation) -> None:
-        self._core = core
+    def __init__(self, ports: Ports, signer: Signer, jobs: Jobs, isolation: Isolation) -> None:
+        self._ports = ports
         self._jobs = jobs
         self._isolation = isolation
-        ports = core.ports
-        self._parts = Records(ports.documents, core.signer, ports.entropy, "job-report", list[Result])
+        self._parts = Records(ports.documents, signer, ports.entropy, "job-report", list[Result])
 
     async def add(self, context: JobContext[object, ReportProgress], results: Iterable[Result]) -> None:
         """Add results, and count them. Saved with the step."""
@@ -93,7 +93,7 @@ class JobReports:
             context.count(each.result)
         rows = [*(progress.report_rows or ()), *found]
         if len(rows) >= limits.JOB_REPORT_ROWS:
-            number, now_ms = progress.report_parts or 0, self._core.ports.clock.now_ms()
+            number, now_ms = progress.report_parts or 0, self._ports.clock.now_ms()
             part = self._parts.new(
                 context.organizer, _part(context.id, progress, number), rows, now_ms,
                 event=context.event, about=context.id,
@@ -207,11 +207,11 @@ class JobReports:
 
     async def _named(self, page: list[Result]) -> list[ReportRow]:
         """The rows with the people's present names."""
-        queries, rows = self._core.ports.queries, []
+        queries, rows = self._ports.queries, []
         found = {each.registration: await queries.registration(each.registration)
                  for each in page if each.registration}  # fmt: skip
         there = [each for each in found.values() if each is not None]
-        opened = await decrypt_registrations(self._core.ports.vault, there)
+        opened = await decrypt_registrations(self._ports.vault, there)
         people = {each.id: data.person for each, data in zip(there, opened, strict=True)}
         for each in page:
             row = ReportRow(each.result)

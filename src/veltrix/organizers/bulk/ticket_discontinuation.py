@@ -13,13 +13,13 @@ from typing import Any, Final
 import msgspec
 from msgspec import UNSET
 
-from veltrix.commands.core import Core
 from veltrix.domain.event import EventSpec
 from veltrix.domain.registration import ACTIVE, Registration, Seat
 from veltrix.jobs.api_requests import JobRequests
 from veltrix.jobs.runner import AnyJobContext, JobContext
 from veltrix.messaging.message_schemas import Texts
 from veltrix.organizers.bulk.job_reports import ReportProgress
+from veltrix.ports.system import Clock
 from veltrix.schemas.registration_responses import time_of
 from veltrix.web.problems import FaultAt, Problem, invalid_body
 
@@ -84,8 +84,8 @@ class DiscontinuationProgress(ReportProgress):
 class TicketEndings:
     """What is done before the first ticket ends. Each part is safe to repeat."""
 
-    def __init__(self, core: Core, requests: JobRequests) -> None:
-        self._core = core
+    def __init__(self, clock: Clock, requests: JobRequests) -> None:
+        self._clock = clock
         self._requests = requests
 
     async def prepare(
@@ -107,13 +107,13 @@ class TicketEndings:
         made = await self._requests.ask(context, "POST", path, message, key="message")
         view = await self._requests.ask(context, "GET", f"{path}/{made['message']['id']}")
         if view["message"]["status"] not in _SENT:  # it chooses people while it is sent
-            return self._core.ports.clock.now_ms() + _LOOK_MS
+            return self._clock.now_ms() + _LOOK_MS
         progress.message_sent = True
         return None
 
     async def _take_off_sale(self, context: AnyJobContext, category: str) -> None:
         """End the sale of this kind, if it goes on."""
-        path, now_ms = f"/v1/events/{context.event}", self._core.ports.clock.now_ms()
+        path, now_ms = f"/v1/events/{context.event}", self._clock.now_ms()
         for turn in range(_TRIES):
             event = await self._requests.ask(context, "GET", path)
             kinds = event["categories"]

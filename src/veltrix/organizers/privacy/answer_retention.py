@@ -16,8 +16,8 @@ from typing import Final
 import msgspec
 from msgspec import UNSET
 
-from veltrix.commands.core import Core
-from veltrix.commands.event_cache import CachedEvent
+from veltrix.commands.event_cache import CachedEvent, EventCache
+from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
 from veltrix.domain.commands import (
     AttributeKey,
@@ -27,6 +27,7 @@ from veltrix.domain.commands import (
     Register,
     RemoveAttendee,
 )
+from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, Form, QuestionKind
 from veltrix.domain.outcomes import KEY_SEPARATOR
 from veltrix.domain.registration import EncryptedPayload, Registration
@@ -39,6 +40,7 @@ from veltrix.observability.logging import get_logger
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.errors import PortError
 from veltrix.ports.queries import Filter
+from veltrix.ports.registration import Ports
 from veltrix.records.store import Records
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.web.problems import Problem
@@ -89,14 +91,24 @@ def without_answers(person: Person, form: Form) -> Person:
 class AnswerDeletion:
     """Finds events whose answers are due, and deletes them in a job."""
 
-    def __init__(self, core: Core, jobs: Jobs, forget_files: Callable[[str, str], Awaitable[None]]) -> None:
+    def __init__(
+        self,
+        ports: Ports,
+        signer: Signer,
+        event_cache: EventCache,
+        submitter: CommandSubmitter,
+        system_commands: SystemCommands,
+        jobs: Jobs,
+        forget_files: Callable[[str, str], Awaitable[None]],
+    ) -> None:
         """`forget_files` deletes an organizer's files about an event."""
-        self._core = core
+        self._ports = ports
+        self._event_cache = event_cache
+        self._submitter = submitter
         self._jobs = jobs
         self._forget_files = forget_files
-        self._commands = SystemCommands(core)
-        ports = core.ports
-        self._done = Records(ports.documents, core.signer, ports.entropy, "answers-deleted", int)
+        self._commands = system_commands
+        self._done = Records(ports.documents, signer, ports.entropy, "answers-deleted", int)
         self.job_kind = JobKind(KIND, AnswerDeletionParams, AnswerDeletionProgress, self.step)
 
     async def run(self) -> None:
@@ -110,7 +122,7 @@ class AnswerDeletion:
 
     async def look(self) -> None:
         """Start a job for each event that is due. All processes together start one a day."""
-        now_ms = self._core.ports.clock.now_ms()
+        now_ms = self._ports.clock.now_ms()
         async for event in self._events():
             due_ms = deleted_from_ms(event)
             if due_ms is None or due_ms > now_ms or await self._done.get(event.organizer, event.id):
@@ -120,7 +132,7 @@ class AnswerDeletion:
             await self._jobs.start(key, self.job_kind, AnswerDeletionParams(), event=event.id, once=day)
 
     async def _events(self) -> AsyncIterator[Event]:
-        queries = self._core.ports.queries
+        queries = self._ports.queries
         for organizer in await queries.organizers(_ORGANIZERS_MAX):
             after = ""
             while page := await queries.events(organizer, after, limits.PAGE_MAX_ROWS):
@@ -130,15 +142,15 @@ class AnswerDeletion:
 
     async def step(self, context: _Context) -> int | None:
         """Encrypt the next people's data again, without answers; at last destroy all older keys."""
-        entry, progress = await self._core.event_cache.find(context.event), context.progress
+        entry, progress = await self._event_cache.find(context.event), context.progress
         due_ms = deleted_from_ms(entry.event)
-        if due_ms is None or due_ms > self._core.ports.clock.now_ms():
+        if due_ms is None or due_ms > self._ports.clock.now_ms():
             return None  # the organizer has changed the event meanwhile
-        await self._core.rules.require(entry.partition, VERSION_7)
-        queries = self._core.ports.queries
+        await self._submitter.rules.require(entry.partition, VERSION_7)
+        queries = self._ports.queries
         page = await queries.registrations(Filter(context.event), progress.last_arrival, limits.JOB_CHUNK)
         if page:
-            opened = await decrypt_registrations(self._core.ports.vault, page)
+            opened = await decrypt_registrations(self._ports.vault, page)
             for registration, data in zip(page, opened, strict=True):
                 await context.give_way()
                 if not await self._clean(entry, registration, data.person, data.seats):
@@ -147,7 +159,7 @@ class AnswerDeletion:
             progress.last_arrival = page[-1].arrival
             return 0
         await self._destroy_keys(entry, context)
-        organizer, now_ms = context.organizer, self._core.ports.clock.now_ms()
+        organizer, now_ms = context.organizer, self._ports.clock.now_ms()
         await self._forget_files(organizer, context.event)
         await self._done.add(self._done.new(organizer, context.event, now_ms, now_ms, event=context.event))
         return None
@@ -174,22 +186,22 @@ class AnswerDeletion:
         self, entry: CachedEvent, found: Registration, data: Person, seat: int | None
     ) -> RemoveAttendee:
         """The command that gives a registration or one seat this data, under a new key."""
-        core, box, person = self._core, found.box, found.person
+        box, person = found.box, found.person
         if seat is not None:
             (holder,) = (each for each in found.seats if each.number == seat)
             assert holder.box is not None, "its data was read"
             box, person = holder.box, person if holder.person is UNSET else holder.person
-        key_id, key = core.reserve.take_now() or await core.reserve.take()
-        command, nonce = identity_of(entry, found.id, key_id), core.random_bytes.token(NONCE_BYTES)
+        key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
+        command, nonce = identity_of(entry, found.id, key_id), self._submitter.random_bytes.token(NONCE_BYTES)
         sealed = seal(data, key, nonce, entry.event.id, command, key_id, box.form_version)
         return RemoveAttendee(found.id, person, sealed, UNSET if seat is None else seat)
 
     async def _destroy_keys(self, entry: CachedEvent, context: _Context) -> None:
         """Destroy all keys of the event that no registration uses any more."""
-        log = self._core.ports.log
+        log = self._ports.log
         offset, end = await log.bounds(entry.partition)
         await self._commands.decided(entry.partition, end)
-        await self._core.ports.queries.barrier()
+        await self._ports.queries.barrier()
         used, number = await self._used_keys(entry), 0
         keys: dict[str, None] = {}
         marker = entry.event.id.encode()
@@ -209,7 +221,7 @@ class AnswerDeletion:
 
     async def _used_keys(self, entry: CachedEvent) -> set[str]:
         used, after = set[str](), -1
-        while page := await self._core.ports.queries.registrations(
+        while page := await self._ports.queries.registrations(
             Filter(entry.event.id), after, limits.PAGE_MAX_ROWS
         ):
             for each in page:
@@ -220,7 +232,7 @@ class AnswerDeletion:
 
     async def _destroy(self, entry: CachedEvent, keys: list[str], context: _Context, number: int) -> None:
         """Have these keys destroyed, as far as they exist: they get an owner, who is then erased."""
-        there = await self._core.ports.vault.existing(keys) if keys else set()
+        there = await self._ports.vault.existing(keys) if keys else set()
         left = [each for each in keys if each in there]
         if not left:
             return

@@ -12,9 +12,10 @@ from typing import Final
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from veltrix.commands.core import Core
-from veltrix.commands.event_cache import CachedEvent
+from veltrix.commands.consistent_reads import wait_for_consistency
+from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.domain.commands import KIND_OF, AttributeKey
+from veltrix.domain.credentials import Signer
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.outcomes import Decision, split_keys
 from veltrix.domain.registration import EncryptedPayload, Registration, RegistrationStatus
@@ -28,7 +29,8 @@ from veltrix.ports.access import Scope
 from veltrix.ports.notification.notice_partitions import MESSAGE_PARTITION
 from veltrix.ports.notification.notices import Notice, Wanted
 from veltrix.ports.queries import Filter
-from veltrix.ports.registration import NotificationPorts
+from veltrix.ports.registration import NotificationPorts, Ports
+from veltrix.records.notes import Notes
 from veltrix.registrations.actions import Registrations, Subject
 from veltrix.registrations.attendee_lookup import find_registrations, match
 from veltrix.schemas.personal_data import (
@@ -184,13 +186,19 @@ class PersonalDataReports:
 
     def __init__(
         self,
-        core: Core,
+        ports: Ports,
+        signer: Signer,
+        event_cache: EventCache,
+        note_store: Notes,
         notification_ports: NotificationPorts,
         hashes: AddressHashes,
         single: Registrations,
         invoices_of: InvoicesOf,
     ) -> None:
-        self._core = core
+        self._ports = ports
+        self._signer = signer
+        self._event_cache = event_cache
+        self._note_store = note_store
         self._notification_ports = notification_ports
         self._hashes = hashes
         self._single = single
@@ -220,7 +228,7 @@ class PersonalDataReports:
         if "email" not in query:
             raise invalid_query("email", "missing")
         email = email_spellings("query:email", query["email"])[0]
-        await self._core.consistent(query)
+        await wait_for_consistency(self._ports.queries, query)
         organizer = call.organizer_key.organizer
         kept = [
             found
@@ -245,10 +253,10 @@ class PersonalDataReports:
     )
     async def by_link(self, call: Call) -> Answer:
         """Everything that is stored about a registration and its holder."""
-        await self._core.consistent(call.query("consistency"))
+        await wait_for_consistency(self._ports.queries, call.query("consistency"))
         subject = await self._single.subject(call)
         registration, entry = subject.registration, subject.entry
-        (opened,) = await decrypt_registrations(self._core.ports.vault, [registration])
+        (opened,) = await decrypt_registrations(self._ports.vault, [registration])
         kept: KeptEvent | None
         if subject.seat is not None:
             kept, person = await self._of_ticket(subject, opened), opened.seats.get(subject.seat)
@@ -269,7 +277,7 @@ class PersonalDataReports:
                 for each in await suppressions_of(self._notification_ports, organizer, addresses)
             ]
             bounced = bool(await self._notification_ports.deliveries.bounced([(organizer, addresses[0])]))
-        now = time_of(self._core.ports.clock.now_ms())
+        now = time_of(self._ports.clock.now_ms())
         return json_answer(
             PersonExport(organizer, email, now, kept, choices, bounced),
             headers=[(b"content-disposition", b'attachment; filename="person.json"')],
@@ -278,16 +286,16 @@ class PersonalDataReports:
     async def _entries(self, organizer: str, event: str | None) -> AsyncIterator[CachedEvent]:
         """All events of the organizer, or only the given one."""
         if event is not None:
-            entry = await self._core.event_cache.find(event)
+            entry = await self._event_cache.find(event)
             if entry.event.organizer != organizer:
                 raise Problem("unknown_event")
             yield entry
             return
         after = ""
-        while page := await self._core.ports.queries.events(organizer, after, _PAGE):
+        while page := await self._ports.queries.events(organizer, after, _PAGE):
             for view in page:
                 try:
-                    yield await self._core.event_cache.find(view.event.id)
+                    yield await self._event_cache.find(view.event.id)
                 except Problem:
                     continue  # the event's hash key is destroyed, so nobody can be found in it
             after = page[-1].event.id
@@ -300,9 +308,7 @@ class PersonalDataReports:
             kept = KeptEvent(entry.event.id, entry.event.spec.title.best(""), person, [], [], [])
         _leave_out_others(kept, email)
         known = {each.id for each in kept.registrations}
-        async for found, opened, numbers in find_registrations(
-            self._core.ports, Filter(entry.event.id), same
-        ):
+        async for found, opened, numbers in find_registrations(self._ports, Filter(entry.event.id), same):
             if found.id in known:
                 continue
             if opened.person is not None and same(opened.person.email):  # under an older release's hash
@@ -351,7 +357,7 @@ class PersonalDataReports:
     ) -> Iterator[KeptSeat]:
         """These seats, without data of the contact or of others."""
         confirmed = registration.status is RegistrationStatus.CONFIRMED
-        signer = self._core.signer
+        signer = self._signer
         shown = add_details(registration_out(registration, None), registration)
         add_seats(shown, opened)
         for seat, out in zip(registration.seats, shown.seats, strict=True):
@@ -381,7 +387,7 @@ class PersonalDataReports:
         registrations = [only] if only is not None else [each async for each in self._held(entry, person)]
         if not decisions and not registrations:
             return None
-        opened = await decrypt_registrations(self._core.ports.vault, registrations)
+        opened = await decrypt_registrations(self._ports.vault, registrations)
         rows = [
             row_out(add_details(registration_out(each, None), each, entry.event.spec), data)
             for each, data in zip(registrations, opened, strict=True)
@@ -417,7 +423,7 @@ class PersonalDataReports:
                 holders.setdefault(then.id, set()).add(then.holder)
         invoices: list[PersonInvoice] = []
         for identity, versions in holders.items():
-            now = present.get(identity) or await self._core.ports.queries.registration(identity)
+            now = present.get(identity) or await self._ports.queries.registration(identity)
             if now is not None:
                 invoices += await self._invoices_of(now, versions)
         return invoices
@@ -429,21 +435,21 @@ class PersonalDataReports:
         keys = {key for decision, _ in found for key in split_keys(decision.key_id)}
         return [
             KeptNote(registration, time_of(each.at_ms), each.note.text, each.note.tags)
-            for each in await self._core.notes.changes(entry.event.organizer, registration)
+            for each in await self._note_store.changes(entry.event.organizer, registration)
             if each.key_id in keys and not each.erased
         ]
 
     async def _held(self, entry: CachedEvent, person: str) -> AsyncIterator[Registration]:
         after = -1
         wanted = Filter(entry.event.id, person=person)
-        while page := await self._core.ports.queries.registrations(wanted, after, _PAGE):
+        while page := await self._ports.queries.registrations(wanted, after, _PAGE):
             for each in page:
                 yield each
             after = page[-1].arrival
 
     async def _history(self, event: str, person: str) -> AsyncIterator[tuple[Decision, NumberedFact | None]]:
         after = -1
-        while page := await self._core.ports.queries.history(event, person, after, _PAGE):
+        while page := await self._ports.queries.history(event, person, after, _PAGE):
             for each in page:
                 if each[0].kind != _ATTRIBUTE:  # part of an erasure, without data
                     yield each
@@ -454,7 +460,7 @@ class PersonalDataReports:
     ) -> list[KeptDecision]:
         found = list(found)
         boxes = [await self._box_of(decision, fact) for decision, fact in found]
-        data = await decrypt_payloads(self._core.ports.vault, event, boxes)
+        data = await decrypt_payloads(self._ports.vault, event, boxes)
         return [
             KeptDecision(
                 decision.kind,
@@ -476,7 +482,7 @@ class PersonalDataReports:
         if fact is None or registration is None or not decision.key_id:
             return None
         if registration.id != decision.subject:  # the next fact has the registration that a ticket became
-            (fact,) = await self._core.ports.queries.facts(decision.partition, fact.seq, 1)
+            (fact,) = await self._ports.queries.facts(decision.partition, fact.seq, 1)
             registration = fact.fact.registration
             assert registration is not None, "somebody received a ticket"
         key_id = split_keys(decision.key_id)[0]

@@ -15,8 +15,9 @@ from typing import Final
 import msgspec
 from msgspec import UNSET
 
-from veltrix.commands.core import Core, content_of
-from veltrix.commands.event_cache import CachedEvent
+from veltrix.commands.event_cache import CachedEvent, EventCache
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import CommandSubmitter, content_of
 from veltrix.domain import limits
 from veltrix.domain.commands import (
     AttributeKey,
@@ -27,6 +28,7 @@ from veltrix.domain.commands import (
     Register,
     RemoveAttendee,
 )
+from veltrix.domain.credentials import Signer
 from veltrix.domain.decider import ATTENDEES_RULES
 from veltrix.domain.facts import ADDRESS_CORRECTED, NumberedFact
 from veltrix.domain.identifiers import REGISTRATION, is_id
@@ -41,7 +43,7 @@ from veltrix.messaging.message_sending import forget_address
 from veltrix.messaging.suppressions import hashes_of
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Filter
-from veltrix.ports.registration import NotificationPorts
+from veltrix.ports.registration import NotificationPorts, Ports
 from veltrix.registrations.attendee_lookup import Match, match, slices
 from veltrix.schemas.personal_data import decrypt_payloads, decrypt_registrations
 from veltrix.schemas.registration_requests import Email, email_spellings
@@ -141,18 +143,27 @@ class Erasures:
 
     def __init__(
         self,
-        core: Core,
+        ports: Ports,
+        settings: LiveSettings,
+        signer: Signer,
+        event_cache: EventCache,
+        submitter: CommandSubmitter,
+        system_commands: SystemCommands,
         notification_ports: NotificationPorts | None,
         forget_files: Callable[[str, str], Awaitable[None]],
         forget_wish: Callable[[Registration], Awaitable[None]],
     ) -> None:
         """`forget_files` deletes an organizer's files about an event, and `forget_wish` the address for an
         invoice that was never written."""
-        self._core = core
+        self._ports = ports
+        self._settings = settings
+        self._signer = signer
+        self._event_cache = event_cache
+        self._submitter = submitter
         self._forget_files = forget_files
         self._forget_wish = forget_wish
         self._notification_ports = notification_ports
-        self._commands = SystemCommands(core)
+        self._commands = system_commands
 
     @Operation(
         "POST",
@@ -172,28 +183,27 @@ class Erasures:
     )
     async def erase(self, call: Call) -> Answer:
         """Erase a person from an event."""
-        core = self._core
-        body = await call.json(_decoder, core.settings.body_max_bytes)
-        entry = await owned(core, call)
+        body = await call.json(_decoder, self._settings.current.body_max_bytes)
+        entry = await owned(self._event_cache, call)
         email = email_spellings("/email", body.email)[0]
         if self._notification_ports is not None:
             # Test mails of release 0.1 do not say to whom they went: each may have gone to this address.
-            addresses = [*hashes_of(core.signer, entry.event.organizer, email), ""]
+            addresses = [*hashes_of(self._signer, entry.event.organizer, email), ""]
             await self._notification_ports.notification_settings.forget_mails(
                 entry.event.organizer, addresses
             )
-            await forget_address(core, self._notification_ports, entry.event, email)
-        request = core.request(call, _ERASE)
+            await forget_address(self._ports, self._signer, self._notification_ports, entry.event, email)
+        request = self._submitter.request(call, _ERASE)
         person = entry.hashes.person(email)
-        envelope = core.envelope(request, entry, ErasePerson(person), content_of((_ERASE, person)))
-        if await core.gateway.first_decision(envelope.id, envelope.fingerprint) is None:
+        envelope = self._submitter.envelope(request, entry, ErasePerson(person), content_of((_ERASE, person)))
+        if await self._submitter.gateway.first_decision(envelope.id, envelope.fingerprint) is None:
             envelope.body = ErasePerson(await self._prepare(entry, email, call.trace))
-        answer = await core.submit(call, request, envelope, entry.partition)
+        answer = await self._submitter.submit(call, request, envelope, entry.partition)
         await self._forget_files(entry.event.organizer, entry.event.id)
         if answer.status != HTTPStatus.OK:
             return answer
         erased = msgspec.json.decode(answer.body, type=Erased)
-        left = await core.ports.queries.registrations(
+        left = await self._ports.queries.registrations(
             Filter(entry.event.id, person=person), -1, limits.PAGE_MAX_ROWS
         )
         erased.kept_invoices = await self._kept_invoices(left) or UNSET
@@ -202,7 +212,7 @@ class Erasures:
 
     async def _kept_invoices(self, found: Sequence[Registration]) -> list[KeptInvoice]:
         """The invoices of a person, which have keys of their own."""
-        years = self._core.settings.invoice_years
+        years = self._settings.current.invoice_years
         for registration in found:
             await self._forget_wish(registration)
         return [
@@ -218,9 +228,9 @@ class Erasures:
         If the person was registered by a contact, the contact's data is first encrypted again without them.
         """
         search = _Search(entry, email)
-        first, _ = await self._core.ports.log.bounds(entry.partition)
+        first, _ = await self._ports.log.bounds(entry.partition)
         for _ in range(_ROUNDS):
-            _, end = await self._core.ports.log.bounds(entry.partition)
+            _, end = await self._ports.log.bounds(entry.partition)
             await self._search(entry, first, end, search)
             await self._search_corrected(entry.event.id, search)
             first = end
@@ -229,7 +239,7 @@ class Erasures:
             await self._check_rules(entry.partition)
             await self._commands.decided(entry.partition, end)
             # A lagging replica would show no registration for a key, and the contact's data would be lost.
-            await self._core.ports.queries.barrier()
+            await self._ports.queries.barrier()
             for each in search.named.values():
                 each.registration = each.registration or await self._registration_of(each.command)
             if not await self._remove(entry, search, trace):
@@ -242,13 +252,13 @@ class Erasures:
         raise Problem("unavailable").retry_after(1)  # the data kept changing
 
     async def _check_rules(self, partition: int) -> None:
-        head = await self._core.ports.queries.head(partition)
+        head = await self._ports.queries.head(partition)
         if head is None or head.rules_version < ATTENDEES_RULES:  # during an upgrade
             raise Problem("unavailable").retry_after(60)
 
     async def _search(self, entry: CachedEvent, first: int, end: int, search: _Search) -> None:
         """Check all data of the event in a part of the log."""
-        ports, event = self._core.ports, entry.event.id
+        ports, event = self._ports, entry.event.id
         marker = event.encode()
         while first < end:
             most = min(limits.READ_BATCH_MAX, end - first)
@@ -289,13 +299,13 @@ class Erasures:
 
     async def _history(self, event: str, person: str) -> AsyncIterator[tuple[Decision, NumberedFact | None]]:
         after = -1
-        while page := await self._core.ports.queries.history(event, person, after, limits.PAGE_MAX_ROWS):
+        while page := await self._ports.queries.history(event, person, after, limits.PAGE_MAX_ROWS):
             for each in page:
                 yield each
             after = page[-1][0].offset
 
     async def _registration_of(self, command: str) -> str:
-        decided = await self._core.ports.queries.decision(command)
+        decided = await self._ports.queries.decision(command)
         subject = "" if decided is None else decided[0].subject
         return subject if is_id(REGISTRATION, subject) else ""
 
@@ -304,13 +314,13 @@ class Erasures:
 
         A change that was made from the old data is refused afterwards, so it cannot bring the person back.
         """
-        core, commands, versions = self._core, list[Command](), list[int]()
+        commands, versions = list[Command](), list[int]()
         named = search.named
         for registration in dict.fromkeys(each.registration for each in named.values() if each.registration):
-            found = await core.ports.queries.registration(registration)
+            found = await self._ports.queries.registration(registration)
             if found is None or found.box.key_id not in named:
                 continue
-            (opened,) = await decrypt_registrations(core.ports.vault, [found])
+            (opened,) = await decrypt_registrations(self._ports.vault, [found])
             if opened.person is None:
                 continue
             if named[found.box.key_id].whole:
@@ -328,10 +338,9 @@ class Erasures:
         self, entry: CachedEvent, found: Registration, person: str, data: Person
     ) -> RemoveAttendee:
         """The command that gives a registration this data, under a new key that is the person's."""
-        core = self._core
-        key_id, key = core.reserve.take_now() or await core.reserve.take()
+        key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
         command = identity_of(entry, found.id, key_id)
-        nonce, form = core.random_bytes.token(NONCE_BYTES), found.box.form_version
+        nonce, form = self._submitter.random_bytes.token(NONCE_BYTES), found.box.form_version
         return RemoveAttendee(found.id, person, seal(data, key, nonce, entry.event.id, command, key_id, form))
 
 

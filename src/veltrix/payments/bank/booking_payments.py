@@ -7,13 +7,14 @@ from itertools import accumulate, combinations
 from typing import Final
 
 from veltrix.commands.booked_occurrences import DateTogether, owed_together
-from veltrix.commands.core import Core
 from veltrix.domain.commands import RecordPayment
 from veltrix.domain.registration import Money, MoneySource, Registration, RegistrationStatus
 from veltrix.payments.bank.match_suggestions import owes_minor
 from veltrix.payments.bank.unmatched_payments import Payer
 from veltrix.ports.access import ApiKey
-from veltrix.records.refund_accounts import BankAccount
+from veltrix.ports.queries import Queries
+from veltrix.ports.system import Clock
+from veltrix.records.refund_accounts import BankAccount, RefundAccounts
 from veltrix.series.bookings.booking_actions import AllDates, SharedPayment, is_given_up
 from veltrix.series.rebooking import money_of
 
@@ -23,8 +24,12 @@ _SHARES_APART_MS: Final = 60_000
 class SharedTransfers:
     """Knows what somebody owes for all their dates, and shares a transfer among them."""
 
-    def __init__(self, core: Core, all_dates: AllDates) -> None:
-        self._core = core
+    def __init__(
+        self, queries: Queries, clock: Clock, refund_accounts: RefundAccounts, all_dates: AllDates
+    ) -> None:
+        self._queries = queries
+        self._clock = clock
+        self._refund_accounts = refund_accounts
         self._all = all_dates
 
     async def owes_minor(self, key: ApiKey, found: Registration) -> int:
@@ -49,7 +54,7 @@ class SharedTransfers:
         others = await self._others(key, found)
         if not others:
             return False
-        if await self._core.ports.queries.decision(identity) is not None:
+        if await self._queries.decision(identity) is not None:
             return True
         is_late = found.status is RegistrationStatus.CANCELLED and is_given_up(others)
         if not owed_together(others) and not is_late:
@@ -63,9 +68,9 @@ class SharedTransfers:
 
     async def learn_account(self, key: ApiKey, paid: Registration, payer: Payer) -> None:
         """Remember the account that a payment came from: refunds go back there, for any of the dates."""
-        core, account = self._core, BankAccount(payer.name, "".join(payer.account.split()).upper())
+        account = BankAccount(payer.name, "".join(payer.account.split()).upper())
         for each in (paid, *(other.registration for other in await self._others(key, paid))):
-            await core.refund_accounts.learn(key.organizer, each, account, core.ports.clock.now_ms())
+            await self._refund_accounts.learn(key.organizer, each, account, self._clock.now_ms())
 
     async def _others(self, key: ApiKey, found: Registration) -> list[DateTogether]:
         """The other dates; none if the key is only for some of them."""

@@ -13,8 +13,9 @@ import msgspec
 from msgspec import Meta
 
 from veltrix.commands.booked_occurrences import DateTogether
-from veltrix.commands.core import Core
-from veltrix.commands.event_cache import CachedEvent
+from veltrix.commands.event_cache import CachedEvent, EventCache
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain.commands import RecordPayment
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.money.bank_refunds import CURRENCY, owed_by_transfer
@@ -27,6 +28,7 @@ from veltrix.payments.bank.refund_files import Entry, FileState, RefundFile, Ref
 from veltrix.payments.bank.sepa import Sender, Transfer, credit_transfers
 from veltrix.payments.bank.statement_import import decided
 from veltrix.ports.access import Scope
+from veltrix.ports.registration import Ports
 from veltrix.records.refund_accounts import BankAccount
 from veltrix.records.store import Record
 from veltrix.registrations.actions import Registrations
@@ -128,11 +130,23 @@ _FILE: Final = {200: Shape(RefundFileOut, meaning="The file")}
 class RefundFileOperations:
     """Handlers of refunds by bank transfer."""
 
-    def __init__(self, core: Core, registrations: Registrations, mails: BookingMails | None) -> None:
+    def __init__(
+        self,
+        ports: Ports,
+        settings: LiveSettings,
+        event_cache: EventCache,
+        submitter: CommandSubmitter,
+        refund_files: RefundFiles,
+        registrations: Registrations,
+        mails: BookingMails | None,
+    ) -> None:
         self._mails = mails
-        self._core = core
+        self._ports = ports
+        self._settings = settings
+        self._event_cache = event_cache
+        self._submitter = submitter
         self._registrations = registrations
-        self._files = RefundFiles(core)
+        self._files = refund_files
 
     @Operation(
         "GET",
@@ -149,13 +163,13 @@ class RefundFileOperations:
     )
     async def owed(self, call: Call) -> Answer:
         """Who is owed money, and the accounts that are known."""
-        query, core = call.query("cursor", "limit"), self._core
-        event = (await owned(core, call)).event
+        query = call.query("cursor", "limit")
+        event = (await owned(self._event_cache, call)).event
         after = read_cursor(query, "transfer-refunds", event.id, int)
         found, following = await self._files.owed(
             event, call.organizer_key.sees, -1 if after is None else after, page_size(query)
         )
-        opened = await decrypt_registrations(core.ports.vault, [each.registration for each in found])
+        opened = await decrypt_registrations(self._ports.vault, [each.registration for each in found])
         items = [
             TransferRefund(
                 each.registration.id,
@@ -210,7 +224,7 @@ class RefundFileOperations:
     )
     async def save_account(self, call: Call) -> Answer:
         """Store somebody's account."""
-        body = await call.json(_account, self._core.settings.body_max_bytes)
+        body = await call.json(_account, self._settings.current.body_max_bytes)
         subject = await self._registrations.subject(call)
         account = account_of(body.account_holder, body.iban)
         await self._files.enter(subject.entry.event, subject.registration, account)
@@ -232,8 +246,8 @@ class RefundFileOperations:
     )
     async def make(self, call: Call) -> Answer:
         """Make a file."""
-        await call.json(_make, self._core.settings.body_max_bytes, empty=b"{}")
-        entry = await owned(self._core, call)
+        await call.json(_make, self._settings.current.body_max_bytes, empty=b"{}")
+        entry = await owned(self._event_cache, call)
         _sender(entry)
         made = await self._files.make(entry.event, call.organizer_key.sees)
         if made is None:
@@ -253,7 +267,7 @@ class RefundFileOperations:
     async def list(self, call: Call) -> Answer:
         """The files of an event."""
         call.query()
-        event = (await owned(self._core, call)).event
+        event = (await owned(self._event_cache, call)).event
         return json_answer(RefundFileList([_file_out(each) for each in await self._files.all(event)]))
 
     @Operation(
@@ -276,7 +290,7 @@ class RefundFileOperations:
     async def get(self, call: Call) -> Answer:
         """The file as the bank takes it."""
         call.query()
-        entry = await owned(self._core, call)
+        entry = await owned(self._event_cache, call)
         record, event = await self._found(entry, call), entry.event
         if record.value.state in _CLOSED:
             raise Problem("refund_file_closed")
@@ -286,7 +300,7 @@ class RefundFileOperations:
         opened = await self._files.opened(events, accounts)
         title = event.spec.title.best("")
         transfers = [await self._transfer(*each, opened, title) for each in record.value.transfers().items()]
-        now = datetime.fromtimestamp(self._core.ports.clock.now_ms() / 1000, ZoneInfo(event.spec.time_zone))
+        now = datetime.fromtimestamp(self._ports.clock.now_ms() / 1000, ZoneInfo(event.spec.time_zone))
         name = f'attachment; filename="{record.id}.xml"'
         headers = [(b"content-disposition", name.encode()), (b"cache-control", b"no-store")]
         return Answer(200, credit_transfers(record.id, sender, transfers, now), headers, XML.encode())
@@ -304,8 +318,8 @@ class RefundFileOperations:
     )
     async def sent(self, call: Call) -> Answer:
         """Record the refunds in a file."""
-        entry = await owned(self._core, call)
-        await self._core.rules.require(entry.partition, MONEY_SOURCES)
+        entry = await owned(self._event_cache, call)
+        await self._submitter.rules.require(entry.partition, MONEY_SOURCES)
         record = await self._found(entry, call)
         if record.value.state is FileState.OPEN:
             record = await self._moved(record, FileState.SENDING)
@@ -319,7 +333,7 @@ class RefundFileOperations:
                     await self._record(call, record.id, refunds)
 
             await asyncio.gather(*map(recorded, value.transfers().values()))
-            value.state, value.sent_ms = FileState.SENT, self._core.ports.clock.now_ms()
+            value.state, value.sent_ms = FileState.SENT, self._ports.clock.now_ms()
             record = await self._files.change(record, value) or await self._found(entry, call)
         return json_answer(_file_out(record))
 
@@ -336,7 +350,7 @@ class RefundFileOperations:
     )
     async def discard(self, call: Call) -> Answer:
         """Forget a file that was not sent."""
-        record = await self._found(await owned(self._core, call), call)
+        record = await self._found(await owned(self._event_cache, call), call)
         if record.value.state is not FileState.DISCARDED:
             if record.value.state is not FileState.OPEN:
                 raise Problem("refund_file_closed")
@@ -376,17 +390,19 @@ class RefundFileOperations:
     async def _record(self, call: Call, file: str, refunds: Sequence[Entry]) -> None:
         """Record the refunds of one transfer, once, and note those whose money had gone back otherwise. One
         mail is about all."""
-        core, organizer, told = self._core, call.organizer_key.organizer, len(refunds) > 1
+        organizer, told = call.organizer_key.organizer, len(refunds) > 1
         dates = list[DateTogether]()
         for refund in refunds:
             found = await self._registration(refund.registration)
-            entry = await core.event_cache.find(found.event)
+            entry = await self._event_cache.find(found.event)
             command = RecordPayment(
                 found.id, found.person, -refund.amount_minor, refund.money or file, MoneySource.TRANSFER,
                 told=told or msgspec.UNSET,
             )  # fmt: skip
             identity = command_id((organizer, "refund file", found.event, found.id, file))
-            settled = await decided(core, call, entry, identity, command)
+            settled = await decided(
+                self._ports.clock, self._submitter.gateway, call, entry, identity, command
+            )
             refund.refused = settled.decision.outcome is not Outcome.ACCEPTED
             dates.append(DateTogether(found, entry.event))
         if told and self._mails is not None:
@@ -395,7 +411,7 @@ class RefundFileOperations:
             await self._mails.tell_money(organizer, f"{file} {refunds[0].listed}", dates, sent_minor)
 
     async def _registration(self, registration: str) -> Registration:
-        found = await self._core.ports.queries.registration(registration)
+        found = await self._ports.queries.registration(registration)
         assert found is not None, "registrations stay"
         return found
 

@@ -15,14 +15,17 @@ import msgspec
 from msgspec import UNSET
 
 from veltrix.commands.booked_occurrences import DatesTogether, DateTogether
-from veltrix.commands.core import Core
+from veltrix.commands.feature_interfaces import SeriesReader
 from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event
 from veltrix.domain.money.bank_refunds import Owed, owed_by_transfer
 from veltrix.domain.registration import PaymentState, Registration, RegistrationStatus
 from veltrix.domain.rules.version_10 import VERSION_10
 from veltrix.ports.queries import Filter
-from veltrix.records.refund_accounts import BankAccount, SealedAccount
+from veltrix.ports.registration import Ports
+from veltrix.records.locks import Turns
+from veltrix.records.refund_accounts import BankAccount, RefundAccounts, SealedAccount
 from veltrix.records.store import Record, Records
 from veltrix.web.problems import Problem
 
@@ -98,20 +101,32 @@ class Refund(NamedTuple):
 class RefundFiles:
     """The files of all events."""
 
-    def __init__(self, core: Core) -> None:
-        self._core = core
-        self._dates = DatesTogether(core)
-        ports = core.ports
-        self._records = Records(ports.documents, core.signer, ports.entropy, "refund-file", RefundFile)
+    def __init__(
+        self,
+        ports: Ports,
+        signer: Signer,
+        series_reader: SeriesReader,
+        booked_occurrences: DatesTogether,
+        refund_accounts: RefundAccounts,
+        locks: Turns,
+    ) -> None:
+        self._ports = ports
+        self._series_reader = series_reader
+        self._refund_accounts = refund_accounts
+        self._locks = locks
+        self._dates = booked_occurrences
+        self._records = Records(ports.documents, signer, ports.entropy, "refund-file", RefundFile)
 
     async def owed(
         self, event: Event, sees: Callable[[str], bool], after: int, limit: int
     ) -> tuple[list[Refund], int | None]:
         """Some people of an event to whom money should go back by transfer, by arrival, and after whom the
         next ones come. With it goes that of their other dates, if the reader `sees` those."""
-        queries = self._core.ports.queries
+        queries = self._ports.queries
         wanted = [Filter(event.id, payments=frozenset({PaymentState.REFUND_OWED}))]
-        if not await self._core.is_alone(event):  # this date may have kept all its money as the course's fee
+        if not await self._series_reader.is_alone(
+            event
+        ):  # this date may have kept all its money as the course's fee
             wanted.append(Filter(event.id, frozenset({RegistrationStatus.CANCELLED})))
         people = {
             each.arrival: each for one in wanted for each in await queries.registrations(one, after, limit)
@@ -120,7 +135,7 @@ class RefundFiles:
         owed = [(each, await self._owed_with(event, each, sees)) for each in page]
         parts = [part.registration for _, some in owed for part in some]
         waiting = await self.waiting(event, parts)
-        sealed = await self._core.refund_accounts.sealed(event.organizer, parts)
+        sealed = await self._refund_accounts.sealed(event.organizer, parts)
         sealed |= {each.id: waiting[each.id].account for each in parts if each.id in waiting}
         known = await self.opened({each.id: each.event for each in parts}, sealed)
 
@@ -156,7 +171,7 @@ class RefundFiles:
         found = dict[str, BankAccount]()
         for event in dict.fromkeys(events.values()):
             own = {each: account for each, account in sealed.items() if events[each] == event}
-            found |= await self._core.refund_accounts.opened(event, own)
+            found |= await self._refund_accounts.opened(event, own)
         return found
 
     async def all(self, event: Event) -> list[Record[RefundFile]]:
@@ -199,7 +214,7 @@ class RefundFiles:
     async def account_of_all(self, dates: Sequence[DateTogether]) -> tuple[BankAccount | None, bool]:
         """The same for one or more dates that are shown as one sum. If their accounts differ, it is one that
         is missing, or else one that can be changed."""
-        accounts, found = self._core.refund_accounts, list[tuple[BankAccount | None, bool]]()
+        accounts, found = self._refund_accounts, list[tuple[BankAccount | None, bool]]()
         waiting = await self.waiting(dates[0].event, [each.registration for each in dates])
         for owed, event in dates:
             if owed.id in waiting:
@@ -220,23 +235,23 @@ class RefundFiles:
 
     async def enter(self, event: Event, owed: Registration, account: BankAccount) -> None:
         """Store the account that somebody entered. Raises `Problem`."""
-        now_ms = self._core.ports.clock.now_ms()
+        now_ms = self._ports.clock.now_ms()
         if owed.id in await self.waiting(event, [owed]):
             raise Problem("refund_in_file")
-        if not await self._core.refund_accounts.enter(event.organizer, owed, account, now_ms):
+        if not await self._refund_accounts.enter(event.organizer, owed, account, now_ms):
             raise Problem("person_erased")
         fixed = (await self.waiting(event, [owed])).get(owed.id)  # it may have been made at the same time
         if fixed is not None:
-            opened = await self._core.refund_accounts.opened(event.id, {owed.id: fixed.account})
+            opened = await self._refund_accounts.opened(event.id, {owed.id: fixed.account})
             if opened.get(owed.id) != account:
                 raise Problem("refund_in_file")
 
     async def make(self, event: Event, sees: Callable[[str], bool]) -> Record[RefundFile] | None:
         """A file for everybody who is owed money, is in no other file, and whose account is known. None if
         there is nobody. An organizer's are made one at a time, because dates share their people."""
-        core, refunds, after = self._core, list[Refund](), -1
-        async with core.turns.take(event.organizer, "refunds") as turn:
-            await core.ports.queries.barrier()
+        refunds, after = list[Refund](), -1
+        async with self._locks.take(event.organizer, "refunds") as turn:
+            await self._ports.queries.barrier()
             while len(refunds) < limits.REFUND_FILE_MAX_PEOPLE:
                 page, following = await self.owed(event, sees, after, limits.PAGE_MAX_ROWS)
                 refunds += [each for each in page if each.account is not None and each.waiting is None]
@@ -247,9 +262,9 @@ class RefundFiles:
                 return None
             made = self._records.new(
                 event.organizer,
-                PREFIX + core.ports.entropy.token(8).hex(),
+                PREFIX + self._ports.entropy.token(8).hex(),
                 RefundFile(_entries(refunds[: limits.REFUND_FILE_MAX_PEOPLE])),
-                core.ports.clock.now_ms(),
+                self._ports.clock.now_ms(),
                 event=event.id,
             )
             await self._records.add(made)

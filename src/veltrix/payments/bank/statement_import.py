@@ -10,9 +10,10 @@ from typing import Final, TypeVar
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from veltrix.commands.core import Core
-from veltrix.commands.event_cache import CachedEvent
-from veltrix.commands.gateway import Queued, Settled
+from veltrix.commands.event_cache import CachedEvent, EventCache
+from veltrix.commands.gateway import CommandGateway, Queued, Settled
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Command, Envelope, QuestionPayment, RecordPayment
 from veltrix.domain.identifiers import command_id
@@ -43,6 +44,9 @@ from veltrix.payments.operations import bank_day
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.isolation import Isolation, Limits, Task, TaskFailed
 from veltrix.ports.queries import Filter
+from veltrix.ports.registration import Ports
+from veltrix.ports.system import Clock
+from veltrix.records.locks import Turns
 from veltrix.registrations.transfers import received_from
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_responses import BalanceOut, balance
@@ -145,9 +149,21 @@ class BankImport:
     """The handler of bank files."""
 
     def __init__(
-        self, core: Core, questions: PaymentQuestions, transfers: SharedTransfers, isolation: Isolation
+        self,
+        ports: Ports,
+        settings: LiveSettings,
+        event_cache: EventCache,
+        submitter: CommandSubmitter,
+        locks: Turns,
+        questions: PaymentQuestions,
+        transfers: SharedTransfers,
+        isolation: Isolation,
     ) -> None:
-        self._core = core
+        self._ports = ports
+        self._settings = settings
+        self._event_cache = event_cache
+        self._submitter = submitter
+        self._locks = locks
         self._shared = transfers
         self._questions = questions
         self._isolation = isolation
@@ -175,14 +191,13 @@ class BankImport:
     )
     async def record_all(self, call: Call) -> Answer:
         """Record the payments in a file."""
-        core = self._core
         require_type(call.headers.get(b"content-type"), TYPES)
         dry_run = call.query("dry_run").get("dry_run", "false")
         if dry_run not in ("false", "true"):
             raise invalid_query("dry_run", "wrong_value", expected="false, true")
-        entry = await owned(core, call)
-        await core.rules.require(entry.partition, MONEY_SOURCES)
-        raw = await call.body(core.settings.import_max_bytes)
+        entry = await owned(self._event_cache, call)
+        await self._submitter.rules.require(entry.partition, MONEY_SOURCES)
+        raw = await call.body(self._settings.current.import_max_bytes)
         rows = await unless_gone(call, self.read(raw, entry))
         return json_answer(await self.take(call, entry, rows, dry_run=dry_run == "true"))
 
@@ -203,7 +218,7 @@ class BankImport:
 
     async def _other_events(self, entry: CachedEvent) -> list[str]:
         """The organizer's other events. Their transfers arrive at the same account."""
-        queries, event, found, after = self._core.ports.queries, entry.event, list[str](), ""
+        queries, event, found, after = self._ports.queries, entry.event, list[str](), ""
         while page := await queries.events(event.organizer, after, limits.PAGE_MAX_ROWS):
             found += [each.event.id for each in page if each.event.id != event.id]
             after = page[-1].event.id
@@ -217,7 +232,7 @@ class BankImport:
         return found
 
     def _order(self, entry: CachedEvent) -> BankOrder:
-        most = self._core.settings.import_max_rows
+        most = self._settings.current.import_max_rows
         return BankOrder(most, event=entry.event.id, currency=currency_of(entry))
 
     async def _isolated(self, task: Task, raw: bytes, order: BankOrder, kind: type[T]) -> T:
@@ -239,7 +254,7 @@ class BankImport:
         """Record these payments, or keep them as questions. Files of an event take turns, because each must
         see what the one before recorded."""
         event = entry.event
-        async with self._core.turns.take(event.organizer, f"payments {event.id}"):
+        async with self._locks.take(event.organizer, f"payments {event.id}"):
             return await self._take(call, entry, rows, dry_run=dry_run)
 
     async def _take(
@@ -250,7 +265,7 @@ class BankImport:
 
         async def recorded(plan: _Plan) -> BankPayment:
             if plan.other_event and call.organizer_key.sees(plan.row.elsewhere):
-                other = (await self._core.event_cache.find(plan.row.elsewhere)).event
+                other = (await self._event_cache.find(plan.row.elsewhere)).event
                 return msgspec.structs.replace(
                     _reported(plan), other_event=OtherEvent.of(other, call.language)
                 )
@@ -300,7 +315,7 @@ class BankImport:
         (found,) = plan.balances
         for key in (plan.row.key, *plan.row.old_keys):
             identity = _recording(entry, found.registration.id, key)
-            if await self._core.ports.queries.decision(identity) is not None:
+            if await self._ports.queries.decision(identity) is not None:
                 return True
         return False
 
@@ -308,7 +323,7 @@ class BankImport:
         self, key: ApiKey, entry: CachedEvent, rows: Iterable[BankRow]
     ) -> dict[int, _Balance]:
         """The registrations that references name, by the number of their first ticket."""
-        queries, wanted = self._core.ports.queries, {number for row in rows for number in row.references}
+        queries, wanted = self._ports.queries, {number for row in rows for number in row.references}
         found: dict[int, _Balance] = {}
         after = -1
         while wanted - found.keys():
@@ -327,13 +342,13 @@ class BankImport:
         paid_minor = 0 if found.payment is UNSET else found.payment.paid_minor
         by_hand = await self._shared.amounts_by_hand(key, found)
         made = _Balance(found, await self._shared.owes_minor(key, found), paid_minor, by_hand)
-        made.owes_minor += sum(map(owes_minor, await received_from(self._core.ports.queries, found)))
+        made.owes_minor += sum(map(owes_minor, await received_from(self._ports.queries, found)))
         return made
 
     async def _debtors(self, key: ApiKey, entry: CachedEvent, named: Collection[str]) -> Debtors:
         """Everybody of the event who owes money, or whose time to pay is over, with their names. Those whom
         references in the file name are left out."""
-        ports, debtors, event = self._core.ports, list[Debtor](), entry.event.id
+        ports, debtors, event = self._ports, list[Debtor](), entry.event.id
         for wanted in (
             Filter(event, payments=frozenset({PaymentState.DUE})),
             Filter(event, statuses=frozenset({RegistrationStatus.EXPIRED})),
@@ -353,16 +368,19 @@ class BankImport:
     async def _record(self, call: Call, entry: CachedEvent, plan: _Plan) -> BankPayment:
         made, registration, row = _reported(plan), plan.balances[0].registration, plan.row
         # The text has the payer's name and account, so only its hash is stored.
+        day = await bank_day(self._ports.clock, self._submitter.rules, entry, registration, row.day)
         command = RecordPayment(
             registration.id, registration.person, row.amount_minor, bank_reference(row.key),
-            MoneySource.TRANSFER, day=await bank_day(self._core, entry, registration, row.day),
+            MoneySource.TRANSFER, day=day,
         )  # fmt: skip
         identity, key = _recording(entry, registration.id, row.key), call.organizer_key
         if await self._shared.record(key, registration, command, identity):
-            made.result, after = "recorded", await self._core.ports.queries.registration(registration.id)
+            made.result, after = "recorded", await self._ports.queries.registration(registration.id)
         else:
-            await self._core.announce(entry.event.organizer, registration, command)
-            settled = await decided(self._core, call, entry, identity, command, row.key)
+            await self._submitter.announcer.announce(entry.event.organizer, registration, command)
+            settled = await decided(
+                self._ports.clock, self._submitter.gateway, call, entry, identity, command, row.key
+            )
             if settled.decision.outcome is not Outcome.ACCEPTED:
                 made.result = "refused"
                 return made
@@ -375,7 +393,7 @@ class BankImport:
 
     async def _ask(self, call: Call, entry: CachedEvent, made: Sequence[tuple[_Plan, BankPayment]]) -> None:
         """Keep the payments in question, the clearest first if there are too many."""
-        event, now_ms = entry.event, self._core.ports.clock.now_ms()
+        event, now_ms = entry.event, self._ports.clock.now_ms()
         known = await self._questions.known(event.organizer, event.id)
         left = limits.PAYMENT_QUESTIONS_MAX - len(known.open)
         unclear = [(plan, payment) for plan, payment in made if plan.reason is not None and not plan.known]
@@ -403,10 +421,12 @@ class BankImport:
                 )
             payment.question = identity
             for part in suggestion.parts:
-                await mark(self._core, call, entry, part.registration, identity)
+                await mark(
+                    self._ports.clock, self._submitter.gateway, call, entry, part.registration, identity
+                )
 
     async def _people(self, suggestion: Suggestion) -> list[Registration]:
-        found = [await self._core.ports.queries.registration(each.registration) for each in suggestion.parts]
+        found = [await self._ports.queries.registration(each.registration) for each in suggestion.parts]
         return [each for each in found if each is not None]
 
 
@@ -421,26 +441,39 @@ def bank_reference(key: str) -> str:
 
 
 async def mark(
-    core: Core, call: Call, entry: CachedEvent, registration: str, question: str, *, answered: bool = False
+    clock: Clock,
+    gateway: CommandGateway,
+    call: Call,
+    entry: CachedEvent,
+    registration: str,
+    question: str,
+    *,
+    answered: bool = False,
 ) -> None:
     """Let the places of a registration stay held while a payment is in question, or no longer."""
     state = "answered" if answered else "open"
     identity = command_id(
         (entry.event.organizer, "payment question", entry.event.id, registration, f"{question}/{state}")
     )
-    await decided(core, call, entry, identity, QuestionPayment(registration, question, answered))
+    await decided(clock, gateway, call, entry, identity, QuestionPayment(registration, question, answered))
 
 
 async def decided(
-    core: Core, call: Call, entry: CachedEvent, identity: str, command: Command, fingerprint: str = ""
+    clock: Clock,
+    gateway: CommandGateway,
+    call: Call,
+    entry: CachedEvent,
+    identity: str,
+    command: Command,
+    fingerprint: str = "",
 ) -> Settled:
     """Append a command under this id, and wait for its decision. Raises `Problem` if that takes too long: the
     same request may be sent again."""
     envelope = Envelope(
         identity, entry.event.organizer, entry.event.id, command, Actor.ORGANIZER,
-        core.ports.clock.now_ms(), fingerprint,
+        clock.now_ms(), fingerprint,
     )  # fmt: skip
-    settled = await core.gateway.append_and_wait(envelope, entry.partition, limits.WAIT_MAX_S, call.trace)
+    settled = await gateway.append_and_wait(envelope, entry.partition, limits.WAIT_MAX_S, call.trace)
     if isinstance(settled, Queued):
         raise Problem("unavailable").retry_after(5)
     return settled

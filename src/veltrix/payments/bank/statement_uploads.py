@@ -9,14 +9,18 @@ from typing import Annotated, Final, Literal
 import msgspec
 from msgspec import Meta
 
-from veltrix.commands.core import Core
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.rules_versions import RulesInForce
+from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
 from veltrix.domain.rules.version_6 import MONEY_SOURCES
 from veltrix.events.operations import owned
 from veltrix.jobs.files import Files, StoredFile, files_of
 from veltrix.payments.bank.statement_import import TYPES, BankImport, BankReport
 from veltrix.payments.bank.statements.columns import Field
 from veltrix.ports.access import Scope
+from veltrix.ports.registration import Ports
 from veltrix.records.store import Records
 from veltrix.spreadsheets.reader_protocol import Overview, SeenColumn
 from veltrix.web.disconnects import unless_gone
@@ -71,11 +75,23 @@ _decoder = msgspec.json.Decoder(BankColumns)
 class BankUploads:
     """Takes bank files, shows their columns, and records them as the organizer reads them."""
 
-    def __init__(self, core: Core, files: Files, payments: BankImport) -> None:
-        self._core = core
+    def __init__(
+        self,
+        ports: Ports,
+        settings: LiveSettings,
+        signer: Signer,
+        event_cache: EventCache,
+        rules: RulesInForce,
+        files: Files,
+        payments: BankImport,
+    ) -> None:
+        self._ports = ports
+        self._settings = settings
+        self._event_cache = event_cache
+        self._rules = rules
         self._files = files
         self._payments = payments
-        self._uploads = Records(core.ports.documents, core.signer, core.ports.entropy, "bank-file", _Upload)
+        self._uploads = Records(ports.documents, signer, ports.entropy, "bank-file", _Upload)
 
     @Operation(
         "POST",
@@ -92,17 +108,16 @@ class BankUploads:
     )
     async def upload(self, call: Call) -> Answer:
         """Store a file and look at its columns."""
-        core = self._core
         kind = require_type(call.headers.get(b"content-type"), TYPES)
-        entry = await owned(core, call)
-        event, raw = entry.event, await call.body(core.settings.import_max_bytes, _BODY_TIMEOUT_S)
+        entry = await owned(self._event_cache, call)
+        event, raw = entry.event, await call.body(self._settings.current.import_max_bytes, _BODY_TIMEOUT_S)
         seen = await unless_gone(call, self._payments.look(raw, entry))
 
         async def content() -> AsyncIterator[bytes]:
             yield raw
 
         file = await self._files.write(event.organizer, event.id, "payments", kind, content())
-        upload, now_ms = UPLOAD + core.ports.entropy.token(16).hex(), core.ports.clock.now_ms()
+        upload, now_ms = UPLOAD + self._ports.entropy.token(16).hex(), self._ports.clock.now_ms()
         record = self._uploads.new(
             event.organizer, upload, _Upload(file, seen), now_ms,
             event=event.id, about=files_of(event.id), expires_ms=file.expires_ms,
@@ -123,7 +138,7 @@ class BankUploads:
     )
     async def read(self, call: Call) -> Answer:
         """The columns again."""
-        event = (await owned(self._core, call)).event
+        event = (await owned(self._event_cache, call)).event
         found = await self._find(event.organizer, event.id, call.params["upload"])
         return json_answer(_out(call.params["upload"], found.seen))
 
@@ -141,10 +156,10 @@ class BankUploads:
     )
     async def record(self, call: Call) -> Answer:
         """Record the payments with these columns."""
-        body = await call.json(_decoder, self._core.settings.body_max_bytes)
-        entry = await owned(self._core, call)
+        body = await call.json(_decoder, self._settings.current.body_max_bytes)
+        entry = await owned(self._event_cache, call)
         event = entry.event
-        await self._core.rules.require(entry.partition, MONEY_SOURCES)
+        await self._rules.require(entry.partition, MONEY_SOURCES)
         found = await self._find(event.organizer, event.id, call.params["upload"])
         if faults := list(_faults(body)):
             raise invalid_body(*faults)

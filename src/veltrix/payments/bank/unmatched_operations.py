@@ -7,8 +7,9 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import Meta
 
-from veltrix.commands.core import Core
-from veltrix.commands.event_cache import CachedEvent
+from veltrix.commands.event_cache import CachedEvent, EventCache
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
 from veltrix.domain.commands import RecordPayment
 from veltrix.domain.identifiers import command_id
@@ -22,6 +23,7 @@ from veltrix.payments.bank.statement_import import bank_reference, decided, mark
 from veltrix.payments.bank.unmatched_payments import Part, Payer, PaymentQuestions, Question
 from veltrix.payments.operations import bank_day
 from veltrix.ports.access import Scope
+from veltrix.ports.registration import Ports
 from veltrix.records.store import Record
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_responses import time_of
@@ -99,8 +101,19 @@ _answer = msgspec.json.Decoder(AnswerBody)
 class PaymentQuestionOperations:
     """Handlers of payments in question."""
 
-    def __init__(self, core: Core, questions: PaymentQuestions, transfers: SharedTransfers) -> None:
-        self._core = core
+    def __init__(
+        self,
+        ports: Ports,
+        settings: LiveSettings,
+        event_cache: EventCache,
+        submitter: CommandSubmitter,
+        questions: PaymentQuestions,
+        transfers: SharedTransfers,
+    ) -> None:
+        self._ports = ports
+        self._settings = settings
+        self._event_cache = event_cache
+        self._submitter = submitter
         self._shared = transfers
         self._questions = questions
 
@@ -118,13 +131,13 @@ class PaymentQuestionOperations:
     async def open(self, call: Call) -> Answer:
         """All open questions of an event."""
         call.query()
-        entry = await owned(self._core, call)
+        entry = await owned(self._event_cache, call)
         found = await self._questions.all(entry.event.organizer, entry.event.id)
         payers = await self._questions.payers(found)
         ids = {part.registration for each in found for part in each.value.suggestion}
-        people = [await self._core.ports.queries.registration(each) for each in sorted(ids)]
+        people = [await self._ports.queries.registration(each) for each in sorted(ids)]
         registrations = [each for each in people if each is not None]
-        opened = await decrypt_registrations(self._core.ports.vault, registrations)
+        opened = await decrypt_registrations(self._ports.vault, registrations)
         names = {
             each.id: None if data.person is None else data.person.name
             for each, data in zip(registrations, opened, strict=True)
@@ -151,9 +164,9 @@ class PaymentQuestionOperations:
     )
     async def record(self, call: Call) -> Answer:
         """Record a payment as the organizer says."""
-        body = await call.json(_answer, self._core.settings.body_max_bytes, empty=b"{}")
-        entry = await owned(self._core, call)
-        await self._core.rules.require(entry.partition, MONEY_SOURCES)
+        body = await call.json(_answer, self._settings.current.body_max_bytes, empty=b"{}")
+        entry = await owned(self._event_cache, call)
+        await self._submitter.rules.require(entry.partition, MONEY_SOURCES)
         question = await self._find(call, entry)
         if question is None:
             return json_answer(Settled([]))
@@ -182,8 +195,8 @@ class PaymentQuestionOperations:
     )
     async def dismiss(self, call: Call) -> Answer:
         """Close a question without recording anything."""
-        entry = await owned(self._core, call)
-        await self._core.rules.require(entry.partition, MONEY_SOURCES)
+        entry = await owned(self._event_cache, call)
+        await self._submitter.rules.require(entry.partition, MONEY_SOURCES)
         question = await self._find(call, entry)
         if question is not None:
             await self._carry_out(call, entry, question)
@@ -200,7 +213,7 @@ class PaymentQuestionOperations:
     async def _suggested(self, call: Call, question: Question) -> list[Part]:
         """For whom the payment still seems to be."""
         ids = [each.registration for each in question.suggestion]
-        people = [await self._core.ports.queries.registration(each) for each in ids]
+        people = [await self._ports.queries.registration(each) for each in ids]
         debts = await self._debts(call, [each for each in people if each is not None])
         return still_suggested(question.by, question.suggestion, debts)
 
@@ -221,34 +234,44 @@ class PaymentQuestionOperations:
             )
         seen: set[str] = set()
         for index, part in enumerate(parts):
-            found = await self._core.ports.queries.registration(part.registration)
+            found = await self._ports.queries.registration(part.registration)
             if found is None or found.event != entry.event.id or found.id in seen:
                 raise invalid_body(FaultAt(f"/parts/{index}/registration", "no_registration"))
             seen.add(found.id)
 
     async def _carry_out(self, call: Call, entry: CachedEvent, question: Record[Question]) -> None:
         """Record what was decided, and close the question. The next answer continues what was interrupted."""
-        core, event, value = self._core, entry.event, question.value
+        event, value = entry.event, question.value
         (payer,) = await self._questions.payers([question])
         for part in value.decided:
-            found = await core.ports.queries.registration(part.registration)
+            found = await self._ports.queries.registration(part.registration)
             assert found is not None, "it was checked, and registrations stay"
             command = RecordPayment(
                 found.id, found.person, part.amount_minor, bank_reference(question.id.removeprefix("pay_")),
                 MoneySource.TRANSFER, value.accept_less or msgspec.UNSET, question.id,
-                day=await bank_day(core, entry, found, value.day),
+                day=await bank_day(self._ports.clock, self._submitter.rules, entry, found, value.day),
             )  # fmt: skip
             identity = command_id((event.organizer, "payment answer", event.id, found.id, question.id))
             if not await self._shared.record(call.organizer_key, found, command, identity):
-                await core.announce(event.organizer, found, command)
-                settled = await decided(core, call, entry, identity, command)
+                await self._submitter.announcer.announce(event.organizer, found, command)
+                settled = await decided(
+                    self._ports.clock, self._submitter.gateway, call, entry, identity, command
+                )
                 if settled.decision.outcome is not Outcome.ACCEPTED:
-                    raise core.refused(call, settled)
+                    raise self._submitter.refused(call, settled)
             if payer is not None:
                 await self._shared.learn_account(call.organizer_key, found, payer)
         for part in value.suggestion:
-            await mark(core, call, entry, part.registration, question.id, answered=True)
-        await self._questions.close(question, core.ports.clock.now_ms())
+            await mark(
+                self._ports.clock,
+                self._submitter.gateway,
+                call,
+                entry,
+                part.registration,
+                question.id,
+                answered=True,
+            )
+        await self._questions.close(question, self._ports.clock.now_ms())
 
 
 def _question_out(

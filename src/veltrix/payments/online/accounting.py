@@ -12,7 +12,7 @@ from typing import Annotated, Final, TypeVar
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
-from veltrix.commands.core import Core
+from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
 from veltrix.events.operations import owned
 from veltrix.payments.online.accounts import StoredAccount
@@ -99,8 +99,8 @@ class PayoutShown(msgspec.Struct):
 class Books:
     """Handlers of the books."""
 
-    def __init__(self, core: Core, payments: OnlinePayments) -> None:
-        self._core = core
+    def __init__(self, event_cache: EventCache, payments: OnlinePayments) -> None:
+        self._event_cache = event_cache
         self._payments = payments
 
     @Operation(
@@ -117,7 +117,7 @@ class Books:
     async def of_event(self, call: Call) -> Answer:
         """The sums of an event."""
         call.query()
-        event, sums = (await owned(self._core, call)).event, dict[tuple[bool, str], BookSum]()
+        event, sums = (await owned(self._event_cache, call)).event, dict[tuple[bool, str], BookSum]()
         async for page in self.paid(event.organizer, event.id):
             for each in page:
                 value = each.value
@@ -210,7 +210,7 @@ class Books:
         """The title of an event."""
         if event == _NO_EVENT:
             return None
-        return (await self._core.event_cache.find(event)).event.spec.title.best("")
+        return (await self._event_cache.find(event)).event.spec.title.best("")
 
     async def record(self, organizer: str, payment: str) -> Record[PaymentRecord] | None:
         """The record of a payment, if it is one of ours."""

@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator, AsyncIterator, Iterator
 from typing import Any, Final
 
-from veltrix.commands.core import Core
+from veltrix.commands.event_cache import EventCache
 from veltrix.events.operations import owned
 from veltrix.formatting.formats import language_of
 from veltrix.payments.online.accounting import Books, told
@@ -51,8 +51,8 @@ Rows = AsyncIterator[list[list[Any]]]
 class BookFiles:
     """Handlers of these spreadsheets."""
 
-    def __init__(self, core: Core, isolation: Isolation, books: Books) -> None:
-        self._core = core
+    def __init__(self, event_cache: EventCache, isolation: Isolation, books: Books) -> None:
+        self._event_cache = event_cache
         self._isolation = isolation
         self._books = books
 
@@ -70,7 +70,7 @@ class BookFiles:
     )
     async def of_event(self, call: Call) -> StreamedAnswer:
         """The payments of an event."""
-        form, event = _format_of(call), (await owned(self._core, call)).event
+        form, event = _format_of(call), (await owned(self._event_cache, call)).event
 
         async def rows() -> Rows:
             async for page in self._books.paid(event.organizer, event.id):

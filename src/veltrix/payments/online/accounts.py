@@ -8,7 +8,7 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
-from veltrix.commands.core import Core
+from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event
@@ -20,6 +20,7 @@ from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
 from veltrix.ports.payment_books import BookedProvider
 from veltrix.ports.payment_provider import ProviderAccount
 from veltrix.ports.registration import Ports
+from veltrix.ports.system import Clock
 from veltrix.records.cache import RecentRecords
 from veltrix.records.store import Records
 from veltrix.web.operations import ORGANIZER, Operation, Shape
@@ -140,8 +141,11 @@ class AccountStore:
 class Accounts:
     """Handlers of accounts."""
 
-    def __init__(self, core: Core, store: AccountStore, practice_tickets: PracticeTickets) -> None:
-        self._core = core
+    def __init__(
+        self, clock: Clock, settings: LiveSettings, store: AccountStore, practice_tickets: PracticeTickets
+    ) -> None:
+        self._clock = clock
+        self._settings = settings
         self._store = store
         self._practice_tickets = practice_tickets
 
@@ -175,8 +179,8 @@ class Accounts:
     )
     async def save(self, call: Call) -> Answer:
         """Check the key, and store the account."""
-        body = await call.json(_decoder, self._core.settings.body_max_bytes)
-        organizer, now_ms = call.organizer_key.organizer, self._core.ports.clock.now_ms()
+        body = await call.json(_decoder, self._settings.current.body_max_bytes)
+        organizer, now_ms = call.organizer_key.organizer, self._clock.now_ms()
         provider = self._store.providers.get(body.provider)
         if provider is None:
             expected = ", ".join(self._store.providers)
@@ -242,7 +246,7 @@ class Accounts:
 
     async def _shown(self, call: Call, value: StoredAccount) -> Answer:
         organizer = call.organizer_key.organizer
-        url = f"{self._core.settings.base_url}/payment-notices/{value.provider}/{organizer}"
+        url = f"{self._settings.current.base_url}/payment-notices/{value.provider}/{organizer}"
         shown = AccountOut(
             value.provider, value.name, value.test, value.methods, url, bool(value.notice_secret)
         )

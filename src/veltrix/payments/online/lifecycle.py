@@ -17,7 +17,8 @@ from typing import Final, NamedTuple
 
 from msgspec import UNSET
 
-from veltrix.commands.core import Core
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.commands import OpenPayment
 from veltrix.domain.event import EventStatus
@@ -48,9 +49,11 @@ from veltrix.payments.online.refunds import Refunds, left_of
 from veltrix.payments.online.throttle import Pace
 from veltrix.ports.errors import OutcomeUnknown, PortError, Rejected, Unavailable
 from veltrix.ports.payment_provider import Opening, ProviderPayment, ProviderPaymentState, TooManyRequests
+from veltrix.ports.registration import Ports
 from veltrix.records.store import Record, Records
 from veltrix.registrations.transfers import received_from
 from veltrix.schemas.personal_data import decrypt_registrations
+from veltrix.web.links import Links
 from veltrix.web.problems import Problem
 
 _log = get_logger("registration")
@@ -89,20 +92,28 @@ class OnlinePayments:
 
     def __init__(
         self,
-        core: Core,
+        ports: Ports,
+        settings: LiveSettings,
+        links: Links,
+        event_cache: EventCache,
         records: Records[PaymentRecord],
         accounts: AccountStore,
         purchases: Purchases,
         practice_tickets: PracticeTickets,
         payer_mails: PayerMails | None,
     ) -> None:
-        self.core = core
+        self._ports = ports
+        self._settings = settings
+        self._links = links
+        self._event_cache = event_cache
         self.records = records
         self.accounts = accounts
         self.purchases = purchases
         self.practice_tickets = practice_tickets
-        self.refunds = Refunds(records, accounts, purchases.submit, self._turn, core.ports.clock, payer_mails)
-        self.problems = PaymentProblems(core, self.records, self.refunds, self.purchases.submit)
+        self.refunds = Refunds(records, accounts, purchases.submit, self._turn, ports.clock, payer_mails)
+        self.problems = PaymentProblems(
+            ports, links.signer, self.records, self.refunds, self.purchases.submit
+        )
         self._paces: dict[str, Pace] = {}
         self._wake = asyncio.Event()
         self._overpaid: dict[tuple[str, str], dict[str, int]] = {}
@@ -132,12 +143,12 @@ class OnlinePayments:
             known = await self._soon(known)
             if known.value.stage is not Stage.CLOSED:
                 return known
-            together = await owed_with(await self.core.ports.queries.registration(asked.id) or asked)
+            together = await owed_with(await self._ports.queries.registration(asked.id) or asked)
         registration = together[0]
         account = await self.accounts.of(organizer)
         if account is None:
             raise Problem("no_payment_account")
-        closes_ms = self.core.ports.clock.now_ms() + limits.PROVIDER_PAGE_MINUTES * 60_000
+        closes_ms = self._ports.clock.now_ms() + limits.PROVIDER_PAGE_MINUTES * 60_000
         value = PaymentRecord(registration.id, account.provider, language, closes_ms, at_door=at_door)
         value.payer, value.person, value.on_page = registration.box, registration.person, on_page
         value.one_mail = len(together) > 1 and not is_incomplete(registration)
@@ -175,7 +186,7 @@ class OnlinePayments:
 
     async def advance(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
         """Do what can be done now for a payment, and return it as it is then."""
-        organizer, now_ms = record.document.organizer, self.core.ports.clock.now_ms()
+        organizer, now_ms = record.document.organizer, self._ports.clock.now_ms()
         account = await self.accounts.of(organizer)
         bought = await self.purchases.of(record.value)
         if record.value.practice and (account is None or account.provider != PRACTICE):
@@ -211,7 +222,7 @@ class OnlinePayments:
     async def look_soon(self, organizer: str, registration: Registration) -> None:
         """Somebody is back who may have paid, and the provider's notice may be lost. Those who wait to pay
         come first."""
-        record, now_ms = await self.opened(organizer, registration), self.core.ports.clock.now_ms()
+        record, now_ms = await self.opened(organizer, registration), self._ports.clock.now_ms()
         if record is None or record.value.stage is not Stage.OPEN:
             return
         quiet_ms = now_ms - max(record.value.looked_ms, record.document.created_ms)
@@ -234,7 +245,7 @@ class OnlinePayments:
     async def due_now(self, organizer: str, payment: str, versions: Mapping[str, int] | None = None) -> None:
         """Look at a payment soon, because something happened to it at the provider, or to registrations that
         have its money since these versions."""
-        now_ms = self.core.ports.clock.now_ms()
+        now_ms = self._ports.clock.now_ms()
         while (found := await self.records.get(organizer, payment)) is not None:
             for registration, version in (versions or {}).items():
                 found.value.saw(registration, version)
@@ -266,7 +277,7 @@ class OnlinePayments:
 
     async def _work(self) -> int:
         """Claim payments that are due, and work on them side by side."""
-        now_ms, now_s = self.core.ports.clock.now_ms(), self.core.ports.clock.monotonic_s()
+        now_ms, now_s = self._ports.clock.now_ms(), self._ports.clock.monotonic_s()
         self._left = {name: left for name, left in self._left.items() if left.until_s + _LEFT_MAX_S > now_s}
         leaves = {name for name, left in self._left.items() if left.until_s > now_s}
         due = await self.records.due(now_ms, limits.PROVIDER_REQUESTS_AT_ONCE + len(leaves))
@@ -287,14 +298,14 @@ class OnlinePayments:
             _log.warning("payment_interrupted", payment=record.id, error=str(error))
             before = self._left.get(record.id)
             for_s = _LEFT_S if before is None else min(2 * before.for_s, _LEFT_MAX_S)
-            self._left[record.id] = _Left(self.core.ports.clock.monotonic_s() + for_s, for_s)
+            self._left[record.id] = _Left(self._ports.clock.monotonic_s() + for_s, for_s)
         except Exception:
             _log.exception("payment_failed", payment=record.id)
 
     async def _holders(self, value: PaymentRecord, bought: list[Registration]) -> dict[str, Registration]:
         """The registrations that may have money of a payment, by id: what it paid for, and those that got
         tickets from that."""
-        queries = self.core.ports.queries
+        queries = self._ports.queries
         holders = {each.id: each for each in bought}
         for each in bought:
             holders |= {taker.id: taker for taker in await received_from(queries, each)}
@@ -307,7 +318,7 @@ class OnlinePayments:
         self, organizer: str, registration: Registration, value: PaymentRecord
     ) -> Record[PaymentRecord]:
         """The record of a new payment, stored before anything happens to it."""
-        now_ms = self.core.ports.clock.now_ms()
+        now_ms = self._ports.clock.now_ms()
         record = self.records.new(
             organizer,
             payment_id(registration),
@@ -323,7 +334,7 @@ class OnlinePayments:
         self, record: Record[PaymentRecord], found: Sequence[Registration], account: StoredAccount
     ) -> Record[PaymentRecord]:
         """Open the payment at the provider, once the decider knows it."""
-        now_ms, bought = self.core.ports.clock.now_ms(), await self.purchases.begun(record, found)
+        now_ms, bought = self._ports.clock.now_ms(), await self.purchases.begun(record, found)
         if not bought:
             young = now_ms < record.document.created_ms + _UNDECIDED_MS
             if bought is None or (young and not record.value.dates):
@@ -356,14 +367,14 @@ class OnlinePayments:
     async def _opening(
         self, record: Record[PaymentRecord], value: PaymentRecord, registration: Registration
     ) -> Opening:
-        core, document = self.core, record.document
-        entry = await core.event_cache.latest(document.event)
-        (data,) = await decrypt_registrations(core.ports.vault, [registration])
-        back = core.links.page(core.signer.link(registration.id, registration.holder))
+        document = record.document
+        entry = await self._event_cache.latest(document.event)
+        (data,) = await decrypt_registrations(self._ports.vault, [registration])
+        back = self._links.page(self._links.signer.link(registration.id, registration.holder))
         if value.at_door:
-            back = core.links.payer_page(registration)
+            back = self._links.payer_page(registration)
         back += f"/paid?lang={value.language}" if value.on_page else "/paid"
-        notices = f"{core.settings.base_url}/payment-notices/{value.provider}/{document.organizer}"
+        notices = f"{self._settings.current.base_url}/payment-notices/{value.provider}/{document.organizer}"
         return Opening(
             record.id,
             value.attempt,
@@ -393,14 +404,14 @@ class OnlinePayments:
             return await self._paid(record, bought, found)
         if found.state is ProviderPaymentState.CLOSED:
             return await self._closed(record)
-        value.looked_ms = self.core.ports.clock.now_ms()
+        value.looked_ms = self._ports.clock.now_ms()
         return await self._changed(record, value, self._next_look_ms(record, bought))
 
     async def _look_again(
         self, record: Record[PaymentRecord], account: StoredAccount
     ) -> Record[PaymentRecord]:
         """Read the fee and whether somebody disputes a payment that was made: both may be known later."""
-        now_ms, value = self.core.ports.clock.now_ms(), deepcopy(record.value)
+        now_ms, value = self._ports.clock.now_ms(), deepcopy(record.value)
         if now_ms < value.looked_ms + _DAY_MS:
             return record
         await self._pace(record.document.organizer).turn()
@@ -420,7 +431,7 @@ class OnlinePayments:
         """Record the money. What cannot have it gives it back."""
         recorded = await self.purchases.paid(record, bought, found.paid_minor)
         if recorded is None:
-            return await self._changed(record, record.value, self.core.ports.clock.now_ms() + _SOON_MS)
+            return await self._changed(record, record.value, self._ports.clock.now_ms() + _SOON_MS)
         while True:
             value = await self._with_money(record, found, recorded)
             changed = await self.records.change(record, value, due_ms=value.paid_ms)
@@ -435,7 +446,7 @@ class OnlinePayments:
         self, record: Record[PaymentRecord], found: ProviderPayment, recorded: Sequence[Recorded]
     ) -> PaymentRecord:
         """The payment once it was made, with the refunds that follow at once."""
-        now_ms, value = self.core.ports.clock.now_ms(), deepcopy(record.value)
+        now_ms, value = self._ports.clock.now_ms(), deepcopy(record.value)
         value.stage, value.url, value.paid_ms, value.looked_ms = Stage.PAID, "", now_ms, now_ms
         value.amount_minor, value.reference = found.paid_minor, found.reference
         value.fee_minor, value.disputed = found.fee_minor, found.disputed
@@ -453,7 +464,7 @@ class OnlinePayments:
 
     async def _closed(self, record: Record[PaymentRecord], problem: str = "") -> Record[PaymentRecord]:
         """Tell the decider that nobody can make this payment any more."""
-        now_ms, value = self.core.ports.clock.now_ms(), deepcopy(record.value)
+        now_ms, value = self._ports.clock.now_ms(), deepcopy(record.value)
         if not await self.purchases.closed(record):
             return await self._changed(record, value, now_ms + _SOON_MS)
         value.stage, value.url, value.problem = Stage.CLOSED, "", problem
@@ -463,12 +474,12 @@ class OnlinePayments:
 
     async def _is_gone(self, found: Registration) -> bool:
         """Whether a registration cannot have tickets any more."""
-        entry = await self.core.event_cache.latest(found.event)
+        entry = await self._event_cache.latest(found.event)
         return found.status not in ACTIVE or entry.event.status is EventStatus.CANCELLED
 
     async def _came_late(self, found: Registration, payment: str) -> bool:
         """Whether a registration got money of this payment after its event was cancelled."""
-        event = (await self.core.event_cache.latest(found.event)).event
+        event = (await self._event_cache.latest(found.event)).event
         if event.status is not EventStatus.CANCELLED or found.payment is UNSET:
             return False
         own = [each for each in found.payment.money or () if each.reference == payment]
@@ -490,11 +501,11 @@ class OnlinePayments:
         if registration.total_minor() - registration.payment.paid_minor != opened.amount_minor:
             return False
         ends_ms = registration.hold_deadline_ms
-        return ends_ms is None or self.core.ports.clock.now_ms() < ends_ms
+        return ends_ms is None or self._ports.clock.now_ms() < ends_ms
 
     def _next_look_ms(self, record: Record[PaymentRecord], bought: list[Registration]) -> int:
         """When to look next: when a hold ends, at the latest. People who come back do not put it off."""
-        now_ms = self.core.ports.clock.now_ms()
+        now_ms = self._ports.clock.now_ms()
         age_ms = now_ms - record.document.created_ms
         every_ms = next((ms for ms, until_ms in pairwise(_LOOKS_MS) if age_ms < until_ms), _LOOKS_MS[-1])
         return min([now_ms + every_ms, *(each.hold_deadline_ms for each in bought if each.hold_deadline_ms)])
@@ -513,7 +524,7 @@ class OnlinePayments:
         await self._pace(organizer).turn()
 
     def _pace(self, organizer: str) -> Pace:
-        return self._paces.setdefault(organizer, Pace(self.core.ports.clock))
+        return self._paces.setdefault(organizer, Pace(self._ports.clock))
 
 
 def ask_again_s(wait_s: float) -> int:

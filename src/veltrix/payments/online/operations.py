@@ -8,7 +8,8 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import UNSET, Meta
 
-from veltrix.commands.core import Core
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.money.refunds import returnable_minor
 from veltrix.domain.outcomes import Refusal
@@ -21,6 +22,7 @@ from veltrix.payments.online.refunds import left_of
 from veltrix.ports.access import Scope
 from veltrix.ports.errors import Rejected
 from veltrix.ports.payment_provider import RefundState
+from veltrix.ports.registration import Ports
 from veltrix.records.store import Record
 from veltrix.registrations.actions import Registrations
 from veltrix.schemas.registration_responses import time_of
@@ -124,8 +126,17 @@ _dismiss = msgspec.json.Decoder(DismissBody)
 class OnlinePaymentOperations:
     """Handlers of online payments."""
 
-    def __init__(self, core: Core, registrations: Registrations, payments: OnlinePayments) -> None:
-        self._core = core
+    def __init__(
+        self,
+        ports: Ports,
+        settings: LiveSettings,
+        event_cache: EventCache,
+        registrations: Registrations,
+        payments: OnlinePayments,
+    ) -> None:
+        self._ports = ports
+        self._settings = settings
+        self._event_cache = event_cache
         self._registrations = registrations
         self._payments = payments
 
@@ -152,7 +163,7 @@ class OnlinePaymentOperations:
     )
     async def pay(self, call: Call) -> Answer:
         """Begin a payment, or return the open one."""
-        body = await call.json(_pay, self._core.settings.body_max_bytes, empty=b"{}")
+        body = await call.json(_pay, self._settings.current.body_max_bytes, empty=b"{}")
         subject = await self._registrations.subject(call)
         record = await self._payments.begin(
             subject.entry.event.organizer,
@@ -178,7 +189,7 @@ class OnlinePaymentOperations:
     )
     async def list(self, call: Call) -> Answer:
         """The payments of an event, the newest first."""
-        event = (await owned(self._core, call)).event
+        event = (await owned(self._event_cache, call)).event
         query = call.query("cursor", "limit")
         limit, before = page_size(query), read_position(query, "online-payments", event.id)
         found = await self._payments.records.page(event.organizer, limit + 1, event=event.id, before=before)
@@ -227,7 +238,7 @@ class OnlinePaymentOperations:
     )
     async def refund(self, call: Call) -> Answer:
         """Ask for a refund. Whoever works on the payment at the same moment does not stop that."""
-        body = await call.json(_refund, self._core.settings.body_max_bytes)
+        body = await call.json(_refund, self._settings.current.body_max_bytes)
         for _ in range(_TRIES):
             if (record := await self._with_refund(call, body)) is not None:
                 return json_answer(await self._out(await self._payments.advance(record)))
@@ -258,7 +269,7 @@ class OnlinePaymentOperations:
             value, record.id, amount_minor, RefundReason.DECIDED, registration
         )
         refund.key, refund.accept_less = key, body.accept_less
-        return await self._payments.records.change(record, value, due_ms=self._core.ports.clock.now_ms())
+        return await self._payments.records.change(record, value, due_ms=self._ports.clock.now_ms())
 
     @Operation(
         "GET",
@@ -274,7 +285,7 @@ class OnlinePaymentOperations:
     async def problems(self, call: Call) -> Answer:
         """The payments of an event that need somebody."""
         call.query()
-        event = (await owned(self._core, call)).event
+        event = (await owned(self._event_cache, call)).event
         found = await self._payments.problems.of(event.organizer, event.id)
         return json_answer(PaymentList([await self._out(each) for each in found], None))
 
@@ -292,10 +303,10 @@ class OnlinePaymentOperations:
     async def unsent(self, call: Call) -> Answer:
         """The money of an event that does not go back by itself."""
         call.query()
-        event, sums = (await owned(self._core, call)).event, UnsentRefunds()
+        event, sums = (await owned(self._event_cache, call)).event, UnsentRefunds()
         unsent = await self._payments.problems.unsent(event.organizer)
         for registration in unsent.registrations():
-            found = await self._core.ports.queries.registration(registration)
+            found = await self._ports.queries.registration(registration)
             if found is not None and found.event == event.id:
                 back_minor = returnable_minor(found, cancelled=True)
                 unsent_minor = unsent.minor(found, cancelled=True)
@@ -318,8 +329,8 @@ class OnlinePaymentOperations:
     )
     async def dismiss(self, call: Call) -> Answer:
         """Take a payment off the list. Money that was returned in another way is recorded first."""
-        body = await call.json(_dismiss, self._core.settings.body_max_bytes, empty=b"{}")
-        event = (await owned(self._core, call)).event
+        body = await call.json(_dismiss, self._settings.current.body_max_bytes, empty=b"{}")
+        event = (await owned(self._event_cache, call)).event
         record = await self._payments.records.get(event.organizer, call.params["payment"])
         if record is None or record.document.event != event.id:
             raise Problem("unknown_payment")
@@ -332,10 +343,10 @@ class OnlinePaymentOperations:
         """A payment as its organizer sees it: with whom to send what the provider could not return."""
         shown = payment_out(await self._payments.problems.with_recorded(record))
         for refund in shown.refunds:
-            holder = await self._core.ports.queries.registration(refund.registration) if refund.owed else None
+            holder = await self._ports.queries.registration(refund.registration) if refund.owed else None
             money = holder.payment.money or () if holder and holder.payment else ()
             if any(each.of_giver and each.reference == record.id for each in money):
-                payer = await payer_of(self._core, record.value)
+                payer = await payer_of(self._ports.queries, self._ports.vault, record.value)
                 refund.owed_to = Giver(payer.name, payer.email) if payer else Giver(None, None)
         return shown
 
@@ -359,7 +370,7 @@ class OnlinePaymentOperations:
         account = account.at(call.params["provider"])
         provider, now_ms = (
             self._payments.accounts.providers[account.provider],
-            self._core.ports.clock.now_ms(),
+            self._ports.clock.now_ms(),
         )
         try:
             payment = await provider.noticed(account.opened, call.headers, body, now_ms)

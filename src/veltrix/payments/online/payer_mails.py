@@ -4,15 +4,17 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from veltrix.commands.core import Core
+from veltrix.commands.event_cache import EventCache
 from veltrix.domain.registration import Registration
 from veltrix.formatting.formats import amount
-from veltrix.messaging.deliverability import MailTrouble, mail_trouble
+from veltrix.messaging.deliverability import MailReach, MailTrouble
 from veltrix.messaging.direct_mail_rendering import DirectMail
 from veltrix.messaging.direct_mails import Letters, mail_language
 from veltrix.payments.online.payer import payer_of
 from veltrix.payments.online.records import PaymentRecord, Refund
 from veltrix.ports.payment_provider import RefundState
+from veltrix.ports.queries import Queries
+from veltrix.ports.vault import Vault
 from veltrix.records.store import Record
 from veltrix.schemas.personal_data import decrypt_payloads
 
@@ -42,23 +44,31 @@ class PayerRefundOtherwiseMail(PayerRefundMail):
 class PayerMails:
     """Writes these mails. Whoever has the ticket gets others, and these do not name them."""
 
-    def __init__(self, core: Core, letters: Letters) -> None:
-        self._core = core
+    def __init__(
+        self, queries: Queries, vault: Vault, event_cache: EventCache, mail_reach: MailReach, letters: Letters
+    ) -> None:
+        self._queries = queries
+        self._vault = vault
+        self._event_cache = event_cache
+        self._mail_reach = mail_reach
         self._letters = letters
 
     async def tell(self, record: Record[PaymentRecord], refund: Refund, owner: Registration) -> None:
         """Tell who paid that money comes back, that this failed, or that it was sent in another way, each
         once. `owner` had the money."""
-        core, organizer = self._core, record.document.organizer
-        payer = await payer_of(core, record.value)
+        organizer = record.document.organizer
+        payer = await payer_of(self._queries, self._vault, record.value)
         if payer is None or not payer.email:
             return
-        (holder,) = await decrypt_payloads(core.ports.vault, owner.event, [owner.box])
+        (holder,) = await decrypt_payloads(self._vault, owner.event, [owner.box])
         if holder is not None and holder.email == payer.email:
             return
-        if await mail_trouble(core, organizer, payer.email) in (MailTrouble.RETURNED, MailTrouble.OFF):
+        if await self._mail_reach.mail_trouble(organizer, payer.email) in (
+            MailTrouble.RETURNED,
+            MailTrouble.OFF,
+        ):
             return
-        spec = (await core.event_cache.find(owner.event)).event.spec
+        spec = (await self._event_cache.find(owner.event)).event.spec
         language = mail_language(payer.locale, spec)
         mail_type = PayerRefundMail
         if refund.state is RefundState.FAILED:

@@ -7,15 +7,16 @@ from typing import Final
 
 from msgspec import UNSET
 
-from veltrix.commands.core import Core
 from veltrix.domain import limits
 from veltrix.domain.commands import RecordPayment
+from veltrix.domain.credentials import Signer
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import MoneySource, Registration
 from veltrix.payments.online.records import PaymentRecord, Refund, Submit
 from veltrix.payments.online.refunds import Refunds, left_of
 from veltrix.payments.online.unsent_refunds import Unsent
 from veltrix.ports.payment_provider import RefundState
+from veltrix.ports.registration import Ports
 from veltrix.records.store import Record, Records
 
 _TRIES: Final = 5
@@ -25,15 +26,14 @@ class PaymentProblems:
     """Lists them by event, because an event may have very many payments."""
 
     def __init__(
-        self, core: Core, payments: Records[PaymentRecord], refunds: Refunds, submit: Submit
+        self, ports: Ports, signer: Signer, payments: Records[PaymentRecord], refunds: Refunds, submit: Submit
     ) -> None:
-        self._queries = core.ports.queries
+        self._queries = ports.queries
         self._refunds = refunds
         self._submit = submit
-        self._clock = core.ports.clock
+        self._clock = ports.clock
         self._payments = payments
-        ports = core.ports
-        self._listed = Records(ports.documents, core.signer, ports.entropy, "payment_problem", bytes)
+        self._listed = Records(ports.documents, signer, ports.entropy, "payment_problem", bytes)
 
     async def of(self, organizer: str, event: str) -> list[Record[PaymentRecord]]:
         """The payments of an event that need somebody, the newest first."""

@@ -18,16 +18,20 @@ from veltrix.commands.booked_occurrences import (
     not_called_off,
     owed_together,
 )
-from veltrix.commands.core import Core
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.feature_interfaces import OnlineSales
 from veltrix.commands.gateway import Settled
+from veltrix.commands.rules_versions import RulesInForce
 from veltrix.domain import limits
 from veltrix.domain.commands import ClosePayment, Command, OpenPayment, RecordPayment
+from veltrix.domain.credentials import Signer
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import MoneySource, OpenedPayment, Registration, RegistrationStatus
 from veltrix.domain.rules.bookings import awaits_payment, is_incomplete
 from veltrix.domain.rules.version_8 import VERSION_8
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.payments.online.records import PaymentRecord
+from veltrix.ports.registration import Ports
 from veltrix.records.bookings import booking_records
 from veltrix.records.store import Record
 from veltrix.series.bookings.mails import BookingMails
@@ -50,11 +54,24 @@ class Recorded(NamedTuple):
 class Purchases:
     """Finds the registrations of payments, and sends their commands."""
 
-    def __init__(self, core: Core, mails: BookingMails | None) -> None:
-        self._core = core
-        self._commands = SystemCommands(core)
-        self._bookings = booking_records(core.ports.documents, core.signer, core.ports.entropy)
-        self.dates = DatesTogether(core)
+    def __init__(
+        self,
+        ports: Ports,
+        signer: Signer,
+        event_cache: EventCache,
+        rules: RulesInForce,
+        system_commands: SystemCommands,
+        online_sales: OnlineSales,
+        booked_occurrences: DatesTogether,
+        mails: BookingMails | None,
+    ) -> None:
+        self._ports = ports
+        self._event_cache = event_cache
+        self._rules = rules
+        self._online_sales = online_sales
+        self._commands = system_commands
+        self._bookings = booking_records(ports.documents, signer, ports.entropy)
+        self.dates = booked_occurrences
         self._mails = mails
 
     async def owed_with(
@@ -69,7 +86,7 @@ class Purchases:
         booking = await self._bookings.get(organizer, registration.booking)
         dates = [] if booking is None else [each.registration for each in booking.value.registrations()]
         unpaid = [each for each in await self._found(dates) if awaits_payment(each)]
-        return await not_called_off(self._core, unpaid) or [registration]
+        return await not_called_off(self._event_cache, unpaid) or [registration]
 
     async def unpaid(self, own: Registration, dates: Sequence[DateTogether]) -> list[Registration]:
         """The confirmed ones among the dates of `own` that one payment pays: all that are owed, unless a
@@ -81,7 +98,7 @@ class Purchases:
             and each.due_minor > 0
             and each.registration.status is RegistrationStatus.CONFIRMED
             and each.registration.seats[0].currency == own.seats[0].currency
-            and await self._core.takes_money(each.event)
+            and await self._online_sales.takes_money(each.event)
         ]
         first = next((each for each in owed if each.id == own.id), owed[0] if owed else own)
         return [each for each in owed if _opened_id(each) == _opened_id(first)]
@@ -102,7 +119,7 @@ class Purchases:
             if opened is None and record.value.dates:
                 after = await self._open(record, each, "open")
             elif opened is not None and opened.id == record.id and self._needs_time(record, each):
-                minute = self._core.ports.clock.now_ms() // _EXTENDED_MS  # the provider may fail for long
+                minute = self._ports.clock.now_ms() // _EXTENDED_MS  # the provider may fail for long
                 after = await self._open(record, each, f"{_LONGER}/{minute}")
             if after is None:
                 return None
@@ -157,11 +174,11 @@ class Purchases:
         if about != record.value.registration:  # perhaps of another event: a date that was booked with it
             (found,) = await self._found([about])
             event = found.event
-        entry = await self._core.event_cache.latest(event)
+        entry = await self._event_cache.latest(event)
         if (
             isinstance(body, RecordPayment)
             and body.told
-            and not await self._core.rules.adopted(entry.partition, VERSION_8)
+            and not await self._rules.adopted(entry.partition, VERSION_8)
         ):
             body = replace(body, told=UNSET)  # then each refund has a mail of its own
         return await self._commands.settled(entry, body, "online payment", f"{record.id}/{name}")
@@ -184,7 +201,7 @@ class Purchases:
 
     def _needs_time(self, record: Record[PaymentRecord], registration: Registration) -> bool:
         """Whether somebody waited for the provider, and would have too little time to pay now."""
-        now_ms, ends_ms = self._core.ports.clock.now_ms(), registration.hold_deadline_ms
+        now_ms, ends_ms = self._ports.clock.now_ms(), registration.hold_deadline_ms
         waited_ms = now_ms - record.document.created_ms
         soon_ms = now_ms + limits.PAYMENT_LEAST_S * 1000
         return waited_ms >= _WAITED_MS and ends_ms is not None and ends_ms <= soon_ms
@@ -193,7 +210,7 @@ class Purchases:
         """Have the dates that cost nothing confirmed soon."""
         assert paid.booking is not UNSET, "it was booked with others"
         while (booking := await self._bookings.get(organizer, paid.booking)) is not None:
-            if await self._bookings.change(booking, booking.value, due_ms=self._core.ports.clock.now_ms()):
+            if await self._bookings.change(booking, booking.value, due_ms=self._ports.clock.now_ms()):
                 return
 
     async def _tell_paid(self, record: Record[PaymentRecord], recorded: Sequence[Recorded]) -> None:
@@ -202,7 +219,7 @@ class Purchases:
         accepted = [each for each in recorded if each.settled.decision.outcome is Outcome.ACCEPTED]
         if self._mails is None or not accepted:
             return
-        await self._core.ports.queries.barrier()  # the mail says what is left to pay
+        await self._ports.queries.barrier()  # the mail says what is left to pay
         paid = {each.registration.id: each.amount_minor for each in accepted}
         (first,) = await self._found([accepted[0].registration.id])
         dates = await self.dates.of(first)
@@ -213,7 +230,7 @@ class Purchases:
             )
 
     async def _found(self, registrations: list[str]) -> list[Registration]:
-        queries = self._core.ports.queries
+        queries = self._ports.queries
         found = [await queries.registration(each) for each in registrations]
         return [each for each in found if each is not None]
 

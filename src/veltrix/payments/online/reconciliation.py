@@ -9,7 +9,7 @@ from typing import Final
 
 import msgspec
 
-from veltrix.commands.core import Core
+from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
 from veltrix.formatting.formats import language_of
 from veltrix.payments.online.accounting import Books, told
@@ -18,6 +18,7 @@ from veltrix.payments.online.records import PAYMENT, PaymentRecord, Stage
 from veltrix.ports.access import Scope
 from veltrix.ports.payment_books import KnownPayment
 from veltrix.ports.payment_provider import RefundState
+from veltrix.ports.system import Clock
 from veltrix.records.store import Record
 from veltrix.texts import texts
 from veltrix.web.operations import ORGANIZER, Operation, Param, Shape
@@ -69,8 +70,9 @@ class Compared(msgspec.Struct):
 class Comparison:
     """The handler."""
 
-    def __init__(self, core: Core, books: Books) -> None:
-        self._core = core
+    def __init__(self, clock: Clock, event_cache: EventCache, books: Books) -> None:
+        self._clock = clock
+        self._event_cache = event_cache
         self._books = books
 
     @Operation(
@@ -92,9 +94,9 @@ class Comparison:
     async def compare(self, call: Call) -> StreamedAnswer:
         """The differences, as they are found."""
         query, account = call.query("event", "since", "until"), await self._books.account(call)
-        organizer, event, now_ms = call.organizer_key.organizer, "", self._core.ports.clock.now_ms()
+        organizer, event, now_ms = call.organizer_key.organizer, "", self._clock.now_ms()
         if "event" in query:
-            found = (await self._core.event_cache.latest(query["event"])).event
+            found = (await self._event_cache.latest(query["event"])).event
             if found.organizer != organizer:
                 raise Problem("unknown_event")
             event = found.id

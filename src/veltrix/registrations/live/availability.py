@@ -7,12 +7,17 @@ import zlib
 
 import msgspec
 
-from veltrix.commands.core import Core
+from veltrix.commands.cache_updates import CacheUpdates
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.settings import LiveSettings
 from veltrix.domain.event import EventStatus
 from veltrix.events.operations import owns
 from veltrix.observability.logging import get_logger
 from veltrix.ports.access import Scope
 from veltrix.ports.errors import PortError
+from veltrix.ports.queries import Queries
+from veltrix.ports.registration import Ports
+from veltrix.ports.system import Clock
 from veltrix.schemas.events import Seats, seats_of
 from veltrix.web.authorization import Who
 from veltrix.web.event_streams import Client, Hub, Stream, event_of, last_id, wake_all
@@ -29,8 +34,10 @@ _READ_AGAIN_S = 1.0
 class SeatUpdates:
     """One event's free seats, read and encoded once for all clients."""
 
-    def __init__(self, core: Core, event: str) -> None:
-        self._core = core
+    def __init__(self, queries: Queries, clock: Clock, settings: LiveSettings, event: str) -> None:
+        self._queries = queries
+        self._clock = clock
+        self._settings = settings
         self._event = event
         self._clients: dict[Client, None] = {}
         self._changed = asyncio.Event()
@@ -69,7 +76,7 @@ class SeatUpdates:
         return self._latest, self._identity, False
 
     async def _run(self) -> None:
-        now_s = self._core.ports.clock.monotonic_s
+        now_s = self._clock.monotonic_s
         while True:
             await self._changed.wait()
             self._changed.clear()
@@ -81,10 +88,10 @@ class SeatUpdates:
                 self._changed.set()
                 await asyncio.sleep(_READ_AGAIN_S)
             # Waking 10,000 clients takes half a second. As long a pause lets people register meanwhile.
-            await asyncio.sleep(max(self._core.settings.stream_coalesce_s, now_s() - began_s))
+            await asyncio.sleep(max(self._settings.current.stream_coalesce_s, now_s() - began_s))
 
     async def _read(self) -> None:
-        view = await self._core.ports.queries.event(self._event)
+        view = await self._queries.event(self._event)
         if view is None:
             return
         seats = seats_of(view)
@@ -105,8 +112,18 @@ def _state(identity: str) -> str:
 class SeatStreams:
     """The handler for the stream of an event's seats."""
 
-    def __init__(self, core: Core, hub: Hub) -> None:
-        self._core = core
+    def __init__(
+        self,
+        ports: Ports,
+        settings: LiveSettings,
+        event_cache: EventCache,
+        cache_updates: CacheUpdates,
+        hub: Hub,
+    ) -> None:
+        self._ports = ports
+        self._settings = settings
+        self._event_cache = event_cache
+        self._cache_updates = cache_updates
         self._hub = hub
         self._updates_by_event: dict[str, SeatUpdates] = {}
 
@@ -126,14 +143,16 @@ class SeatStreams:
     )
     async def seats(self, call: Call) -> Stream:
         """Stream an event's free seats."""
-        event = (await self._core.event_cache.find(call.params["event"])).event
+        event = (await self._event_cache.find(call.params["event"])).event
         if event.status is EventStatus.DRAFT and not owns(call.key, event):
             raise Problem("unknown_event")
         for idle in [idle for idle, board in self._updates_by_event.items() if not board.watched]:
             del self._updates_by_event[idle]
-            self._core.cache_updates.unwatch(idle)
-        board = self._updates_by_event.setdefault(event.id, SeatUpdates(self._core, event.id))
-        self._core.cache_updates.watch(event.id, board.touch)
+            self._cache_updates.unwatch(idle)
+        board = self._updates_by_event.setdefault(
+            event.id, SeatUpdates(self._ports.queries, self._ports.clock, self._settings, event.id)
+        )
+        self._cache_updates.watch(event.id, board.touch)
         return self._hub.admit(board, last_id(call))
 
     def forget(self) -> None:

@@ -11,12 +11,12 @@ import asyncio
 import re
 import zlib
 from collections import deque
-from dataclasses import dataclass, field
 from typing import Final
 
 import msgspec
 
-from veltrix.commands.core import Core
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import partition_of
@@ -25,6 +25,8 @@ from veltrix.observability.logging import get_logger
 from veltrix.ports.access import Scope
 from veltrix.ports.errors import PortError
 from veltrix.ports.notification.notices import Deliveries, Wanted
+from veltrix.ports.queries import Queries
+from veltrix.ports.registration import Ports
 from veltrix.registrations.actions import Registrations
 from veltrix.registrations.live.fact_position import FollowedEvent
 from veltrix.schemas.registration_responses import RegistrationView, time_of
@@ -80,8 +82,9 @@ class EventUpdates(FollowedEvent):
     `_kept` has every fact after `floor`. Older ones are read from the ledger.
     """
 
-    def __init__(self, core: Core, event: str) -> None:
-        super().__init__(core, event)
+    def __init__(self, queries: Queries, settings: LiveSettings, event: str) -> None:
+        super().__init__(queries, event)
+        self._settings = settings
         self.clients: dict[Client, None] = {}
         self._given_out = 0
         self._kept: deque[tuple[int, bytes]] = deque()
@@ -95,7 +98,7 @@ class EventUpdates(FollowedEvent):
         """Add a published fact of the event."""
         if numbered.fact.kind not in PUBLIC_KINDS or (self._kept and numbered.seq <= self._kept[-1][0]):
             return
-        self._kept.append((numbered.seq, encoded(numbered, self._core)))
+        self._kept.append((numbered.seq, encoded(numbered, self._settings)))
         self.last = max(self.last, numbered.seq)
         if len(self._kept) > limits.STREAM_FACTS_KEPT:
             self.floor = self._kept.popleft()[0]
@@ -112,7 +115,7 @@ class EventUpdates(FollowedEvent):
         than `last`.
         """
         if seq > max(self.last, self._given_out):
-            head = await self._core.ports.queries.head(self.partition)
+            head = await self._queries.head(self.partition)
             self._given_out = 0 if head is None else head.next_seq - 1
         return seq <= max(self.last, self._given_out)
 
@@ -126,10 +129,11 @@ class EventUpdates(FollowedEvent):
 class EventFactSource:
     """Sends an event's facts to one client."""
 
-    __slots__ = ("_board", "_client", "_core")
+    __slots__ = ("_board", "_client", "_queries", "_settings")
 
-    def __init__(self, core: Core, board: EventUpdates) -> None:
-        self._core = core
+    def __init__(self, queries: Queries, settings: LiveSettings, board: EventUpdates) -> None:
+        self._queries = queries
+        self._settings = settings
         self._board = board
         self._client: Client | None = None
 
@@ -183,12 +187,12 @@ class EventFactSource:
             return self._beginning(missed=True)
         said: list[bytes] = []
         while seq < board.floor:
-            page = await self._core.ports.queries.facts(board.partition, seq, min(_PAGE, board.floor - seq))
+            page = await self._queries.facts(board.partition, seq, min(_PAGE, board.floor - seq))
             if not page:
                 break
             seq, looked_at = page[-1].seq, looked_at + len(page)
             said += [
-                encoded(each, self._core)
+                encoded(each, self._settings)
                 for each in page
                 if each.fact.event == board.event and each.fact.kind in PUBLIC_KINDS
             ]
@@ -296,7 +300,7 @@ class RegistrationSource:
         if not self._looks or any(each.due_ms is not None for each in found):
             self._look_later(_LOOK_S[min(self._looks, len(_LOOK_S) - 1)])
             self._looks += 1
-        now_ms = self._changes.core.ports.clock.now_ms()
+        now_ms = self._changes.clock.now_ms()
         return _encoder.encode(
             Notices(
                 [
@@ -324,21 +328,32 @@ class RegistrationSource:
             self._timer = asyncio.get_running_loop().call_later(delay_s, self._client.wake)
 
 
-@dataclass
 class Changes:
     """Handlers for the streams of changes."""
 
-    core: Core
-    hub: Hub
-    single: Registrations
-    deliveries: Deliveries | None = None
-    searching: asyncio.Lock = field(default_factory=asyncio.Lock)
-    """For notices, one after the other. All HTTP processes search one database, which keeps few connections,
-    and opening another takes longer than a search."""
-    _updates_by_event: dict[str, EventUpdates] = field(default_factory=dict)
-    _by_registration: dict[str, dict[Client, None]] = field(default_factory=dict)
-    _by_event: dict[str, dict[Client, None]] = field(default_factory=dict)
-    _waking: set[asyncio.Task[None]] = field(default_factory=set)
+    def __init__(
+        self,
+        ports: Ports,
+        settings: LiveSettings,
+        event_cache: EventCache,
+        hub: Hub,
+        single: Registrations,
+        deliveries: Deliveries | None,
+    ) -> None:
+        self._ports = ports
+        self._settings = settings
+        self._event_cache = event_cache
+        self.clock = ports.clock
+        self.hub = hub
+        self.single = single
+        self.deliveries = deliveries
+        self.searching = asyncio.Lock()
+        """For notices, one after the other. All HTTP processes search one database, which keeps few
+        connections, and opening another takes longer than a search."""
+        self._updates_by_event: dict[str, EventUpdates] = {}
+        self._by_registration: dict[str, dict[Client, None]] = {}
+        self._by_event: dict[str, dict[Client, None]] = {}
+        self._waking: set[asyncio.Task[None]] = set()
 
     @Operation(
         "GET",
@@ -356,13 +371,15 @@ class Changes:
     )
     async def event(self, call: Call) -> Stream:
         """Stream the facts of one of the organizer's events."""
-        event = (await self.core.event_cache.find(call.params["event"])).event
+        event = (await self._event_cache.find(call.params["event"])).event
         if event.organizer != call.organizer_key.organizer:
             raise Problem("unknown_event")
         for idle in [idle for idle, board in self._updates_by_event.items() if not board.clients]:
             del self._updates_by_event[idle]
-        board = self._updates_by_event.setdefault(event.id, EventUpdates(self.core, event.id))
-        return self.hub.admit(EventFactSource(self.core, board), last_id(call))
+        board = self._updates_by_event.setdefault(
+            event.id, EventUpdates(self._ports.queries, self._settings, event.id)
+        )
+        return self.hub.admit(EventFactSource(self._ports.queries, self._settings, board), last_id(call))
 
     @Operation(
         "GET",
@@ -434,7 +451,7 @@ class Changes:
         task.add_done_callback(self._waking.discard)
 
 
-def encoded(numbered: NumberedFact, core: Core) -> bytes:
+def encoded(numbered: NumberedFact, settings: LiveSettings) -> bytes:
     """A fact as a server-sent event: the same CloudEvent as in webhooks."""
-    body = _encoder.encode(public_fact(numbered, core.settings.base_url))
+    body = _encoder.encode(public_fact(numbered, settings.current.base_url))
     return event_of("fact", body, f"{numbered.partition}-{numbered.seq}")

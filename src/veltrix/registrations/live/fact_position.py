@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import asyncio
 
-from veltrix.commands.core import Core
 from veltrix.domain.identifiers import partition_of
+from veltrix.ports.queries import Queries
 
 
 class FollowedEvent:
     """Facts after `floor` and up to `last` are kept. Older ones are read from the ledger."""
 
-    def __init__(self, core: Core, event: str) -> None:
-        self._core = core
+    def __init__(self, queries: Queries, event: str) -> None:
+        self._queries = queries
         self.event = event
         self.partition = partition_of(event)
         self.floor = 0
@@ -26,6 +26,6 @@ class FollowedEvent:
         await asyncio.shield(self._begun)
 
     async def _begin(self) -> None:
-        head = await self._core.ports.queries.head(self.partition)
+        head = await self._queries.head(self.partition)
         self.floor = 0 if head is None else head.next_seq - 1
         self.last = max(self.floor, self.last)

@@ -7,10 +7,10 @@ from contextlib import suppress
 
 import msgspec
 
-from veltrix.commands.core import Core
 from veltrix.commands.decisions import Decisions
 from veltrix.commands.gateway import Awaited
 from veltrix.commands.progress import Progress
+from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain.credentials import Receipt
 from veltrix.ports.errors import PortError
 from veltrix.schemas.events import AsOf
@@ -92,31 +92,46 @@ class Lines:
 class PlaceSource:
     """Sends a command's place in line to one client, then its decision."""
 
-    __slots__ = ("_call", "_core", "_decisions", "_fingerprint", "_line", "_progress", "_receipt", "_reply")
+    __slots__ = (
+        "_call",
+        "_decisions",
+        "_fingerprint",
+        "_line",
+        "_progress",
+        "_receipt",
+        "_reply",
+        "_submitter",
+    )
 
     def __init__(
-        self, core: Core, decisions: Decisions, line: Line, call: Call, receipt: Receipt, fingerprint: str
+        self,
+        submitter: CommandSubmitter,
+        decisions: Decisions,
+        line: Line,
+        call: Call,
+        receipt: Receipt,
+        fingerprint: str,
     ) -> None:
-        self._core = core
+        self._submitter = submitter
         self._decisions = decisions
         self._line = line
         self._call = call
         self._receipt = receipt
         self._fingerprint = fingerprint
-        self._progress = core.gateway.progress[receipt.partition]
+        self._progress = submitter.gateway.progress[receipt.partition]
         self._reply: Awaited | None = None
 
     def join(self, client: Client) -> None:
         """Wait for the partition to move, and for the command's own reply."""
         self._line.join(client)
-        self._reply = self._core.gateway.watch(self._receipt.command)
+        self._reply = self._submitter.gateway.watch(self._receipt.command)
         self._reply.add_done_callback(lambda _: client.wake())
 
     def leave(self, client: Client) -> None:
         """Stop waiting."""
         self._line.leave(client)
         if self._reply is not None:
-            self._core.gateway.unwatch(self._receipt.command, self._reply)
+            self._submitter.gateway.unwatch(self._receipt.command, self._reply)
 
     async def news(self, seen: str) -> tuple[bytes, str, bool] | None:
         """The decision, or the place in line if it has changed."""
@@ -142,7 +157,7 @@ class PlaceSource:
             settled = await self._decisions.settled(self._receipt, self._fingerprint, 0.0)
             if settled is None:
                 return None
-            return (await self._core.decided(self._call, settled)).body
+            return (await self._submitter.decided(self._call, settled)).body
         except Problem as problem:
             return problem_answer(problem, self._call).body
         except PortError:
@@ -152,8 +167,8 @@ class PlaceSource:
 class PlaceStreams:
     """The handler for the stream of a command's place in line."""
 
-    def __init__(self, core: Core, decisions: Decisions, hub: Hub, lines: Lines) -> None:
-        self._core = core
+    def __init__(self, submitter: CommandSubmitter, decisions: Decisions, hub: Hub, lines: Lines) -> None:
+        self._submitter = submitter
         self._decisions = decisions
         self._hub = hub
         self._lines = lines
@@ -177,7 +192,7 @@ class PlaceStreams:
         if seen == _DECIDED:  # browsers reconnect after the last event; 204 stops them
             return Answer(204)
         line = self._lines.of(receipt.partition)
-        source = PlaceSource(self._core, self._decisions, line, call, receipt, fingerprint)
+        source = PlaceSource(self._submitter, self._decisions, line, call, receipt, fingerprint)
         return self._hub.admit(source, seen)
 
     def line(self, partition: int) -> Line:

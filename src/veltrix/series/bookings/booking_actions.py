@@ -21,8 +21,10 @@ from veltrix.commands.booked_occurrences import (
     owed_together,
     paid_minor,
 )
-from veltrix.commands.core import Core, Request, content_of
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.feature_interfaces import SeriesReader
 from veltrix.commands.gateway import Settled
+from veltrix.commands.submitter import CommandSubmitter, Request, content_of
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Cancel, Command, Envelope, RecordPayment, ReturnMoney
 from veltrix.domain.identifiers import command_id
@@ -33,6 +35,8 @@ from veltrix.domain.registration import MoneySource, Registration, RegistrationS
 from veltrix.domain.rules.version_7 import VERSION_7
 from veltrix.jobs.runner import Job, JobContext, JobKind, Jobs, JobStatus
 from veltrix.ports.access import ApiKey, Scope
+from veltrix.ports.registration import Ports
+from veltrix.records.audit_log import AuditLog
 from veltrix.records.store import Record
 from veltrix.schemas.registration_responses import decision_ref
 from veltrix.series.bookings.mails import BookingMails
@@ -112,10 +116,24 @@ _Context = JobContext[BookingParams, BookingProgress]
 class AllDates:
     """Starts these jobs, and does their steps."""
 
-    def __init__(self, core: Core, jobs: Jobs, mails: BookingMails | None) -> None:
-        self._core = core
+    def __init__(
+        self,
+        ports: Ports,
+        event_cache: EventCache,
+        submitter: CommandSubmitter,
+        series_reader: SeriesReader,
+        booked_occurrences: DatesTogether,
+        audit_log: AuditLog,
+        jobs: Jobs,
+        mails: BookingMails | None,
+    ) -> None:
+        self._ports = ports
+        self._event_cache = event_cache
+        self._submitter = submitter
+        self._series_reader = series_reader
+        self._audit_log = audit_log
         self._jobs = jobs
-        self.dates = DatesTogether(core)
+        self.dates = booked_occurrences
         self._mails = mails
         self.job_kind = JobKind[BookingParams, BookingProgress](
             "all-dates", BookingParams, BookingProgress, self.step
@@ -137,7 +155,7 @@ class AllDates:
         none can."""
         params = CancelParams(found.id)
         if key is None:
-            organizer = (await self._core.event_cache.find(found.event)).event.organizer
+            organizer = (await self._event_cache.find(found.event)).event.organizer
             params.by = _BY_REGISTRANT
             key = ApiKey(found.id, organizer, frozenset({Scope.WRITE}), "", 0)
         await self._done(key, found, params, once)
@@ -156,7 +174,7 @@ class AllDates:
     async def step(self, context: _Context) -> int | None:
         """Decide what each date gets, or tell them."""
         params, progress = context.params, context.progress
-        found = await self._core.ports.queries.registration(params.registration)
+        found = await self._ports.queries.registration(params.registration)
         if found is None:
             raise Problem("unknown_registration")
         if isinstance(params, DecideParams):
@@ -170,9 +188,9 @@ class AllDates:
                 refunds = params.amount_minor < 0 and not params.undo
                 progress.one_refund_mail = refunds and len(dates) > 1 and is_given_up(dates)
             else:
-                theirs, now_ms = [each for each in dates if each.stands], self._core.ports.clock.now_ms()
+                theirs, now_ms = [each for each in dates if each.stands], self._ports.clock.now_ms()
                 by_registrant = _is_by_registrant(params)
-                whole = by_registrant and not await self._core.is_alone(dates[0].event)
+                whole = by_registrant and not await self._series_reader.is_alone(dates[0].event)
                 if whole and theirs and not may_give_back(theirs[0], now_ms):  # the course has begun
                     raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
                 going = [each for each in theirs if not by_registrant or may_give_back(each, now_ms)]
@@ -216,9 +234,9 @@ class AllDates:
         for registration in progress.undecided:
             each = await self._found(registration)
             command = ReturnMoney(each.id, keep=keep or UNSET, told=told or UNSET)
-            await self._core.announce(context.organizer, each, command, told=told)
+            await self._submitter.announcer.announce(context.organizer, each, command, told=told)
             each = _after(await self._tell(context, each, command, registration), each)
-            after.append(DateTogether(each, (await self._core.event_cache.find(each.event)).event))
+            after.append(DateTogether(each, (await self._event_cache.find(each.event)).event))
         if self._mails is not None and told:
             await self._mails.tell_money(context.organizer, context.id, after, 0)
         return None
@@ -266,7 +284,7 @@ class AllDates:
             fee_minor = (context.progress.fees or {}).get(registration, UNSET)
             command = Cancel(found.id, moved=True if len(parts) > 1 else UNSET, fee_minor=fee_minor)
             told = len(parts) > 1 and await self._tells_refund(context, found)
-            await self._core.announce(context.organizer, found, command, told=told)
+            await self._submitter.announcer.announce(context.organizer, found, command, told=told)
             settled = await self._tell(context, found, command, registration)
             if settled.decision.outcome is Outcome.ACCEPTED:
                 after[registration] = _after(settled, found)
@@ -279,13 +297,13 @@ class AllDates:
     async def _tells_refund(self, context: _Context, found: Registration) -> bool:
         """Whether the mail about all dates says what comes back for this one. If the organizer decides that
         later, there is a mail about it then."""
-        event = (await self._core.event_cache.latest(found.event)).event
-        now_ms, numbers = self._core.ports.clock.now_ms(), {each.number for each in found.active_seats()}
+        event = (await self._event_cache.latest(found.event)).event
+        now_ms, numbers = self._ports.clock.now_ms(), {each.number for each in found.active_seats()}
         gives = _is_by_registrant(context.params) and may_give_back(DateTogether(found, event), now_ms)
         return gives and back_minor(event.spec, found, numbers, now_ms) is not None
 
     async def _found(self, registration: str) -> Registration:
-        found = await self._core.ports.queries.registration(registration)
+        found = await self._ports.queries.registration(registration)
         if found is None:
             raise Problem("overloaded")
         return found
@@ -293,23 +311,27 @@ class AllDates:
     async def _tell(self, context: _Context, about: Registration, command: Command, name: str) -> Settled:
         """Send a command in the name of whoever asked. Raises `Problem` if it is not decided yet, after which
         the step is repeated."""
-        core, job, params = self._core, context.job, context.params
-        entry = await core.event_cache.latest(about.event)
-        await core.rules.require(entry.partition, VERSION_7)
+        job, params = context.job, context.params
+        entry = await self._event_cache.latest(about.event)
+        await self._submitter.rules.require(entry.partition, VERSION_7)
         by_registrant = _is_by_registrant(params)
         actor = Actor.REGISTRANT if by_registrant else Actor.ORGANIZER
         request = Request(_ROUTE, job.by, f"{context.id}/{name}", made_key=False, actor=actor)
-        envelope: Envelope = core.envelope(request, entry, command, content_of((_ROUTE, about.id, name)))
+        envelope: Envelope = self._submitter.envelope(
+            request, entry, command, content_of((_ROUTE, about.id, name))
+        )
         if by_registrant:
             envelope.holder = about.holder
         if isinstance(params, PayParams) and params.identity:
             envelope.id = params.identity if name == "0" else command_id((params.identity, name))
-        settled = await core.gateway.append_and_wait(envelope, entry.partition, limits.WAIT_DEFAULT_S, "")
+        settled = await self._submitter.gateway.append_and_wait(
+            envelope, entry.partition, limits.WAIT_DEFAULT_S, ""
+        )
         if not isinstance(settled, Settled):
             raise Problem("overloaded")
         if not by_registrant and settled.decision.outcome is Outcome.ACCEPTED and not settled.replayed:
             decided = msgspec.json.encode({"decision": decision_ref(settled.decision)})
-            core.audit_log.add(params.operation, context.key, about.id, about.event, decided)
+            self._audit_log.add(params.operation, context.key, about.id, about.event, decided)
         return settled
 
 

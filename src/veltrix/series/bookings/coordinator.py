@@ -14,9 +14,11 @@ from typing import Final, Protocol
 from msgspec import UNSET
 
 from veltrix.commands.booked_occurrences import not_called_off
-from veltrix.commands.core import Core
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.gateway import CommandGateway
 from veltrix.domain import limits
 from veltrix.domain.commands import ConfirmHold, Envelope, ReleaseHold
+from veltrix.domain.credentials import Signer
 from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import RegistrationStatus
@@ -25,6 +27,7 @@ from veltrix.jobs.system_commands import SystemCommands
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
 from veltrix.ports.queries import Filter
+from veltrix.ports.registration import Ports
 from veltrix.records.bookings import BookedDate, Booking, BookingStage, booking_records
 from veltrix.records.store import Record
 from veltrix.series.bookings.mails import BookingMails
@@ -58,11 +61,21 @@ class BookingInvoicer(Protocol):
 class Bookings:
     """Takes bookings, and follows them until they are over."""
 
-    def __init__(self, core: Core, invoices: BookingInvoicer, mails: BookingMails | None) -> None:
-        self._core = core
-        self._commands = SystemCommands(core)
-        ports = core.ports
-        self.records = booking_records(ports.documents, core.signer, ports.entropy)
+    def __init__(
+        self,
+        ports: Ports,
+        signer: Signer,
+        event_cache: EventCache,
+        gateway: CommandGateway,
+        system_commands: SystemCommands,
+        invoices: BookingInvoicer,
+        mails: BookingMails | None,
+    ) -> None:
+        self._ports = ports
+        self._event_cache = event_cache
+        self._gateway = gateway
+        self._commands = system_commands
+        self.records = booking_records(ports.documents, signer, ports.entropy)
         self._invoices = invoices
         self._mails = mails
         self.sends_mail = mails is not None
@@ -73,7 +86,7 @@ class Bookings:
 
     async def take(self, organizer: str, booking: str, envelopes: Sequence[Envelope]) -> Record[Booking]:
         """Ask for every date at the same time. A repeated request asks for nothing again."""
-        now_ms = self._core.ports.clock.now_ms()
+        now_ms = self._ports.clock.now_ms()
         value = Booking([BookedDate(each.event, each.id) for each in envelopes])
         record = self.records.new(organizer, booking, value, now_ms, due_ms=now_ms + _SOON_MS)
         (added,) = await self.records.add(record)
@@ -92,7 +105,7 @@ class Bookings:
 
     async def run(self) -> None:
         """Work on bookings that are due, until cancelled."""
-        clock, rests_s = self._core.ports.clock, _RESTS_S
+        clock, rests_s = self._ports.clock, _RESTS_S
         while True:
             try:
                 if self._cancelled:
@@ -117,7 +130,7 @@ class Bookings:
     async def _find_cancelled(self) -> None:
         """Find the bookings of a cancelled event, one page of them: its registrations have no facts then."""
         (organizer, event), arrival = next(iter(self._cancelled.items()))
-        page = await self._core.ports.queries.registrations(Filter(event), arrival, limits.PAGE_MAX_ROWS)
+        page = await self._ports.queries.registrations(Filter(event), arrival, limits.PAGE_MAX_ROWS)
         self._changed |= {(organizer, each.booking): None for each in page if each.booking is not UNSET}
         if page:
             self._cancelled[organizer, event] = page[-1].arrival
@@ -130,14 +143,12 @@ class Bookings:
         record = await self.records.get(organizer, booking)
         if record is None or record.value.stage not in _OVER or len(record.value.dates) == 1:
             return
-        first = await self._core.ports.queries.registration(record.value.dates[0].registration)
+        first = await self._ports.queries.registration(record.value.dates[0].registration)
         if first is None or (first.invoices is UNSET and first.invoice_wish is UNSET):
             return
         waits_ms = round(limits.INVOICE_QUIET_S * 1000) if first.invoices else 0
         while record is not None:
-            if await self.records.change(
-                record, record.value, due_ms=self._core.ports.clock.now_ms() + waits_ms
-            ):
+            if await self.records.change(record, record.value, due_ms=self._ports.clock.now_ms() + waits_ms):
                 return
             record = await self.records.get(organizer, booking)
 
@@ -170,7 +181,7 @@ class Bookings:
 
     async def _step(self, record: Record[Booking], value: Booking) -> int:
         """Go as far as the present stage goes; returns when to look again, or 0 if it is over."""
-        now_ms = self._core.ports.clock.now_ms()
+        now_ms = self._ports.clock.now_ms()
         if value.stage is BookingStage.TAKING:
             return await self._taken(record, value, now_ms)
         if value.stage is BookingStage.HELD:
@@ -203,7 +214,7 @@ class Bookings:
         for date in value.dates:
             found = None
             if not date.registration and not date.refusal:
-                found = await self._core.ports.queries.decision(date.command)
+                found = await self._ports.queries.decision(date.command)
             if found is None:
                 continue
             decision, _ = found
@@ -215,9 +226,9 @@ class Bookings:
     async def _followed(self, value: Booking, now_ms: int) -> int:
         """See whether the dates are paid, or lost because they were not. A cancelled one counts only if all
         are."""
-        found = [await self._core.ports.queries.registration(each.registration) for each in value.dates]
+        found = [await self._ports.queries.registration(each.registration) for each in value.dates]
         dates = [each for each in found if each is not None]
-        dates = await not_called_off(self._core, dates) or dates
+        dates = await not_called_off(self._event_cache, dates) or dates
         unpaid = [each for each in dates if awaits_payment(each)]
         if any(each.status is RegistrationStatus.EXPIRED for each in dates):
             value.stage = BookingStage.RELEASING
@@ -237,24 +248,24 @@ class Bookings:
         decided = await asyncio.gather(*(self._tell(record, each, command) for each in dates))
         if all(decided):
             value.stage = after
-        return self._core.ports.clock.now_ms() + _SOON_MS
+        return self._ports.clock.now_ms() + _SOON_MS
 
     async def _tell(
         self, record: Record[Booking], date: BookedDate, command: type[ConfirmHold | ReleaseHold]
     ) -> bool:
-        found = await self._core.ports.queries.registration(date.registration)
+        found = await self._ports.queries.registration(date.registration)
         if found is None or found.status is not RegistrationStatus.HELD:
             return True
-        entry = await self._core.event_cache.latest(date.event)
+        entry = await self._event_cache.latest(date.event)
         name = f"{record.id}/{command.__name__}"
         settled = await self._commands.settled(entry, command(date.registration), "booking", name)
         return settled is not None
 
     async def _ask(self, envelope: Envelope) -> None:
         """Ask for one date. If its outcome is not known, the ledger tells it later."""
-        entry = await self._core.event_cache.find(envelope.event)
-        wait_s = self._core.settings.wait_default_s
+        entry = await self._event_cache.find(envelope.event)
+        wait_s = self._gateway.wait_default_s
         try:
-            await self._core.gateway.append_and_wait(envelope, entry.partition, wait_s, "")
+            await self._gateway.append_and_wait(envelope, entry.partition, wait_s, "")
         except Problem as problem:
             _log.warning("date_not_asked_for", event=envelope.event, reason=problem.code)

@@ -15,8 +15,9 @@ import msgspec
 from msgspec import UNSET
 
 from veltrix.commands.booked_occurrences import DatesTogether, DateTogether, contact_of
-from veltrix.commands.core import Core, Request, content_of
+from veltrix.commands.event_cache import EventCache
 from veltrix.commands.gateway import Settled
+from veltrix.commands.submitter import CommandSubmitter, Request, content_of
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Command, Transfer
 from veltrix.domain.facts import ADDRESS_CORRECTED, Fact
@@ -29,6 +30,8 @@ from veltrix.encoding.encryption import NONCE_BYTES, Person, seal
 from veltrix.formatting.email_addresses import canonical_email, same_email
 from veltrix.jobs.runner import JobContext, JobKind, Jobs
 from veltrix.ports.access import ApiKey, Scope
+from veltrix.ports.registration import Ports
+from veltrix.records.audit_log import AuditLog
 from veltrix.schemas.personal_data import decrypt_payloads
 from veltrix.schemas.registration_responses import decision_ref, unknown_friends
 from veltrix.series.bookings.mails import BookingMails
@@ -62,19 +65,32 @@ _Context = JobContext[EmailSyncParams, EmailSyncProgress]
 class AddressFollowing:
     """Starts these jobs, and does their steps."""
 
-    def __init__(self, core: Core, jobs: Jobs, places_of: FindPlaces, mails: BookingMails | None) -> None:
-        self._core = core
+    def __init__(
+        self,
+        ports: Ports,
+        event_cache: EventCache,
+        submitter: CommandSubmitter,
+        booked_occurrences: DatesTogether,
+        audit_log: AuditLog,
+        jobs: Jobs,
+        places_of: FindPlaces,
+        mails: BookingMails | None,
+    ) -> None:
+        self._ports = ports
+        self._event_cache = event_cache
+        self._submitter = submitter
+        self._audit_log = audit_log
         self._jobs = jobs
         self._places_of = places_of
-        self._dates = DatesTogether(core)
+        self._dates = booked_occurrences
         self._mails = mails
         self.job_kind = JobKind("address", EmailSyncParams, EmailSyncProgress, self.step)
 
     async def has_others(self, found: Registration) -> bool:
         """Whether a correction of this registration's address holds for others, too."""
-        entry = await self._core.event_cache.find(found.event)
+        entry = await self._event_cache.find(found.event)
         others = await self._others(entry.event.organizer, found)
-        return bool(others) and await self._core.rules.adopted(entry.partition, VERSION_9)
+        return bool(others) and await self._submitter.rules.adopted(entry.partition, VERSION_9)
 
     @asynccontextmanager
     async def after(self, key: ApiKey | None, found: Registration, command: Command) -> AsyncIterator[None]:
@@ -85,42 +101,42 @@ class AddressFollowing:
             return
         params = EmailSyncParams(command.box.command, by_registrant=key is None)
         if key is None:
-            organizer = (await self._core.event_cache.find(found.event)).event.organizer
+            organizer = (await self._event_cache.find(found.event)).event.organizer
             key = ApiKey(found.id, organizer, frozenset({Scope.WRITE}), "", 0)
-        due_ms = self._core.ports.clock.now_ms() + _LOOK_MS
+        due_ms = self._ports.clock.now_ms() + _LOOK_MS
         job = await self._jobs.start(
             key, self.job_kind, params, event=found.event, once=command.box.command, due_ms=due_ms
         )
         yield
-        if await self._core.ports.queries.decision(command.box.command) is not None:
-            await self._jobs.hurry(job, self._core.settings.wait_default_s)
+        if await self._ports.queries.decision(command.box.command) is not None:
+            await self._jobs.hurry(job, self._submitter.gateway.wait_default_s)
 
     async def step(self, context: _Context) -> int | None:
         """Once the correction is decided, give its address to all that still have the former one."""
-        core, progress = self._core, context.progress
-        await core.ports.queries.barrier()
-        decided = await core.ports.queries.decision(context.params.command)
+        progress = context.progress
+        await self._ports.queries.barrier()
+        decided = await self._ports.queries.decision(context.params.command)
         if decided is None:
             progress.polls += 1
-            return core.ports.clock.now_ms() + _LOOK_MS if progress.polls < _LOOKS else None
+            return self._ports.clock.now_ms() + _LOOK_MS if progress.polls < _LOOKS else None
         if decided[1] is None or decided[1].fact.reason != ADDRESS_CORRECTED:
             return None
         return None if await self._spread(context, decided[1].fact) else 0
 
     async def _spread(self, context: _Context, fact: Fact) -> bool:
         """Correct the others, and tell of it. False if the address was corrected again meanwhile."""
-        core, before, after = self._core, fact.previous, fact.registration
+        before, after = fact.previous, fact.registration
         assert before is not None and after is not None, "it had another address"
         now = await self._found(after.id)
         source = now if now.is_theirs(after.holder) else after
         *former, right = await decrypt_payloads(
-            core.ports.vault, source.event, [before.box, after.box, source.box]
+            self._ports.vault, source.event, [before.box, after.box, source.box]
         )
         if right is None:
             return True
         theirs = [now] if source is now else []
         for other in await self._others(context.organizer, after):
-            person = await contact_of(core, other) if context.key.sees(other.event) else None
+            person = await contact_of(self._ports.vault, other) if context.key.sees(other.event) else None
             if person is None:
                 continue
             if same_email(person.email, right.email):
@@ -130,14 +146,14 @@ class AddressFollowing:
                 theirs.append(await self._correct(context, other, person, right.email))
         if (await self._found(after.id)).holder != now.holder:
             return False
-        dates = [DateTogether(each, (await core.event_cache.latest(each.event)).event) for each in theirs]
+        dates = [DateTogether(each, (await self._event_cache.latest(each.event)).event) for each in theirs]
         if self._mails is not None and len(dates) > 1:
             await self._mails.tell_address(context.organizer, f"{source.id} address {source.holder}", dates)
         return True
 
     async def _others(self, organizer: str, found: Registration) -> list[Registration]:
         """What was booked with a registration, whoever has it now: other dates, or a card and its visits."""
-        queries, spec = self._core.ports.queries, (await self._core.event_cache.find(found.event)).event.spec
+        queries, spec = self._ports.queries, (await self._event_cache.find(found.event)).event.spec
         if cards_of(spec, found):
             ids = await self._places_of(organizer, found.id)
         elif found.is_passed_on:
@@ -154,18 +170,21 @@ class AddressFollowing:
     ) -> Registration:
         """Give a registration the address in the name of whoever asked; the registration after that. Raises
         `Problem` if it has changed meanwhile or is not decided yet, after which the step is repeated."""
-        core, entry = self._core, await self._core.event_cache.latest(found.event)
-        await core.rules.require(entry.partition, VERSION_9)
+        entry = await self._event_cache.latest(found.event)
+        await self._submitter.rules.require(entry.partition, VERSION_9)
         by_registrant, name = context.params.by_registrant, f"{context.id}/{found.id}/{found.version}"
         actor = Actor.REGISTRANT if by_registrant else Actor.ORGANIZER
         request = Request(_ROUTE, context.job.by, name, made_key=False, actor=actor)
         after = msgspec.structs.replace(person, email=email)
         if found.status is RegistrationStatus.CONFIRMED:
             # One mail has the links to all. Only a confirmation of its own brings an invoice along.
-            is_over = has_passed(entry.event, core.ports.clock.now_ms())
+            is_over = has_passed(entry.event, self._ports.clock.now_ms())
             after.listed = is_over or (self._mails is not None and open_invoice(found) is None)
-        key_id, key = core.reserve.take_now() or await core.reserve.take()
-        nonce, identity = core.random_bytes.token(NONCE_BYTES), core.command_id(request, entry)
+        key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
+        nonce, identity = (
+            self._submitter.random_bytes.token(NONCE_BYTES),
+            self._submitter.command_id(request, entry),
+        )
         box = seal(after, key, nonce, found.event, identity, key_id, found.box.form_version)
         command = Transfer(
             found.id,
@@ -175,19 +194,21 @@ class AddressFollowing:
             friends=unknown_friends(found, person, entry.event.spec) or UNSET,
             follows=True,
         )
-        envelope = core.envelope(request, entry, command, content_of((_ROUTE, name)))
+        envelope = self._submitter.envelope(request, entry, command, content_of((_ROUTE, name)))
         envelope.version, envelope.holder = found.version, found.holder if by_registrant else None
-        settled = await core.gateway.append_and_wait(envelope, entry.partition, limits.WAIT_DEFAULT_S, "")
+        settled = await self._submitter.gateway.append_and_wait(
+            envelope, entry.partition, limits.WAIT_DEFAULT_S, ""
+        )
         if not isinstance(settled, Settled) or settled.decision.outcome is not Outcome.ACCEPTED:
             raise Problem("overloaded")
         if not by_registrant and not settled.replayed:
             decided = msgspec.json.encode({"decision": decision_ref(settled.decision)})
-            core.audit_log.add("changeRegistration", context.key, found.id, found.event, decided)
+            self._audit_log.add("changeRegistration", context.key, found.id, found.event, decided)
         assert settled.own is not None and settled.own.fact.registration is not None, "it has changed"
         return settled.own.fact.registration
 
     async def _found(self, registration: str) -> Registration:
-        found = await self._core.ports.queries.registration(registration)
+        found = await self._ports.queries.registration(registration)
         if found is None:
             raise Problem("unknown_registration")
         return found

@@ -9,16 +9,18 @@ from typing import Final
 from msgspec import UNSET
 
 from veltrix.commands.booked_occurrences import DateTogether, is_same_person, not_called_off
-from veltrix.commands.core import Core
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.feature_interfaces import SeriesReader
 from veltrix.domain.event import EventSpec
 from veltrix.domain.money.refunds import undecided_minor
 from veltrix.domain.passes import cards_of
 from veltrix.domain.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus
 from veltrix.domain.rules.bookings import awaits_payment
 from veltrix.formatting.formats import amount, day_and_time, minute, span
-from veltrix.messaging.deliverability import MailTrouble, mail_trouble
+from veltrix.messaging.deliverability import MailReach, MailTrouble
 from veltrix.messaging.direct_mail_rendering import DirectMail
 from veltrix.messaging.direct_mails import Letters, mail_language
+from veltrix.ports.registration import Ports
 from veltrix.records.bookings import Booking
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.series.bookings.bank_transfer import transfer_view
@@ -38,6 +40,7 @@ from veltrix.series.bookings.mail_values import (
 )
 from veltrix.series.bookings.refund_methods import coming_back, owed_by_way
 from veltrix.series.bookings.refund_terms import BookedSpec, date_terms
+from veltrix.web.links import Links
 
 _SINGLE: Final = 1
 Booked = Sequence[tuple[Registration, EventSpec]]
@@ -47,24 +50,35 @@ Booked = Sequence[tuple[Registration, EventSpec]]
 class BookingMails:
     """Writes these mails."""
 
-    def __init__(self, core: Core, letters: Letters) -> None:
-        self._core = core
+    def __init__(
+        self,
+        ports: Ports,
+        links: Links,
+        event_cache: EventCache,
+        series_reader: SeriesReader,
+        mail_reach: MailReach,
+        letters: Letters,
+    ) -> None:
+        self._ports = ports
+        self._links = links
+        self._event_cache = event_cache
+        self._series_reader = series_reader
+        self._mail_reach = mail_reach
         self._letters = letters
 
     async def tell(self, organizer: str, booking: str, value: Booking) -> None:
         """Mail somebody until when to pay for their dates, and later which they have, each once. A single one
         that is confirmed has a mail of its own."""
-        core = self._core
-        found = [await core.ports.queries.registration(each.registration) for each in value.dates]
+        found = [await self._ports.queries.registration(each.registration) for each in value.dates]
         dates = [
             each for each in found if each is not None and each.status in ACTIVE and not each.is_passed_on
         ]
-        dates = await not_called_off(core, dates)
-        dates = [each for each in dates if await is_same_person(core, dates[0], each)]
+        dates = await not_called_off(self._event_cache, dates)
+        dates = [each for each in dates if await is_same_person(self._ports.vault, dates[0], each)]
         unpaid = [each for each in dates if awaits_payment(each)]
         if not dates or (not unpaid and len(value.dates) <= _SINGLE):
             return
-        specs = [(await core.event_cache.find(each.event)).event.spec for each in dates]
+        specs = [(await self._event_cache.find(each.event)).event.spec for each in dates]
         booked = sorted(zip(dates, specs, strict=True), key=lambda pair: pair[1].starts_ms())
         write = self._to_pay if unpaid else self._confirmed
         await self._send(organizer, booked, write, f"{booking} {'held' if unpaid else 'dates'}")
@@ -88,7 +102,7 @@ class BookingMails:
 
     async def tell_address(self, organizer: str, once: str, dates: Sequence[DateTogether]) -> None:
         """Mail somebody whose address was corrected the new links to their card and their dates to come."""
-        now_ms = self._core.ports.clock.now_ms()
+        now_ms = self._ports.clock.now_ms()
         booked = [(each.registration, each.event.spec) for each in dates if each.stands]
         cards = [(each, spec) for each, spec in booked if cards_of(spec, each)]
         coming = [pair for pair in booked if pair not in cards and pair[1].ends_ms() > now_ms]
@@ -100,28 +114,31 @@ class BookingMails:
         self, organizer: str, booked: Booked, write: Callable[[Booked, str], Awaitable[DirectMail]], once: str
     ) -> None:
         """Send a mail to whoever booked these dates, unless they get none."""
-        core, (first, spec) = self._core, booked[0]
-        person = (await decrypt_registrations(core.ports.vault, [first]))[0].person
+        (first, spec) = booked[0]
+        person = (await decrypt_registrations(self._ports.vault, [first]))[0].person
         if person is None or not person.email:
             return
-        if await mail_trouble(core, organizer, person.email) in (MailTrouble.RETURNED, MailTrouble.OFF):
+        if await self._mail_reach.mail_trouble(organizer, person.email) in (
+            MailTrouble.RETURNED,
+            MailTrouble.OFF,
+        ):
             return
         mail = await write(booked, mail_language(person.locale, spec))
         await self._letters.send(organizer, person.email, person.name, mail, once=once)
 
     async def _details(self, booked: Booked, language: str) -> BookingDetails:
-        now_ms = self._core.ports.clock.now_ms()
+        now_ms = self._ports.clock.now_ms()
         methods = {
             registration.payment.method
             for registration, _ in booked
             if registration.payment is not UNSET and registration.total_minor()
         }
         together = [
-            DateTogether(registration, (await self._core.event_cache.find(registration.event)).event)
+            DateTogether(registration, (await self._event_cache.find(registration.event)).event)
             for registration, _ in booked
         ]
         dates = [BookedSpec(*pair) for pair in booked]
-        first = None if await self._core.is_alone(together[0].event) else dates[0]
+        first = None if await self._series_reader.is_alone(together[0].event) else dates[0]
         terms = [
             OccurrenceTerms(
                 day_and_time(date.spec.starts_local, language), date_terms(date, first, now_ms, language)
@@ -212,8 +229,7 @@ class BookingMails:
         return BookingLinksMail(language, _titles(booked[-1:], language), links)
 
     def _page(self, registration: Registration) -> str:
-        core = self._core
-        return core.links.page(core.signer.link(registration.id, registration.holder))
+        return self._links.page(self._links.signer.link(registration.id, registration.holder))
 
 
 def _titles(booked: Booked, language: str) -> str:

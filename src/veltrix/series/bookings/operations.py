@@ -8,8 +8,11 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
-from veltrix.commands.core import Core, Request, canonical
-from veltrix.commands.event_cache import CachedEvent
+from veltrix.commands.code_lookup import TypedCodes
+from veltrix.commands.event_cache import CachedEvent, EventCache
+from veltrix.commands.feature_interfaces import SeriesReader
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import CommandSubmitter, Request, canonical
 from veltrix.domain import limits
 from veltrix.domain.commands import Envelope, Register
 from veltrix.domain.event import EventSpec
@@ -19,6 +22,7 @@ from veltrix.domain.rules.bookings import BOOKINGS, COURSE_BY_TRANSFER
 from veltrix.domain.rules.version_8 import VERSION_8
 from veltrix.formatting.formats import day_and_time
 from veltrix.ports.access import Scope
+from veltrix.ports.queries import Queries
 from veltrix.records.bookings import BOOKING, Booking, BookingStage
 from veltrix.records.store import Record
 from veltrix.registrations.register import RegisterHandler
@@ -34,6 +38,7 @@ from veltrix.series.bookings.coordinator import Bookings
 from veltrix.web.authentication import require_scope
 from veltrix.web.authorization import Who
 from veltrix.web.headers import preferred_locale
+from veltrix.web.links import Links
 from veltrix.web.operations import PUBLIC, Operation, Shape
 from veltrix.web.problem_codes import problem_words
 from veltrix.web.problems import FaultAt, Problem, invalid_body
@@ -91,8 +96,25 @@ _decoder = msgspec.json.Decoder(BookingBody)
 class BookingOperations:
     """The handler of bookings."""
 
-    def __init__(self, core: Core, register: RegisterHandler, bookings: Bookings) -> None:
-        self._core = core
+    def __init__(
+        self,
+        queries: Queries,
+        settings: LiveSettings,
+        links: Links,
+        event_cache: EventCache,
+        submitter: CommandSubmitter,
+        typed_codes: TypedCodes,
+        series_reader: SeriesReader,
+        register: RegisterHandler,
+        bookings: Bookings,
+    ) -> None:
+        self._queries = queries
+        self._settings = settings
+        self._links = links
+        self._event_cache = event_cache
+        self._submitter = submitter
+        self._typed_codes = typed_codes
+        self._series_reader = series_reader
         self._register = register
         self._bookings = bookings
 
@@ -131,8 +153,8 @@ class BookingOperations:
     )
     async def book(self, call: Call) -> Answer:
         """Ask for every date, and answer once they are decided."""
-        body = await call.json(_decoder, self._core.settings.body_max_bytes)
-        record = await self.booked(call, body, self._core.request(call, ROUTE))
+        body = await call.json(_decoder, self._settings.current.body_max_bytes)
+        record = await self.booked(call, body, self._submitter.request(call, ROUTE))
         return json_answer(await self._shown(record))
 
     async def booked(self, call: Call, body: BookingBody, request: Request) -> Record[Booking]:
@@ -164,10 +186,10 @@ class BookingOperations:
             if spec.series is None or spec.payment is None:
                 continue
             if spec.series.id not in first_ms:
-                if not await self._core.is_alone(entry.event):
+                if not await self._series_reader.is_alone(entry.event):
                     first_ms[spec.series.id] = spec.starts_ms()
                 continue
-            await self._core.rules.require(entry.partition, VERSION_8)
+            await self._submitter.rules.require(entry.partition, VERSION_8)
             assert isinstance(envelope.body, Register)
             envelope.body.lead_ms = spec.starts_ms() - first_ms[spec.series.id]
 
@@ -176,14 +198,14 @@ class BookingOperations:
         faults = []
         for index, date in enumerate(booking.dates):
             if date.refusal:
-                spec = (await self._core.event_cache.find(date.event)).event.spec
+                spec = (await self._event_cache.find(date.event)).event.spec
                 when, why = day_and_time(spec.starts_local, language), problem_words(date.refusal, language)
                 faults.append(FaultAt(f"/dates/{index}", "date_refused", {"date": when, "why": why.title}))
         return faults
 
     async def _entries(self, call: Call, body: BookingBody) -> list[CachedEvent]:
         """The events, all of one organizer. Raises `Problem`."""
-        entries = [await self._core.event_cache.find(each.event) for each in body.dates]
+        entries = [await self._event_cache.find(each.event) for each in body.dates]
         organizer = entries[0].event.organizer
         if call.key is not None:
             require_scope(call.key, Scope.WRITE)
@@ -203,7 +225,7 @@ class BookingOperations:
         if call.key is None:
             await self._require_whole(entries)
         for entry in entries:
-            self._core.gateway.admit(entry.partition, entry.event.id, newcomer=True)
+            self._submitter.gateway.admit(entry.partition, entry.event.id, newcomer=True)
         return entries
 
     async def _require_whole(self, entries: list[CachedEvent]) -> None:
@@ -211,7 +233,7 @@ class BookingOperations:
         whole = set[str]()
         for entry in entries:
             if entry.event.id not in whole:
-                whole.update(await self._core.series_reader.sold_together(entry.event))
+                whole.update(await self._series_reader.sold_together(entry.event))
         if not whole <= {each.event.id for each in entries}:
             raise Problem("only_together")
 
@@ -219,10 +241,10 @@ class BookingOperations:
         self, call: Call, request: Request, entry: CachedEvent, body: BookingBody, index: int, booking: str
     ) -> Envelope:
         """The command for one date."""
-        core, date = self._core, body.dates[index]
+        date = body.dates[index]
         if date.access_code is not None and call.key is None:
-            core.typed_codes.find(call, entry, date.access_code)
-        spec, is_course = entry.event.spec, not await core.is_alone(entry.event)
+            self._typed_codes.find(call, entry, date.access_code)
+        spec, is_course = entry.event.spec, not await self._series_reader.is_alone(entry.event)
         paid_by = _paid_by(spec, body.payment, is_course=is_course)
         single = RegisterBody(
             body.contact,
@@ -241,24 +263,26 @@ class BookingOperations:
             of_date, entry, single, source, locale, quiet=index > 0, listed=listed, dates=len(body.dates)
         )
         assert isinstance(envelope.body, Register)
-        await core.rules.require(entry.partition, BOOKINGS)
+        await self._submitter.rules.require(entry.partition, BOOKINGS)
         envelope.body.booking = booking
         if is_course and paid_by is PaymentMethod.TRANSFER and call.key is None:
-            await core.rules.require(entry.partition, COURSE_BY_TRANSFER)
+            await self._submitter.rules.require(entry.partition, COURSE_BY_TRANSFER)
             envelope.body.course = True
         envelope.fingerprint = entry.hashes.request(canonical(single) + booking.encode())
         return envelope
 
     async def _shown(self, record: Record[Booking]) -> BookingOut:
         """A booking with the links of its registrations."""
-        core, amount_minor, currency, dates = self._core, 0, None, []
+        amount_minor, currency, dates = 0, None, []
         for date in record.value.dates:
-            found = await core.ports.queries.registration(date.registration) if date.registration else None
+            found = await self._queries.registration(date.registration) if date.registration else None
             if found is None:
                 dates.append(DateOut(date.event, None, None, None))
                 continue
-            link = core.signer.link(found.id, 1)  # a repeated request does not get that of a later holder
-            dates.append(DateOut(date.event, found.status, link, core.links.page(link)))
+            link = self._links.signer.link(
+                found.id, 1
+            )  # a repeated request does not get that of a later holder
+            dates.append(DateOut(date.event, found.status, link, self._links.page(link)))
             amount_minor, currency = amount_minor + found.total_minor(), found.seats[0].currency
         return BookingOut(record.id, record.value.stage, amount_minor, currency, dates)
 

@@ -8,8 +8,9 @@ import msgspec
 from msgspec import UNSET, Meta
 
 from veltrix.commands.booked_occurrences import is_same_person
-from veltrix.commands.core import Core, Request
-from veltrix.commands.event_cache import CachedEvent
+from veltrix.commands.event_cache import CachedEvent, EventCache
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import CommandSubmitter, Request
 from veltrix.domain import limits
 from veltrix.domain.commands import CorrectCard, Withdraw
 from veltrix.domain.identifiers import EVENT, is_id
@@ -27,6 +28,7 @@ from veltrix.domain.registration import Registration, RegistrationStatus
 from veltrix.domain.rules.cards import CARDS
 from veltrix.domain.rules.version_8 import VERSION_8
 from veltrix.ports.access import Scope
+from veltrix.ports.registration import Ports
 from veltrix.records.store import Record
 from veltrix.registrations.actions import Registrations, Subject
 from veltrix.schemas.access_codes import Instant
@@ -36,6 +38,7 @@ from veltrix.schemas.registration_responses import Changed, time_of
 from veltrix.series.passes.visits import ROUTE, Visit, VisitStage
 from veltrix.series.passes.visits import CardVisits as Visits
 from veltrix.web.authorization import Who
+from veltrix.web.links import Links
 from veltrix.web.operations import BY_REF, BY_REF_CHANGING, PUBLIC, Operation, Shape
 from veltrix.web.problems import FaultAt, Problem, invalid_body
 from veltrix.web.requests import Answer, Call, json_answer
@@ -93,8 +96,21 @@ _withdraw = msgspec.json.Decoder(WithdrawBody)
 class CardOperations:
     """Handlers of cards."""
 
-    def __init__(self, core: Core, single: Registrations, visits: Visits) -> None:
-        self._core = core
+    def __init__(
+        self,
+        ports: Ports,
+        settings: LiveSettings,
+        links: Links,
+        event_cache: EventCache,
+        submitter: CommandSubmitter,
+        single: Registrations,
+        visits: Visits,
+    ) -> None:
+        self._ports = ports
+        self._settings = settings
+        self._links = links
+        self._event_cache = event_cache
+        self._submitter = submitter
         self._single = single
         self.visits = visits
 
@@ -149,19 +165,19 @@ class CardOperations:
     )
     async def use(self, call: Call) -> Answer:
         """Use one visit."""
-        body = await call.json(_use, self._core.settings.body_max_bytes)
+        body = await call.json(_use, self._settings.current.body_max_bytes)
         subject = await self._single.subject(call)
-        request = self._core.request(call, ROUTE, subject.link)
+        request = self._submitter.request(call, ROUTE, subject.link)
         return json_answer(
             await self._out(await self.used(subject, request, body.event), subject.registration)
         )
 
     async def used(self, subject: Subject, request: Request, event: str) -> Record[Visit]:
         """Book a date for the holder of a card. Raises `Problem`."""
-        core, card, sale = self._core, subject.registration, subject.entry
+        card, sale = subject.registration, subject.entry
         _require_card(subject)
         series = sale.event.spec.series
-        date = await core.event_cache.find(event) if is_id(EVENT, event) else None
+        date = await self._event_cache.find(event) if is_id(EVENT, event) else None
         of_date = None if date is None else date.event.spec.series
         if (
             date is None
@@ -171,7 +187,7 @@ class CardOperations:
             or event == card.event
         ):
             raise Problem(Refusal.UNKNOWN_EVENT.value)
-        (opened,) = await decrypt_registrations(core.ports.vault, [card])
+        (opened,) = await decrypt_registrations(self._ports.vault, [card])
         if opened.person is None:
             raise Problem("person_erased")
         begins_ms = self.begins_ms(subject, asked=opened.person.answers.get(BEGIN) is True)
@@ -186,7 +202,7 @@ class CardOperations:
         """From when on the dates can be that somebody books with a card; 0 for any."""
         spec, card = subject.entry.event.spec, subject.registration
         ends_ms = withdrawal_ends_ms(spec, card)
-        return 0 if asked or self._core.ports.clock.now_ms() >= ends_ms else ends_ms
+        return 0 if asked or self._ports.clock.now_ms() >= ends_ms else ends_ms
 
     @Operation(
         "POST",
@@ -208,13 +224,13 @@ class CardOperations:
     )
     async def correct(self, call: Call) -> Answer:
         """Change what is left of a card."""
-        body = await call.json(_correct, self._core.settings.body_max_bytes)
+        body = await call.json(_correct, self._settings.current.body_max_bytes)
         subject = await self._single.subject(call)
         _require_card(subject)
         until_ms = None if body.valid_until is None else instant(body.valid_until)
         if body.valid_until is not None and until_ms is None:
             raise invalid_body(FaultAt("/valid_until", "no_time"))
-        await self._core.rules.require(subject.entry.partition, CARDS)
+        await self._submitter.rules.require(subject.entry.partition, CARDS)
         command = CorrectCard(subject.registration.id, body.more, until_ms)
         return await self._single.act(call, "card", subject, command, body)
 
@@ -239,7 +255,7 @@ class CardOperations:
     )
     async def withdraw(self, call: Call) -> Answer:
         """End the contract."""
-        body = await call.json(_withdraw, self._core.settings.body_max_bytes, empty=b"{}")
+        body = await call.json(_withdraw, self._settings.current.body_max_bytes, empty=b"{}")
         subject = await self._single.subject(call)
         _require_card(subject)
         return await self._single.act(call, "withdraw", subject, await self.withdrawal(subject), body)
@@ -248,15 +264,15 @@ class CardOperations:
         """The command that ends the contract about a card. Raises `Problem`."""
         card = subject.registration.id
         admitted = await self.visits.admitted(subject.entry.event.organizer, card)
-        await self._core.rules.require(subject.entry.partition, VERSION_8 if admitted else CARDS)
+        await self._submitter.rules.require(subject.entry.partition, VERSION_8 if admitted else CARDS)
         return Withdraw(card, admitted or UNSET)
 
     async def shown(self, subject: Subject) -> CardOut:
         """What is left of a card, and its visits. Raises `Problem`."""
         _require_card(subject)
-        card, entry, now_ms = subject.registration, subject.entry, self._core.ports.clock.now_ms()
+        card, entry, now_ms = subject.registration, subject.entry, self._ports.clock.now_ms()
         spec = entry.event.spec
-        (opened,) = await decrypt_registrations(self._core.ports.vault, [card])
+        (opened,) = await decrypt_registrations(self._ports.vault, [card])
         asked = opened.person is not None and opened.person.answers.get(BEGIN) is True
         begins_ms = self.begins_ms(subject, asked=asked)
         used = {each.id for each in state_of(card).uses}
@@ -272,12 +288,12 @@ class CardOperations:
         )
 
     async def _out(self, record: Record[Visit], card: Registration) -> VisitOut:
-        value, core = record.value, self._core
-        queries = core.ports.queries
+        value = record.value
+        queries = self._ports.queries
         found = await queries.registration(value.registration) if value.registration else None
-        own = found is not None and await is_same_person(core, card, found)
-        link = core.signer.link(found.id, found.holder) if found is not None and own else None
-        url = None if link is None else core.links.page(link)
+        own = found is not None and await is_same_person(self._ports.vault, card, found)
+        link = self._links.signer.link(found.id, found.holder) if found is not None and own else None
+        url = None if link is None else self._links.page(link)
         return VisitOut(record.id, value.date, value.stage, link, url)
 
 

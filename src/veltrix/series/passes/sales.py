@@ -8,7 +8,8 @@ from typing import Annotated, Any, Final
 import msgspec
 from msgspec import Meta
 
-from veltrix.commands.core import Core
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import RandomBytes
 from veltrix.domain import limits
 from veltrix.domain.event import Event, EventStatus, OfSeries
 from veltrix.domain.passes import cards_of, state_of, valid_until_ms, visits_left, visits_of
@@ -17,7 +18,8 @@ from veltrix.jobs.api_requests import JobRequests
 from veltrix.jobs.runner import JobContext, JobKind, Jobs, JobStatus, NoProgress
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Filter
-from veltrix.records.brandings import StoredBranding
+from veltrix.ports.registration import Ports
+from veltrix.records.brandings import BrandingStore, StoredBranding
 from veltrix.schemas.prices import PriceIn
 from veltrix.schemas.registration_responses import Price
 from veltrix.series.occurrence_generator import key_of, now_there
@@ -90,9 +92,20 @@ class CardSales:
     """Handlers of these offers, and the job that makes the event."""
 
     def __init__(
-        self, core: Core, jobs: Jobs, store: SeriesStore, requests: JobRequests, likeness: CardLikeness
+        self,
+        ports: Ports,
+        settings: LiveSettings,
+        random_bytes: RandomBytes,
+        brandings: BrandingStore,
+        jobs: Jobs,
+        store: SeriesStore,
+        requests: JobRequests,
+        likeness: CardLikeness,
     ) -> None:
-        self._core = core
+        self._ports = ports
+        self._settings = settings
+        self._random_bytes = random_bytes
+        self._brandings = brandings
         self._jobs = jobs
         self._store = store
         self._requests = requests
@@ -135,7 +148,7 @@ class CardSales:
     async def offer(self, call: Call) -> Answer:
         """Add a kind of card."""
         call.query()
-        body = await call.json(_decoder, self._core.settings.body_max_bytes)
+        body = await call.json(_decoder, self._settings.current.body_max_bytes)
         organizer, series_id = call.organizer_key.organizer, call.params["series"]
         series = (await self._store.find(organizer, series_id)).value
         tickets = (await self._likeness.model(series)).tickets
@@ -147,7 +160,7 @@ class CardSales:
             raise invalid_body(FaultAt("/price/currency", "other_currency", {"currency": currency}))
         tax = tax_of_card(tickets[ticket], body.price.amount_minor)
         params = PassOfferParams(series_id, ticket, body.visits, body.months, body.price, **tax)
-        once = call.idempotency_key() or self._core.random_bytes.token(16).hex()
+        once = call.idempotency_key() or self._random_bytes.token(16).hex()
         job = await self._jobs.start(
             key_of(organizer, series_id), self.job_kind, params, once=f"{call.organizer_key.id} {once}"
         )
@@ -158,7 +171,7 @@ class CardSales:
 
     async def shown(self, series: Series) -> CardSaleOut:
         """What is offered, and what became of it."""
-        queries = self._core.ports.queries
+        queries = self._ports.queries
         view = await queries.event(series.card) if series.card else None
         made = CardSaleOut(None, None, [], 0, 0, 0, 0)
         if view is None:
@@ -166,7 +179,7 @@ class CardSales:
         spec, made.open = view.event.spec, view.event.status is EventStatus.OPEN
         made.event, made.url = (
             view.event.id,
-            f"{self._core.settings.base_url}/e/{view.event.organizer}/{spec.slug}",
+            f"{self._settings.current.base_url}/e/{view.event.organizer}/{spec.slug}",
         )
         made.offers = [
             OfferedCard(
@@ -179,7 +192,7 @@ class CardSales:
             for each in spec.categories
             if each.card is not None
         ]
-        after, now_ms = -1, self._core.ports.clock.now_ms()
+        after, now_ms = -1, self._ports.clock.now_ms()
         while page := await queries.registrations(Filter(view.event.id), after, limits.PAGE_MAX_ROWS):
             after = page[-1].arrival
             for each in page:
@@ -214,7 +227,7 @@ class CardSales:
 
     async def _going_on(self, series: Series) -> Event | None:
         """The event that sells the cards, unless there is none or it is over."""
-        view = await self._core.ports.queries.event(series.card) if series.card else None
+        view = await self._ports.queries.event(series.card) if series.card else None
         is_over = view is not None and view.event.status in (EventStatus.CANCELLED, EventStatus.ENDED)
         return None if view is None or is_over else view.event
 
@@ -235,7 +248,7 @@ class CardSales:
                 continue
             event: str = made["id"]
             look = StoredBranding(same_as=series_id)
-            await self._core.brandings.save(context.organizer, event, look)
+            await self._brandings.save(context.organizer, event, look)
             if model.on_sale:
                 await self._requests.ask(context, "POST", f"/v1/events/{event}/open", key="open")
             return event
@@ -243,7 +256,7 @@ class CardSales:
 
     def _body(self, series: Series, model: CardModel, params: PassOfferParams) -> dict[str, Any]:
         """The request for the event."""
-        now = f"{now_there(series, self._core.ports.clock.now_ms()):{LOCAL}}"
+        now = f"{now_there(series, self._ports.clock.now_ms()):{LOCAL}}"
         return fields_of_sale(model, now) | {
             "slug": series.template["slug"],
             "description": in_all_languages("about"),

@@ -11,10 +11,11 @@ from typing import Any, Final
 
 import msgspec
 
-from veltrix.commands.core import Core
+from veltrix.commands.event_cache import EventCache
 from veltrix.domain.event import Event, EventStatus, OfSeries, QuestionKind, Text, Told
 from veltrix.jobs.api_requests import JobRequests
 from veltrix.jobs.runner import JobContext, JobKind, Jobs, NoProgress
+from veltrix.ports.registration import Ports
 from veltrix.records.store import Record
 from veltrix.schemas.events import EventIn, editable, spec_of
 from veltrix.series.occurrence_generator import going_on, key_of, title_of
@@ -42,8 +43,11 @@ _Context = JobContext[PassSyncParams, NoProgress]
 class CardLikeness:
     """Finds out what the dates are like, and changes the event in a job when that changes."""
 
-    def __init__(self, core: Core, jobs: Jobs, store: SeriesStore, requests: JobRequests) -> None:
-        self._core = core
+    def __init__(
+        self, ports: Ports, event_cache: EventCache, jobs: Jobs, store: SeriesStore, requests: JobRequests
+    ) -> None:
+        self._ports = ports
+        self._event_cache = event_cache
         self._jobs = jobs
         self._store = store
         self._requests = requests
@@ -52,11 +56,11 @@ class CardLikeness:
     async def model(self, series: Series) -> CardModel:
         """What cards take from the dates now. While those are opened one by one, that is the next open one:
         the template lacks what was answered at its opening."""
-        dates = going_on(series, self._core.ports.clock.now_ms())
+        dates = going_on(series, self._ports.clock.now_ms())
         is_endless = not ends(series.calendar, series.zone)
         like, on_sale = series.template, series.open and (is_endless or bool(dates))
         for each in () if series.open else dates:
-            view = await self._core.ports.queries.event(each.event) if each.event else None
+            view = await self._ports.queries.event(each.event) if each.event else None
             if view is not None and view.event.status in _PUBLIC:
                 like, on_sale = editable(view.event), True
                 break
@@ -86,7 +90,7 @@ class CardLikeness:
         series_id = context.params.series
         series = (await self._store.find(context.organizer, series_id)).value
         before, now = series.card_model, await self.model(series)
-        view = await self._core.ports.queries.event(series.card)
+        view = await self._ports.queries.event(series.card)
         if view is not None and before is not None:
             patch = await self._patch(view.event, before, now)
             path, told = f"/v1/events/{series.card}", OfSeries(series_id, Told.CHANGE)
@@ -106,7 +110,7 @@ class CardLikeness:
         has, starts = editable(sale), sale.spec.starts_local
         old, new = fields_of_sale(before, starts), fields_of_sale(now, starts)
         body = msgspec.convert(has | old | {"form": has["form"] | old["form"]}, EventIn, strict=False)
-        spec, _ = spec_of(body, (await self._core.event_cache.latest(sale.id)).hashes, sale.spec)
+        spec, _ = spec_of(body, (await self._event_cache.latest(sale.id)).hashes, sale.spec)
         had = editable(replace(sale, spec=spec))
         patch = {name: each for name, each in new.items() if each != old[name] and has[name] == had[name]}
         if "form" in patch:

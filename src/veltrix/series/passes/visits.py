@@ -19,8 +19,8 @@ import msgspec
 from msgspec import UNSET
 
 from veltrix.commands.booked_occurrences import is_same_person
-from veltrix.commands.core import Core, Request
-from veltrix.commands.event_cache import CachedEvent
+from veltrix.commands.event_cache import CachedEvent, EventCache
+from veltrix.commands.submitter import CommandSubmitter, Request
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Cancel, Envelope, Register, ReleaseHold, ReturnVisit, UseCard
 from veltrix.domain.credentials import Signer
@@ -126,10 +126,20 @@ class VisitStore:
 class CardVisits:
     """Takes visits, and follows them until their dates are over."""
 
-    def __init__(self, core: Core, store: VisitStore, register: RegisterHandler) -> None:
-        self._core = core
+    def __init__(
+        self,
+        ports: Ports,
+        event_cache: EventCache,
+        submitter: CommandSubmitter,
+        system_commands: SystemCommands,
+        store: VisitStore,
+        register: RegisterHandler,
+    ) -> None:
+        self._ports = ports
+        self._event_cache = event_cache
+        self._submitter = submitter
         self._register = register
-        self._commands = SystemCommands(core)
+        self._commands = system_commands
         self._store = store
         self.records = store.records
         self._told = dict[tuple[str, str], None]()
@@ -140,14 +150,14 @@ class CardVisits:
         self, request: Request, card: Registration, sale: CachedEvent, date: CachedEvent, person: Person
     ) -> Record[Visit]:
         """Book a date for whoever has the card. A repeated request books nothing again. Raises `Problem`."""
-        organizer, now_ms = sale.event.organizer, self._core.ports.clock.now_ms()
+        organizer, now_ms = sale.event.organizer, self._ports.clock.now_ms()
         identity = command_id((organizer, ROUTE, card.id, date.event.id, request.credential, request.key))
         visit = VISIT + identity.partition("_")[2]
         known = await self.records.get(organizer, visit)
         if known is not None:
             return await self.advance(known) if known.value.stage is VisitStage.TAKING else known
         for entry in (sale, date):
-            await self._core.rules.require(entry.partition, CARDS)
+            await self._submitter.rules.require(entry.partition, CARDS)
         envelope = await self._envelope(request, card, sale, date, person, visit)
         value = Visit(card.id, sale.event.id, date.event.id, date.event.spec.starts_ms(), envelope.id)
         record = self.records.new(
@@ -178,10 +188,10 @@ class CardVisits:
 
     async def admitted(self, organizer: str, card: str) -> tuple[str, ...]:
         """The visits of a card for which somebody has come in, although their dates have not begun."""
-        now_ms, found = self._core.ports.clock.now_ms(), []
+        now_ms, found = self._ports.clock.now_ms(), []
         for each in await self.of_card(organizer, card):
             if each.value.stage is VisitStage.BOOKED and each.value.starts_ms > now_ms:
-                ticket = await self._core.ports.queries.registration(each.value.registration)
+                ticket = await self._ports.queries.registration(each.value.registration)
                 if ticket is not None and _has_come(ticket):
                     found.append(each.id)
         return tuple(found)
@@ -219,7 +229,7 @@ class CardVisits:
             try:
                 while self._told:
                     organizer, about = next(iter(self._told))
-                    now_ms = self._core.ports.clock.now_ms()
+                    now_ms = self._ports.clock.now_ms()
                     await self._store.look_at(organizer, about, now_ms)  # if this fails, it is repeated
                     del self._told[organizer, about]
                 worked = await self._work()
@@ -235,7 +245,7 @@ class CardVisits:
                         await self._wake.wait()
 
     async def _work(self) -> int:
-        now_ms = self._core.ports.clock.now_ms()
+        now_ms = self._ports.clock.now_ms()
         due = await self.records.due(now_ms, _WORKED_AT_ONCE)
         for each in due:
             claimed = await self.records.change(each, each.value, due_ms=now_ms + _LEASE_MS)
@@ -245,7 +255,7 @@ class CardVisits:
 
     async def _settle(self, record: Record[Visit], value: Visit, taken: Decision | None) -> int:
         """Find out whether somebody has a place now. Without one, the visit goes back."""
-        soon_ms = self._core.ports.clock.now_ms() + _SOON_MS
+        soon_ms = self._ports.clock.now_ms() + _SOON_MS
         taken = taken or await self._taken(record)
         if taken is None:
             return soon_ms
@@ -263,15 +273,15 @@ class CardVisits:
         if decision.outcome is Outcome.ACCEPTED:
             value.registration, value.stage = decision.subject, VisitStage.BOOKED
             # Somebody may have withdrawn from the card meanwhile.
-            return self._core.ports.clock.now_ms() + _SURELY_MS
+            return self._ports.clock.now_ms() + _SURELY_MS
         value.refusal = (decision.refusal or Refusal.QUARANTINED).value
         return await self._give_back(record, value)
 
     async def _follow(self, record: Record[Visit], value: Visit) -> int:
         """See whether a place was lost or given back in time, until its date is over. Without its card,
         nobody keeps a place at a date to come, unless they are in already."""
-        core, now_ms = self._core, self._core.ports.clock.now_ms()
-        queries = core.ports.queries
+        now_ms = self._ports.clock.now_ms()
+        queries = self._ports.queries
         await queries.barrier()  # the next look is hours away
         found = await queries.registration(value.registration)
         date = await self._date(value)
@@ -287,7 +297,7 @@ class CardVisits:
         counted = card is not None and any(each.id == record.id for each in state_of(card).uses)
         if gone and found.status in ACTIVE and not (counted and _has_come(found)):
             # The mail about the end of the card says it, unless somebody else has the date by now.
-            told = card is not None and await is_same_person(core, card, found)
+            told = card is not None and await is_same_person(self._ports.vault, card, found)
             command = Cancel(found.id, moved=told or UNSET)
             if await self._commands.settled(date, command, "card", f"{record.id}/cancel") is None:
                 return now_ms + _SOON_MS
@@ -295,17 +305,17 @@ class CardVisits:
         return min(now_ms + _LOOK_MS, spec.ends_ms())
 
     async def _give_back(self, record: Record[Visit], value: Visit) -> int:
-        sale = await self._core.event_cache.latest(value.sale)
+        sale = await self._event_cache.latest(value.sale)
         command = ReturnVisit(value.card, record.id)
         if await self._commands.settled(sale, command, "card", f"{record.id}/return") is None:
-            return self._core.ports.clock.now_ms() + _SOON_MS
+            return self._ports.clock.now_ms() + _SOON_MS
         value.stage = VisitStage.RETURNED
         return 0
 
     async def _taken(self, record: Record[Visit]) -> Decision | None:
         """How the card decided; None if it has not yet."""
         value = record.value
-        sale = await self._core.event_cache.latest(value.sale)
+        sale = await self._event_cache.latest(value.sale)
         command = UseCard(value.card, record.id, value.date, value.starts_ms)
         settled = await self._commands.settled(sale, command, "card", f"{record.id}/use")
         return None if settled is None else settled.decision
@@ -313,7 +323,7 @@ class CardVisits:
     async def _date(self, value: Visit) -> CachedEvent | None:
         """The event of the date; None if it was deleted."""
         try:
-            return await self._core.event_cache.latest(value.date)
+            return await self._event_cache.latest(value.date)
         except Problem as problem:
             if problem.code != Refusal.UNKNOWN_EVENT:
                 raise
@@ -322,8 +332,8 @@ class CardVisits:
     async def _asked(self, record: Record[Visit], date: CachedEvent) -> Decision | None:
         """How the date decided; None if it has not yet. If nobody knows of a request for it, another command
         takes its id, so that it cannot come later."""
-        core, value = self._core, record.value
-        found = await core.ports.queries.decision(value.command)
+        value = record.value
+        found = await self._ports.queries.decision(value.command)
         if found is None:
             nobody = REGISTRATION + value.date.partition("_")[2]
             envelope = Envelope(
@@ -332,22 +342,24 @@ class CardVisits:
                 value.date,
                 ReleaseHold(nobody),
                 Actor.SYSTEM,
-                core.ports.clock.now_ms(),
+                self._ports.clock.now_ms(),
                 "",
             )
             try:
-                await core.gateway.append_and_wait(envelope, date.partition, limits.WAIT_DEFAULT_S, "")
+                await self._submitter.gateway.append_and_wait(
+                    envelope, date.partition, limits.WAIT_DEFAULT_S, ""
+                )
             except Problem as problem:
                 if problem.code != "key_reused":
                     raise
-            found = await core.ports.queries.decision(value.command)
+            found = await self._ports.queries.decision(value.command)
         return None if found is None else found[0]
 
     async def _ask(self, envelope: Envelope, partition: int) -> None:
         """Ask for a place. If its outcome is not known, the ledger tells it later."""
-        wait_s = self._core.settings.wait_default_s
+        wait_s = self._submitter.gateway.wait_default_s
         try:
-            await self._core.gateway.append_and_wait(envelope, partition, wait_s, "")
+            await self._submitter.gateway.append_and_wait(envelope, partition, wait_s, "")
         except Problem as problem:
             _log.warning("visit_not_asked_for", event=envelope.event, reason=problem.code)
 

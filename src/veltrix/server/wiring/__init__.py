@@ -2,7 +2,7 @@
 
 1. `foundation`: stores, caches and the way to the log.
 2. `features`: the objects that several handlers use, or that have background tasks.
-3. `site` and `api`: the handlers.
+3. `console`, `site` and `api`: the handlers.
 4. `facts`: who learns from published facts.
 
 `Foundation` and `Features` are only for wiring: no handler receives them.

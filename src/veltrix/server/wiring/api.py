@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from veltrix.door.access import DoorAccess
 from veltrix.door.cash_payments import DoorPayments
 from veltrix.door.checkin import CheckIns
 from veltrix.door.walk_ins import WalkIns
@@ -10,6 +9,7 @@ from veltrix.encoding.encryption import AddressHashes
 from veltrix.events.code_batches import Codes
 from veltrix.events.operations import Events
 from veltrix.imports.operations import Imports
+from veltrix.imports.run import Importer
 from veltrix.jobs.files import FileHandlers
 from veltrix.messaging.bounces import BounceHandler
 from veltrix.messaging.fact_feed import Facts
@@ -22,6 +22,7 @@ from veltrix.messaging.webhook_operations import Webhooks
 from veltrix.organizers.api_keys import ApiKeys
 from veltrix.organizers.audit_log import AuditOperations
 from veltrix.organizers.branding import BrandingHandlers
+from veltrix.organizers.bulk.actions import BulkActionOperations
 from veltrix.organizers.bulk.job_operations import JobHandlers
 from veltrix.organizers.drafts import Drafts
 from veltrix.organizers.privacy.data_export import PersonalDataReports
@@ -51,9 +52,7 @@ from veltrix.registrations.history import HistoryOperations
 from veltrix.registrations.lists import Lists
 from veltrix.registrations.note_operations import NoteOperations
 from veltrix.registrations.reports import Reports
-from veltrix.registrations.rows import Rows
 from veltrix.registrations.summaries import Summaries
-from veltrix.registrations.transfer_offers import Offers
 from veltrix.series.exports import SeriesExports
 from veltrix.series.operations import SeriesOperations
 from veltrix.series.rebooking_operations import OtherDateOperations
@@ -92,21 +91,52 @@ def all_handlers(base: Foundation, features: Features, pages: Pages, probes: Pro
 
 
 def _events(base: Foundation, features: Features) -> list[object]:
-    core, series, actions = base.core, features.series, features.registrations.actions
+    series, actions = features.series, features.registrations.actions
     return [
-        Events(core, series.generator),
-        SeriesOperations(core, series.generator, base.sign_ins),
-        SeriesChangeOperations(core, features.jobs.runner, base.series_store, series.updates),
-        OtherDateOperations(core, actions, series.rebooking),
-        series.booking_operations,
-        DateOperations(core, actions, series.booking_actions),
-        series.pass_operations,
+        Events(
+            base.ports,
+            base.settings,
+            base.links,
+            base.event_cache,
+            base.submitter,
+            base.stores.series,
+            series.generator,
+        ),
+        SeriesOperations(
+            base.ports,
+            base.settings,
+            base.event_cache,
+            base.submitter,
+            base.system_commands,
+            base.stores.brandings,
+            series.generator,
+            base.sign_ins,
+        ),
+        SeriesChangeOperations(
+            base.ports.clock,
+            base.settings,
+            base.submitter.random_bytes,
+            features.jobs.runner,
+            base.stores.series,
+            series.updates,
+        ),
+        OtherDateOperations(base.ports, base.settings, base.links, actions, series.rebooking),
+        features.bookings.operations,
+        DateOperations(
+            base.ports,
+            base.settings,
+            base.signer,
+            base.submitter.random_bytes,
+            actions,
+            features.bookings.actions,
+        ),
+        features.passes.operations,
         series.pass_sales,
     ]
 
 
 def _registrations(base: Foundation, features: Features) -> list[object]:
-    core, registrations = base.core, features.registrations
+    registrations = features.registrations
     return [
         registrations.seats,
         registrations.register,
@@ -114,153 +144,276 @@ def _registrations(base: Foundation, features: Features) -> list[object]:
         registrations.queue_positions,
         registrations.actions,
         features.corrections,
-        NoteOperations(core, registrations.actions),
-        HistoryOperations(core, registrations.actions, registrations.deliveries),
-        Offers(core, registrations.actions),
-        Codes(core),
+        NoteOperations(
+            base.ports.clock, base.settings, base.stores.notes, base.actors, registrations.actions
+        ),
+        HistoryOperations(
+            base.ports, base.stores.notes, base.audit_log, registrations.actions, registrations.deliveries
+        ),
+        registrations.offers,
+        Codes(base.ports.queries, base.ports.clock, base.settings, base.event_cache, base.typed_codes),
     ]
 
 
 def _manual_payments(base: Foundation, features: Features) -> list[object]:
     """Payments and refunds by hand and by bank transfer."""
-    core, actions = base.core, features.registrations.actions
-    unmatched = PaymentQuestions(core.ports.documents, core.ports.vault, core.signer, core.ports.entropy)
-    transfers = SharedTransfers(core, features.series.booking_actions)
-    bank_import = BankImport(core, unmatched, transfers, base.isolation)
+    actions = features.registrations.actions
+    unmatched = PaymentQuestions(base.ports.documents, base.ports.vault, base.signer, base.ports.entropy)
+    transfers = SharedTransfers(
+        base.ports.queries, base.ports.clock, base.stores.refund_accounts, features.bookings.actions
+    )
+    bank_import = BankImport(
+        base.ports,
+        base.settings,
+        base.event_cache,
+        base.submitter,
+        base.stores.turns,
+        unmatched,
+        transfers,
+        base.isolation,
+    )
     return [
-        PaymentLists(core, base.people),
-        Payments(core, actions),
+        PaymentLists(base.ports, base.event_cache, base.people),
+        Payments(base.ports.clock, base.settings, base.submitter, actions),
         bank_import,
-        BankUploads(core, features.jobs.files, bank_import),
-        PaymentQuestionOperations(core, unmatched, transfers),
-        RefundFileOperations(core, actions, features.mails.bookings),
+        BankUploads(
+            base.ports,
+            base.settings,
+            base.signer,
+            base.event_cache,
+            base.submitter.rules,
+            features.jobs.files,
+            bank_import,
+        ),
+        PaymentQuestionOperations(
+            base.ports, base.settings, base.event_cache, base.submitter, unmatched, transfers
+        ),
+        RefundFileOperations(
+            base.ports,
+            base.settings,
+            base.event_cache,
+            base.submitter,
+            base.refund_files,
+            actions,
+            features.mails.bookings,
+        ),
     ]
 
 
 def _lists(base: Foundation, features: Features) -> list[object]:
     """Lists, exports, printing, reports and imports."""
-    core, people, isolation = base.core, base.people, base.isolation
-    printed = PrintedPeople(core, people, Rows(core))
-    designs = Designs(core)
-    layouts = Layouts(core, features.images)
-    reports = Reports(core, people)
+    people, isolation = base.people, base.isolation
+    printed = PrintedPeople(base.ports.queries, base.signer, people, base.rows)
+    designs = Designs(base.ports, base.settings, base.signer, base.event_cache)
+    layouts = Layouts(base.stores.brandings, features.images)
+    reports = Reports(base.ports.queries, base.event_cache, people)
     return [
         features.registrations.changes,
-        Lists(core, people),
+        Lists(base.ports, base.signer, base.event_cache, base.rows, people),
         features.exports,
         designs,
-        PrintedLists(core, isolation, printed, designs, layouts, features.jobs.runner.courtesy),
-        PrintPreviews(core, isolation, printed, layouts),
-        Summaries(core, people),
+        PrintedLists(
+            base.links, base.event_cache, isolation, printed, designs, layouts, features.jobs.runner.courtesy
+        ),
+        PrintPreviews(base.settings, base.event_cache, isolation, printed, layouts),
+        Summaries(base.ports.queries, base.event_cache, people),
         reports,
-        ReportFiles(core, isolation, reports),
-        Imports(core, features.registrations.register, isolation),
+        ReportFiles(base.ports.clock, base.event_cache, isolation, reports),
+        Imports(
+            base.settings,
+            base.event_cache,
+            base.submitter,
+            base.meters,
+            Importer(
+                base.ports,
+                base.settings,
+                base.links,
+                base.submitter,
+                base.stores.turns,
+                base.state,
+                features.registrations.register,
+            ),
+            isolation,
+        ),
     ]
 
 
 def _door(base: Foundation, features: Features) -> list[object]:
-    core = base.core
     return [
-        CheckIns(core),
+        CheckIns(base.ports.queries, base.settings, base.links, base.event_cache, base.submitter),
         features.door_lists,
-        WalkIns(core),
-        DoorPayments(core, features.series.booking_actions),
-        DoorAccess(core),
+        WalkIns(base.ports.queries, base.settings, base.event_cache, base.submitter),
+        DoorPayments(
+            base.ports.queries,
+            base.settings,
+            base.event_cache,
+            base.submitter,
+            base.reads,
+            features.bookings.actions,
+        ),
+        features.door_access,
     ]
 
 
 def _organizers(base: Foundation, features: Features) -> list[object]:
-    core = base.core
-    short_links = ShortAddresses(core)
+    short_links = ShortAddresses(base.ports, base.settings, base.signer, base.event_cache)
     return [
-        Erasures(core, core.notification, features.jobs.files.forget, features.invoices.keys.forget_wish),
-        AuditOperations(core),
-        ApiKeys(core),
-        Drafts(core),
+        Erasures(
+            base.ports,
+            base.settings,
+            base.signer,
+            base.event_cache,
+            base.submitter,
+            base.system_commands,
+            base.notification,
+            features.jobs.files.forget,
+            features.invoices.keys.forget_wish,
+        ),
+        AuditOperations(base.audit_log),
+        ApiKeys(base.ports, base.settings),
+        Drafts(base.ports, base.settings, base.signer),
         features.images,
         features.websites,
-        BrandingHandlers(core, features.images),
+        BrandingHandlers(base.settings, base.links, base.event_cache, base.stores.brandings, features.images),
         short_links,
-        Posters(core, base.isolation, short_links, features.images),
+        Posters(
+            base.ports,
+            base.links,
+            base.event_cache,
+            base.stores.brandings,
+            base.isolation,
+            short_links,
+            features.images,
+        ),
     ]
 
 
 def _notification(base: Foundation) -> list[object]:
     """Webhooks, notices, suppressions and bounces."""
-    core, notification = base.core, base.core.notification
+    notification = base.notification
     if notification is None:
         return []
-    hashes = AddressHashes.under(core.signer.secret)
+    hashes = AddressHashes.under(base.signer.secret)
     return [
-        Webhooks(core, notification),
-        NoticeHandlers(core, notification),
-        Facts(core),
-        Suppressions(core, notification, hashes),
+        Webhooks(base.ports, base.settings, base.links, base.submitter, notification),
+        NoticeHandlers(base.ports.clock, base.settings, base.submitter, notification),
+        Facts(base.ports.log, base.ports.queries, base.settings),
+        Suppressions(base.ports.clock, base.settings, notification, hashes),
         BounceHandler(
             notification.notification_settings,
             notification.deliveries,
-            core.ports.queries,
-            core.ports.vault,
-            core.signer,
+            base.ports.queries,
+            base.ports.vault,
+            base.signer,
             hashes,
-            core.ports.clock,
+            base.ports.clock,
         ),
     ]
 
 
 def _personal_data(base: Foundation, features: Features) -> list[object]:
-    core, notification = base.core, base.core.notification
+    notification = base.notification
     if notification is None:
         return []
-    hashes, actions = AddressHashes.under(core.signer.secret), features.registrations.actions
-    return [PersonalDataReports(core, notification, hashes, actions, features.invoices.of_person)]
+    hashes, actions = AddressHashes.under(base.signer.secret), features.registrations.actions
+    return [
+        PersonalDataReports(
+            base.ports,
+            base.signer,
+            base.event_cache,
+            base.stores.notes,
+            notification,
+            hashes,
+            actions,
+            features.invoices.of_person,
+        )
+    ]
 
 
 def _mail_templates(base: Foundation) -> list[object]:
-    core, notification = base.core, base.core.notification
+    notification = base.notification
     if notification is None or notification.previews is None:
         return []
-    return [TemplateHandlers(core, notification, notification.previews)]
+    return [
+        TemplateHandlers(
+            base.ports.clock,
+            base.settings,
+            base.signer,
+            base.event_cache,
+            base.submitter,
+            base.stores.brandings,
+            notification,
+            notification.previews,
+        )
+    ]
 
 
 def _messages(base: Foundation, features: Features) -> list[object]:
     """Organizers' messages to attendees."""
-    core, notification, sender = base.core, base.core.notification, features.bulk.messages
+    notification, sender = base.notification, features.bulk.messages
     if notification is None or notification.previews is None or sender is None:
         return []
     return [
-        MessageHandlers(core, notification, notification.previews, base.people, sender),
-        EarlierOperations(core, sender.earlier),
+        MessageHandlers(
+            base.ports,
+            base.settings,
+            base.links,
+            base.event_cache,
+            base.submitter,
+            base.stores.brandings,
+            notification,
+            notification.previews,
+            base.people,
+            sender,
+        ),
+        EarlierOperations(base.ports.queries, base.event_cache, sender.earlier),
     ]
 
 
 def _jobs(base: Foundation, features: Features) -> list[object]:
     """Background jobs, and the operations that start them."""
-    core, jobs, bulk = base.core, features.jobs, features.bulk
+    jobs, bulk = features.jobs, features.bulk
     return [
-        JobHandlers(core, jobs.runner),
+        JobHandlers(base.settings, jobs.runner),
         bulk.reports,
         FileHandlers(jobs.runner, jobs.files),
-        bulk.actions,
+        BulkActionOperations(
+            base.settings,
+            base.signer,
+            base.event_cache,
+            base.submitter.rules,
+            base.notification,
+            jobs.runner,
+            bulk.actions.job_kind,
+        ),
         bulk.exports,
-        SeriesExports(core, base.series_store, features.exports, base.isolation),
-        SeriesMoney(core, base.series_store),
+        SeriesExports(
+            base.ports.queries, base.event_cache, base.stores.series, features.exports, base.isolation
+        ),
+        SeriesMoney(base.ports.queries, base.stores.series),
         bulk.imports,
     ]
 
 
 def _online_payments(base: Foundation, features: Features) -> list[object]:
-    core, payments = base.core, features.online_payments
-    books = Books(core, payments)
+    payments = features.online_payments
+    books = Books(base.event_cache, payments)
     return [
-        Accounts(core, base.payment_accounts, payments.practice_tickets),
-        OnlinePaymentOperations(core, features.registrations.actions, payments),
+        Accounts(base.ports.clock, base.settings, base.stores.payment_accounts, payments.practice_tickets),
+        OnlinePaymentOperations(
+            base.ports, base.settings, base.event_cache, features.registrations.actions, payments
+        ),
         books,
-        BookFiles(core, base.isolation, books),
-        Comparison(core, books),
+        BookFiles(base.event_cache, base.isolation, books),
+        Comparison(base.ports.clock, base.event_cache, books),
     ]
 
 
 def _invoices(features: Features) -> list[object]:
     invoices = features.invoices
-    return [invoices.details, invoices.series, features.invoice_operations, features.invoice_exports]
+    return [
+        invoices.details,
+        invoices.series,
+        features.invoice_handlers.operations,
+        features.invoice_handlers.exports,
+    ]

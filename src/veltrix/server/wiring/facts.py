@@ -9,22 +9,22 @@ from veltrix.server.wiring.foundation import Foundation
 
 def fact_follower(base: Foundation, features: Features) -> FactFollower:
     """The caches come first, so that features see them up to date."""
-    core, registrations = base.core, features.registrations
+    registrations = features.registrations
     return FactFollower(
-        core.ports.feed,
-        core.gateway,
+        base.ports.feed,
+        base.submitter.gateway,
         on_fact=(
-            core.cache_updates.apply,
+            base.cache_updates.apply,
             features.online_payments.learn,
-            features.invoices.reviews.learn,
-            features.series.visits.learn,
-            features.series.bookings.learn,
+            features.invoice_reviews.learn,
+            features.passes.visits.learn,
+            features.bookings.coordinator.learn,
             features.wallet_updates.learn,
             registrations.changes.publish,
             features.door_lists.publish,
         ),
         on_loss=(
-            core.cache_updates.forget,
+            base.cache_updates.forget,
             lambda _partition: registrations.seats.forget(),
             registrations.changes.forget,
             features.door_lists.forget,

@@ -6,13 +6,29 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from veltrix.commands.announcer import Announcer
-from veltrix.commands.core import Core
-from veltrix.commands.settings import Settings
+from veltrix.commands.booked_occurrences import DatesTogether
+from veltrix.commands.cache_updates import CacheUpdates
+from veltrix.commands.code_lookup import TypedCodes
+from veltrix.commands.consistent_reads import ConsistentReads
+from veltrix.commands.decision_responses import DecisionResponses
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.gateway import CommandGateway
+from veltrix.commands.intake import Demand
+from veltrix.commands.key_reserve import KeyReserve
+from veltrix.commands.rules_versions import RulesInForce
+from veltrix.commands.service_state import ServiceState
+from veltrix.commands.settings import LiveSettings, Settings
+from veltrix.commands.submitter import CommandSubmitter, RandomBytes
+from veltrix.commands.waitlist_positions import WaitlistPositions
 from veltrix.console.access.member_directory import ConsoleMembers
 from veltrix.console.common.sessions import SignIns
+from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.door.access import DoorDevices
+from veltrix.jobs.system_commands import SystemCommands
+from veltrix.messaging.deliverability import MailReach
 from veltrix.observability.tracing import Tracer
+from veltrix.payments.bank.refund_files import RefundFiles
 from veltrix.payments.online.accounts import AccountStore
 from veltrix.payments.online.practice_provider import PRACTICE, Practice
 from veltrix.payments.online.records import payment_records
@@ -22,14 +38,23 @@ from veltrix.ports.isolation import Isolation
 from veltrix.ports.payment_books import BookedProvider
 from veltrix.ports.people_search import PeopleSearch
 from veltrix.ports.registration import ConsolePorts, NotificationPorts, Ports
+from veltrix.ports.system import Clock
 from veltrix.records.actors import Actors
+from veltrix.records.audit_log import AuditLog
+from veltrix.records.brandings import BrandingStore
+from veltrix.records.locks import Turns
+from veltrix.records.notes import Notes
+from veltrix.records.refund_accounts import RefundAccounts
 from veltrix.registrations.bounced_mail import PeopleWithMail
 from veltrix.registrations.live.queue_position import Lines
 from veltrix.registrations.people_index import PeopleIndex
+from veltrix.registrations.rows import Rows
 from veltrix.series.passes.visits import VisitStore
 from veltrix.series.records import SeriesStore
 from veltrix.web.event_streams import Hub
+from veltrix.web.links import Links
 from veltrix.web.meters import Meters
+from veltrix.web.rate_limits import RateLimits
 from veltrix.web.routing import InProcessRouter
 
 
@@ -49,46 +74,104 @@ class Externals:
     """None: people are searched in this process's memory."""
 
 
-class Foundation:
-    """The stores of features come first, because the shared parts read them through protocols."""
+class Stores:
+    """The stored records that several features use. They need only ports."""
 
-    def __init__(self, externals: Externals, settings: Settings) -> None:
+    def __init__(self, externals: Externals, base_url: str) -> None:
         ports, signer = externals.ports, externals.signer
-        self.isolation = externals.isolation
-        self.router = InProcessRouter()
-
-        self.series_store = SeriesStore(ports, signer)
-        self.visit_store = VisitStore(ports, signer)
-        self.payment_records = payment_records(ports.documents, signer, ports.entropy)
-        self.practice = Practice(ports, signer, settings.base_url)
+        self.series = SeriesStore(ports, signer)
+        self.visits = VisitStore(ports, signer)
+        self.payments = payment_records(ports.documents, signer, ports.entropy)
+        self.practice = Practice(ports, signer, base_url)
         self.payment_accounts = AccountStore(
             ports, signer, {**externals.payment_providers, PRACTICE: self.practice}
         )
+        self.notes = Notes(ports.documents, ports.vault, signer, ports.entropy)
+        self.refund_accounts = RefundAccounts(ports.documents, ports.vault, signer, ports.entropy)
+        self.brandings = BrandingStore(ports.documents, signer, ports.entropy, ports.clock)
+        self.turns = Turns(ports.documents, signer, ports.entropy, ports.clock)
+
+
+class Foundation:
+    """Each attribute comes after those that it needs."""
+
+    def __init__(self, externals: Externals, settings: Settings) -> None:
+        self.ports = ports = externals.ports
+        self.signer = signer = externals.signer
+        self.isolation, self.notification = externals.isolation, externals.notification
+        self.meters, self.tracer = externals.meters, externals.tracer
+        self.settings = LiveSettings(settings)
+        self.state = ServiceState()
+        self.router = InProcessRouter()
+        self.links = Links(signer, settings.base_url)
+        self.stores = stores = Stores(externals, settings.base_url)
+
         self.sign_ins: SignIns | None = None
         self.identity_provider: IdentityProvider | None = None
         if externals.console is not None:
             self.identity_provider = externals.console.identity_provider
             self.sign_ins = SignIns(
-                externals.console.members, signer, ports.clock, ports.entropy, self.series_store
+                externals.console.members, signer, ports.clock, ports.entropy, stores.series
             )
         members = None if self.sign_ins is None else ConsoleMembers(self.sign_ins)
+        self.actors = Actors(ports.access, members, DoorDevices(ports, signer))
+        self.audit_log = AuditLog(ports, signer, self.actors)
+
+        self.reads = ConsistentReads(ports.queries)
+        self.event_cache = EventCache(ports.queries, ports.vault, fresh=self.reads)
+        self.waitlists = WaitlistPositions(ports.queries)
+        self.cache_updates = CacheUpdates(self.event_cache, self.waitlists)
+        people = externals.people or PeopleIndex(ports.queries, ports.vault, stores.notes)
+        self.people = PeopleWithMail(people, self.notification, ports.queries)
 
         self.lines = Lines(ports.log.identity.partitions, settings.stream_coalesce_s)
-        self.hub = Hub(
-            ports.clock, settings.stream_clients_max, settings.stream_heartbeat_s, externals.meters
+        self.hub = Hub(ports.clock, settings.stream_clients_max, settings.stream_heartbeat_s, self.meters)
+        self.demand = Demand()
+        self.code_guesses = _code_guesses(ports.clock, settings)
+        self.typed_codes = TypedCodes(self.code_guesses)
+        self.submitter = self._build_submitter(settings)
+
+        self.system_commands = SystemCommands(self.ports.clock, self.submitter.gateway)
+        self.dates_together = DatesTogether(
+            self.ports, self.signer, self.event_cache, self.submitter.rules, self.stores.series
         )
-        self.core = core = Core(
+        self.refund_files = RefundFiles(
+            self.ports,
+            self.signer,
+            self.stores.series,
+            self.dates_together,
+            self.stores.refund_accounts,
+            self.stores.turns,
+        )
+        self.rows = Rows(self.ports.vault, self.signer, self.stores.notes)
+        self.mail_reach = MailReach(self.settings, self.signer, self.notification)
+
+    def _build_submitter(self, settings: Settings) -> CommandSubmitter:
+        ports = self.ports
+        reserve = KeyReserve(ports.vault, settings.key_block, settings.keys_reserved_low)
+        gateway = CommandGateway(
             ports,
-            signer,
-            settings,
-            externals.meters,
-            externals.tracer,
-            notification=externals.notification,
-            series_reader=self.series_store,
-            online_sales=self.payment_accounts,
-            announcer=Announcer(RefundChecks(self.payment_records, ports.clock), self.visit_store),
-            actors=Actors(ports.access, members, DoorDevices(ports, signer)),
+            self.links,
+            self.settings,
+            self.meters,
+            self.tracer,
+            on_fact=self.cache_updates.apply,
             on_progress=self.lines.moved,
+            on_sweep=lambda: self.meters.gauge("keys_reserved", len(reserve)),
         )
-        people = externals.people or PeopleIndex(ports.queries, ports.vault, core.notes)
-        self.people = PeopleWithMail(people, externals.notification, ports.queries)
+        return CommandSubmitter(
+            gateway,
+            RulesInForce(ports.queries, ports.clock),
+            reserve,
+            RandomBytes(ports.entropy),
+            Announcer(RefundChecks(self.stores.payments, ports.clock), self.stores.visits),
+            DecisionResponses(ports.queries, ports.vault, self.signer, self.links, self.waitlists),
+            self.links,
+            ports.clock,
+        )
+
+
+def _code_guesses(clock: Clock, settings: Settings) -> RateLimits:
+    """Limits how often a client may type a wrong access code."""
+    per_s, burst = 1 / limits.CODE_GUESS_S, limits.CODE_GUESSES_MAX
+    return RateLimits(clock, per_s, burst, settings.trusted_proxies, settings.rate_times, "codes ")

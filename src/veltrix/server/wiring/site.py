@@ -2,27 +2,31 @@
 
 from __future__ import annotations
 
-from veltrix.commands.booked_occurrences import DatesTogether
 from veltrix.encoding.encryption import AddressHashes
 from veltrix.server.wiring.features import Features
 from veltrix.server.wiring.foundation import Foundation
 from veltrix.site.common.pages import Pages
 from veltrix.site.event.embedding import EmbeddedPages
 from veltrix.site.event.event_list import EventLists
-from veltrix.site.event.event_page import EventPages
+from veltrix.site.event.event_page import EventPages, EventViews
 from veltrix.site.event.event_previews import EventPreviews
 from veltrix.site.event.queue_page import RushPages
 from veltrix.site.event.series_page import SeriesPages
 from veltrix.site.registration.attendee_bounces import FriendPages, UnreachedFriends
 from veltrix.site.registration.door_pay_page import DoorPayPages
 from veltrix.site.registration.edit_page import EditPage
-from veltrix.site.registration.email_change import AddressChanges
+from veltrix.site.registration.email_change import AddressChanges, AddressProofs
 from veltrix.site.registration.invoice_pages import InvoicePages, InvoicePart
 from veltrix.site.registration.mail_preferences import PreferencePages
 from veltrix.site.registration.pay_page import PayPages, PracticePages
 from veltrix.site.registration.refund_page import RefundPages
 from veltrix.site.registration.refund_status import RefundStatus
-from veltrix.site.registration.registration_page import Part, RegistrationPages
+from veltrix.site.registration.registration_page import (
+    Part,
+    RegistrationPages,
+    RegistrationRenderer,
+    RegistrationViewers,
+)
 from veltrix.site.registration.transfer_page import OfferPages
 from veltrix.site.registration.transferred_payments import GivenMoney
 from veltrix.site.series.booking_page import BookingPages, BookingPart
@@ -38,24 +42,48 @@ from veltrix.site.tickets.valid_tickets import HeldTickets
 
 def site_handlers(base: Foundation, features: Features, pages: Pages) -> list[object]:
     """The pages that need no notification."""
-    core = base.core
-    refunds = RefundStatus(base.payment_records, DatesTogether(core))
-    rebooking = RebookingPart(core, pages, features.series.rebooking, refunds)
-    friends = UnreachedFriends(core)
-    passes = PassPart(core, pages, base.series_store, features.series.pass_operations)
+    refunds = RefundStatus(base.stores.payments, base.dates_together)
+    rebooking = RebookingPart(
+        base.ports.vault, base.signer, base.event_cache, pages, features.series.rebooking, refunds
+    )
+    friends = UnreachedFriends(base.ports.vault, base.mail_reach)
+    passes = PassPart(
+        base.ports, base.signer, base.event_cache, pages, base.stores.series, features.passes.operations
+    )
     parts: dict[str, Part] = {
         "card": passes.part,
         "of_card": passes.of_visit,
         "other_dates": rebooking.part,
         "money_back": rebooking.money_part,
-        "together": BookingPart(core, pages, features.online_payments.purchases).together,
+        "together": BookingPart(
+            base.ports.clock,
+            base.signer,
+            base.stores.series,
+            base.dates_together,
+            pages,
+            features.online_payments.purchases,
+        ).together,
         "unreached": friends.unreached,
         "refund_failed": refunds.refund_failed,
-        "given": GivenMoney(core, pages, base.payment_records).said,
+        "given": GivenMoney(base.ports.queries, base.dates_together, pages, base.stores.payments).said,
         "invoices": InvoicePart(pages, features.invoices).part,
     }
-    own_page = RegistrationPages(
-        core, pages, features.registrations.actions, features.online_payments, refunds, parts
+    own_page = RegistrationRenderer(
+        base.ports.clock,
+        base.settings,
+        base.mail_reach,
+        base.notification,
+        pages,
+        RegistrationViewers(
+            base.ports,
+            base.links,
+            base.waitlists,
+            base.stores.payment_accounts,
+            base.dates_together,
+            base.refund_files,
+            refunds,
+        ),
+        parts,
     )
     return [
         pages,
@@ -68,88 +96,212 @@ def site_handlers(base: Foundation, features: Features, pages: Pages) -> list[ob
 
 def _event_pages(base: Foundation, features: Features, pages: Pages) -> list[object]:
     """The pages before registering."""
-    core, registrations = base.core, features.registrations
-    lists = EventLists(core, pages, features.websites, SeriesPages(core, pages, base.series_store))
+    registrations = features.registrations
+    lists = EventLists(
+        base.ports,
+        base.settings,
+        base.links,
+        base.stores.brandings,
+        pages,
+        features.websites,
+        SeriesPages(base.ports.queries, base.ports.clock, base.settings, pages, base.stores.series),
+    )
+    views = EventViews(
+        base.ports.queries,
+        base.stores.series,
+        pages,
+        lists,
+        features.invoices.details,
+        base.stores.payment_accounts,
+    )
     events = EventPages(
-        core, registrations.register, pages, lists, features.invoices.details, base.payment_accounts
+        base.ports,
+        base.settings,
+        base.links,
+        base.event_cache,
+        base.submitter.gateway,
+        base.typed_codes,
+        registrations.register,
+        pages,
+        lists,
+        views,
     )
     return [
         lists,
         events,
         EmbeddedPages(pages, events),
-        EventPreviews(core, pages, events),
-        RushPages(core, registrations.register, registrations.queue_positions, base.hub),
+        EventPreviews(
+            base.ports,
+            base.settings,
+            base.links,
+            base.event_cache,
+            base.submitter.random_bytes,
+            pages,
+            events,
+        ),
+        RushPages(
+            base.ports.queries,
+            base.settings,
+            base.links,
+            base.event_cache,
+            base.submitter,
+            base.demand,
+            base.mail_reach,
+            registrations.register,
+            registrations.queue_positions,
+            base.hub,
+        ),
     ]
 
 
 def _registration_pages(
-    base: Foundation, features: Features, pages: Pages, own_page: RegistrationPages, friends: UnreachedFriends
+    base: Foundation,
+    features: Features,
+    pages: Pages,
+    own_page: RegistrationRenderer,
+    friends: UnreachedFriends,
 ) -> list[object]:
     """A registration's page and its forms."""
-    core, actions, payments = base.core, features.registrations.actions, features.online_payments
-    pay_pages = PayPages(pages, actions, own_page, payments)
+    actions, payments = features.registrations.actions, features.online_payments
+    pay_pages = PayPages(base.ports.clock, pages, actions, own_page, payments)
     return [
-        own_page,
-        OfferPages(core, pages, actions, own_page),
-        RefundPages(core, pages, own_page),
-        EditPage(core, pages, actions, features.corrections),
-        FriendPages(core, pages, own_page, features.corrections, friends),
+        RegistrationPages(
+            base.ports.clock,
+            base.settings,
+            base.signer,
+            base.submitter.rules,
+            pages,
+            actions,
+            payments,
+            own_page,
+        ),
+        OfferPages(
+            base.ports,
+            base.settings,
+            base.signer,
+            base.event_cache,
+            base.submitter,
+            pages,
+            actions,
+            own_page,
+            features.registrations.offers,
+        ),
+        RefundPages(base.dates_together, base.refund_files, pages, own_page),
+        EditPage(base.ports.vault, base.ports.clock, pages, actions, features.corrections),
+        FriendPages(base.ports.vault, pages, own_page, features.corrections, friends),
         pay_pages,
-        DoorPayPages(core, pages, actions, pay_pages, payments),
-        PracticePages(pages, base.practice),
+        DoorPayPages(
+            base.ports.queries,
+            base.signer,
+            base.reads,
+            base.stores.payment_accounts,
+            pages,
+            actions,
+            pay_pages,
+            payments,
+        ),
+        PracticePages(pages, base.stores.practice),
         InvoicePages(pages, actions, own_page, features.invoices),
     ]
 
 
 def _series_pages(
-    base: Foundation, features: Features, pages: Pages, own_page: RegistrationPages, rebooking: RebookingPart
+    base: Foundation,
+    features: Features,
+    pages: Pages,
+    own_page: RegistrationRenderer,
+    rebooking: RebookingPart,
 ) -> list[object]:
     """Rebooking, bookings and passes."""
-    core, actions, series = base.core, features.registrations.actions, features.series
-    occurrences = SeriesPages(core, pages, base.series_store)
+    actions, series = features.registrations.actions, features.series
+    occurrences = SeriesPages(base.ports.queries, base.ports.clock, base.settings, pages, base.stores.series)
     return [
-        DatePages(core, pages, actions, own_page, series.rebooking, rebooking),
+        DatePages(
+            base.ports.queries,
+            base.signer,
+            base.submitter,
+            base.system_commands,
+            pages,
+            actions,
+            own_page,
+            series.rebooking,
+            rebooking,
+        ),
         BookingPages(
-            core,
+            base.ports,
+            base.signer,
+            base.event_cache,
             pages,
             own_page,
             occurrences,
-            series.booking_operations,
+            features.bookings.operations,
             features.invoices.details,
-            series.booking_actions,
-            base.payment_accounts,
+            features.bookings.actions,
+            base.stores.payment_accounts,
         ),
-        CardPages(core, pages, actions, own_page, series.pass_operations, features.mails.letters),
+        CardPages(
+            base.ports,
+            base.settings,
+            base.links,
+            pages,
+            actions,
+            own_page,
+            features.passes.operations,
+            features.mails.letters,
+        ),
     ]
 
 
 def _ticket_pages(base: Foundation, features: Features, pages: Pages) -> list[object]:
-    core = base.core
-    tickets = HeldTickets(core, pages, features.registrations.actions)
+    tickets = HeldTickets(
+        base.ports, base.links, base.stores.payment_accounts, pages, features.registrations.actions
+    )
     return [
-        TicketPage(core, pages, tickets),
-        TicketFiles(core, pages, tickets, base.isolation, features.wallet_updates),
-        AppleService(core, features.wallet_updates),
+        TicketPage(base.ports.clock, base.settings, pages, tickets),
+        TicketFiles(
+            base.ports, base.settings, base.links, pages, tickets, base.isolation, features.wallet_updates
+        ),
+        AppleService(base.settings, features.wallet_updates),
     ]
 
 
 def preference_pages(base: Foundation, features: Features, pages: Pages) -> list[object]:
     """Choosing which mails to get, and getting tickets again."""
-    core, notification = base.core, base.core.notification
+    notification = base.notification
     if notification is None:
         return []
-    actions, hashes = features.registrations.actions, AddressHashes.under(core.signer.secret)
-    resending = TicketsAgain(core, notification, pages, actions)
-    return [PreferencePages(core, notification, hashes, pages, actions, resending), resending]
+    actions, hashes = features.registrations.actions, AddressHashes.under(base.signer.secret)
+    resending = TicketsAgain(
+        base.ports.clock, base.settings, base.event_cache, base.submitter.rules, notification, pages, actions
+    )
+    return [
+        PreferencePages(
+            base.ports, base.settings, base.signer, notification, hashes, pages, actions, resending
+        ),
+        resending,
+    ]
 
 
 def address_pages(base: Foundation, features: Features, pages: Pages) -> list[object]:
     """The pages that mail a link to an address: changing it, and finding its tickets."""
-    core, notification, letters = base.core, base.core.notification, features.mails.letters
+    notification, letters = base.notification, features.mails.letters
     if notification is None or notification.previews is None or letters is None:
         return []
     actions = features.registrations.actions
     return [
-        AddressChanges(core, pages, actions, features.corrections, letters, notification.secret_key),
-        MyTickets(core, pages, letters),
+        AddressChanges(
+            base.ports,
+            base.settings,
+            base.links,
+            base.submitter,
+            base.stores.brandings,
+            pages,
+            actions,
+            features.corrections,
+            letters,
+            AddressProofs(
+                base.ports, base.event_cache, base.submitter.random_bytes, base.reads, notification.secret_key
+            ),
+        ),
+        MyTickets(base.ports, base.settings, base.links, base.stores.brandings, pages, letters),
     ]

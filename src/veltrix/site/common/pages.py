@@ -12,14 +12,17 @@ from typing import Any, Final
 
 from markupsafe import Markup, escape
 
-from veltrix.commands.core import Core, Request, content_of
 from veltrix.commands.decisions import Decisions
 from veltrix.commands.gateway import Queued, Settled
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import CommandSubmitter, Request, content_of
 from veltrix.domain.commands import Actor, Cancel, ChooseAddOn, Command
+from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event
 from veltrix.domain.languages import TAG_MAX_CHARS, best_tag, tag_of
 from veltrix.domain.outcomes import Outcome
 from veltrix.formatting.formats import language_of
+from veltrix.records.brandings import BrandingStore
 from veltrix.registrations.actions import Registrations, Subject
 from veltrix.schemas.countries import country_options
 from veltrix.schemas.email_typos import DOMAINS
@@ -94,9 +97,20 @@ class Pages:
     """Handlers for pages."""
 
     def __init__(
-        self, core: Core, decisions: Decisions, single: Registrations, *, sends_mail: bool = True
+        self,
+        settings: LiveSettings,
+        signer: Signer,
+        submitter: CommandSubmitter,
+        brandings: BrandingStore,
+        decisions: Decisions,
+        single: Registrations,
+        *,
+        sends_mail: bool = True,
     ) -> None:
-        self._core = core
+        self._settings = settings
+        self._signer = signer
+        self._submitter = submitter
+        self._brandings = brandings
         self._decisions = decisions
         self._single = single
         self._files = PageFiles("veltrix.site", "/assets", _ASSETS, _JOINED)
@@ -124,7 +138,7 @@ class Pages:
         receipt, printed = self._decisions.receipt(call)
         settled = await self._decisions.settled(receipt, printed, 0.0)
         if settled is None:
-            place = self._core.gateway.progress[receipt.partition].place(receipt.offset)
+            place = self._submitter.gateway.progress[receipt.partition].place(receipt.offset)
             return self.page(call, "place_in_line.html", place=place)
         if settled.decision.kind != "register":  # other results may belong to somebody else
             raise Problem("unknown_decision")
@@ -162,7 +176,7 @@ class Pages:
     async def fields(self, call: Call) -> dict[str, str]:
         """The fields of a submitted form. Raises `Problem`."""
         require_type(call.headers.get(b"content-type"), FORM)
-        return read_form(await call.body(self._core.settings.body_max_bytes))
+        return read_form(await call.body(self._settings.current.body_max_bytes))
 
     async def submitted(self, call: Call) -> tuple[dict[str, str], Subject]:
         """The fields of a submitted form, and its registration. Raises `Problem`."""
@@ -182,13 +196,12 @@ class Pages:
         self, call: Call, subject: Subject, request: Request, command: Command, content: str
     ) -> Answer:
         """Ask for it, and lead back to the registration, which says that it is done. Raises `Problem`."""
-        core = self._core
         of_what = content_of((request.route, subject.registration.id, content))
-        envelope = core.envelope(request, subject.entry, command, of_what)
+        envelope = self._submitter.envelope(request, subject.entry, command, of_what)
         subject.prove(envelope)
-        await core.announce(envelope.organizer, subject.registration, command)
-        outcome = await core.gateway.append_and_wait(
-            envelope, subject.entry.partition, core.settings.wait_default_s, call.trace
+        await self._submitter.announcer.announce(envelope.organizer, subject.registration, command)
+        outcome = await self._submitter.gateway.append_and_wait(
+            envelope, subject.entry.partition, self._submitter.gateway.wait_default_s, call.trace
         )
         done = request.route.rpartition("/")[2]
         if isinstance(command, Cancel | ChooseAddOn) and command.seat is not None:
@@ -196,16 +209,16 @@ class Pages:
         if isinstance(outcome, Queued):
             done = "pending"
         elif outcome.decision.outcome is not Outcome.ACCEPTED:
-            raise core.refused(call, outcome)
+            raise self._submitter.refused(call, outcome)
         return self.redirect(call, f"/r/{subject.link}", f"&done={done}")
 
     def registration_path(self, call: Call, settled: Settled) -> str:
         """The path of an accepted registration's page. Raises the `Problem` of a refused one."""
         own = settled.own
         if settled.decision.outcome is not Outcome.ACCEPTED or own is None or own.fact.registration is None:
-            raise self._core.refused(call, settled)
+            raise self._submitter.refused(call, settled)
         registration = own.fact.registration
-        return f"/r/{self._core.signer.link(registration.id, registration.holder)}"
+        return f"/r/{self._signer.link(registration.id, registration.holder)}"
 
     def redirect(self, call: Call, path: str, more: str = "") -> Answer:
         """Redirect with 303, so that reloading the page does not submit the form again."""
@@ -214,7 +227,7 @@ class Pages:
 
     async def brand(self, call: Call, organizer: str, event: str = "") -> None:
         """Have the pages of this call look as the organizer wants it for the event."""
-        call.branding = await self._core.brandings.find(organizer, event)
+        call.branding = await self._brandings.find(organizer, event)
 
     def page(self, call: Call, template: str, **values: Any) -> Answer:
         """Render a page in the reader's language."""
@@ -230,7 +243,7 @@ class Pages:
             branding=call.branding,
             framed=is_framed(call),
             light=is_light(call),
-            mail_leaves=self._core.settings.mail_leaves,
+            mail_leaves=self._settings.current.mail_leaves,
             **values,
         )
         headers = [*security(call), (b"content-language", language.encode()), (b"vary", b"Accept-Language")]
@@ -267,7 +280,7 @@ class Pages:
 
     def new_key(self) -> str:
         """A new Idempotency-Key for a form."""
-        return self._core.random_bytes.token(16).hex()
+        return self._submitter.random_bytes.token(16).hex()
 
 
 def offered_languages(call: Call) -> tuple[str, ...]:

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 import icalendar
 
-from veltrix.commands.core import Core
+from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.event import EventStatus, Text
 from veltrix.domain.identifiers import EVENT, is_id
@@ -23,11 +23,14 @@ from veltrix.formatting.ical import calendar_of, entry_of, utc
 from veltrix.formatting.markdown import as_plain
 from veltrix.organizers.websites import Websites
 from veltrix.ports.queries import EventView
+from veltrix.ports.registration import Ports
+from veltrix.records.brandings import BrandingStore
 from veltrix.series.occurrence_generator import public_dates, title_of
 from veltrix.site.common.event_view import EventPageView, event_view
 from veltrix.site.common.pages import Pages
 from veltrix.site.event.series_page import SeriesPages
 from veltrix.web.authorization import Who
+from veltrix.web.links import Links
 from veltrix.web.operations import html_page
 from veltrix.web.problems import Problem
 from veltrix.web.requests import Answer, Call
@@ -54,8 +57,20 @@ class SeriesLine(NamedTuple):
 class EventLists:
     """Handlers of the list and the feed."""
 
-    def __init__(self, core: Core, pages: Pages, websites: Websites, series: SeriesPages) -> None:
-        self._core = core
+    def __init__(
+        self,
+        ports: Ports,
+        settings: LiveSettings,
+        links: Links,
+        brandings: BrandingStore,
+        pages: Pages,
+        websites: Websites,
+        series: SeriesPages,
+    ) -> None:
+        self._ports = ports
+        self._settings = settings
+        self._links = links
+        self._brandings = brandings
         self.series = series
         self._pages = pages
         self._websites = websites
@@ -72,7 +87,7 @@ class EventLists:
         if not views and not series:
             await self._events(organizer)  # there may be nothing at all
         await self._pages.brand(call, organizer)
-        now_ms, language = self._core.ports.clock.now_ms(), self._pages.language(call)
+        now_ms, language = self._ports.clock.now_ms(), self._pages.language(call)
         coming = [each for each in views if each.event.spec.ends_ms() > now_ms]
         lines: list[tuple[str, SeriesLine | None, EventPageView | None]]
         lines = [(each.starts, each, None) for each in series]
@@ -80,7 +95,7 @@ class EventLists:
             event = self._pages.translated(call, each.event)
             shown = event_view(event, language, now_ms, each.pools, each.waiting)
             lines.append((event.spec.starts_local, None, shown))
-        feed = f"{self._core.settings.base_url}/e/{organizer}/calendar.ics"
+        feed = f"{self._settings.current.base_url}/e/{organizer}/calendar.ics"
         answer = self._pages.page(
             call,
             "event_list.html",
@@ -96,11 +111,11 @@ class EventLists:
     @html_page("GET", "/", "startPage", Who.EVERYBODY)
     async def start(self, call: Call) -> Answer:
         """The way to the organizers' events and to the console, or where the operator's setting leads."""
-        settings, now_ms = self._core.settings, self._core.ports.clock.now_ms()
+        settings, now_ms = self._settings.current, self._ports.clock.now_ms()
         if settings.start_page:
             return Answer(302, headers=[(b"location", settings.start_page.encode())], private=False)
         organizers = []
-        for organizer in await self._core.ports.queries.organizers(limits.ORGANIZERS_ON_START_PAGE):
+        for organizer in await self._ports.queries.organizers(limits.ORGANIZERS_ON_START_PAGE):
             try:
                 coming = bool(await self._series(call, organizer)) or any(
                     each.event.spec.ends_ms() > now_ms for each in await self._events(organizer, single=True)
@@ -108,7 +123,7 @@ class EventLists:
             except Problem:  # only drafts, and events that were cancelled
                 continue
             if coming:
-                name = (await self._core.brandings.find(organizer, "")).name
+                name = (await self._brandings.find(organizer, "")).name
                 organizers.append((organizer, name or organizer))
         return self._pages.page(call, "start.html", version=settings.version, organizers=organizers)
 
@@ -137,7 +152,7 @@ class EventLists:
 
     async def _feed(self, call: Call, organizer: str, views: Sequence[EventView], title: str = "") -> Answer:
         await self._pages.brand(call, organizer)
-        oldest_ms = self._core.ports.clock.now_ms() - limits.LISTED_PAST_DAYS * limits.DAY_MS
+        oldest_ms = self._ports.clock.now_ms() - limits.LISTED_PAST_DAYS * limits.DAY_MS
         calendar = calendar_of("PUBLISH")
         name = title or call.branding.name or organizer
         calendar.add("name", name)
@@ -151,7 +166,7 @@ class EventLists:
 
     async def _single(self, call: Call, event: str) -> Answer:
         """One event, for visitors who add it to their calendar. Raises `Problem` unknown_event."""
-        view = await self._core.ports.queries.event(event) if is_id(EVENT, event) else None
+        view = await self._ports.queries.event(event) if is_id(EVENT, event) else None
         if view is None or view.event.status not in _PUBLIC:
             raise Problem("unknown_event")
         calendar = calendar_of("PUBLISH")
@@ -162,7 +177,7 @@ class EventLists:
         event = self._pages.translated(call, view.event)
         spec, language = event.spec, self._pages.language(call)
         venue = spec.venue.best(language) if spec.venue else None
-        url = self._core.links.event_page(event.id)
+        url = self._links.event_page(event.id)
         times = spec.starts_ms(), spec.ends_ms()
         entry = entry_of(spec.title.best(language), venue, times, url, cancelled=False)
         if spec.description:
@@ -176,7 +191,7 @@ class EventLists:
     async def _series(self, call: Call, organizer: str) -> list[SeriesLine]:
         """The series that have dates to come, each as one line."""
         unlisted, language = (await self._websites.find(organizer)).unlisted, self._pages.language(call)
-        now_ms, found = self._core.ports.clock.now_ms(), []
+        now_ms, found = self._ports.clock.now_ms(), []
         for record in await self.series.store.all(organizer):
             left = [each for each in public_dates(record.value, now_ms) if not each.cancelled]
             if left and record.value.open and record.id not in unlisted:
@@ -189,7 +204,7 @@ class EventLists:
     async def _events(self, organizer: str, *, single: bool = False) -> Sequence[EventView]:
         """The public events, the earliest first. Raises `Problem` unknown_event if there is none. `single`:
         only those that belong to no series, which may be none."""
-        now_s, key = self._core.ports.clock.monotonic_s(), (organizer, single)
+        now_s, key = self._ports.clock.monotonic_s(), (organizer, single)
         known = self._read.get(key)
         if known is None or known.until_s <= now_s:
             found = await (self._single_ones(organizer) if single else self._all(organizer))
@@ -205,7 +220,7 @@ class EventLists:
         return listed
 
     async def _single_ones(self, organizer: str) -> Sequence[EventView]:
-        queries, dates = self._core.ports.queries, await self.series.store.dates(organizer)
+        queries, dates = self._ports.queries, await self.series.store.dates(organizer)
         ids = [each for each in await queries.event_ids(organizer) if each not in dates]
         found = [await queries.event(each) for each in ids[-limits.LISTED_SCANNED_MAX :]]
         public = [each for each in found if each is not None and each.event.status in _PUBLIC]
@@ -215,7 +230,7 @@ class EventLists:
         found: list[EventView] = []
         after, scanned = "", 0
         while scanned < limits.LISTED_SCANNED_MAX:
-            page = await self._core.ports.queries.events(organizer, after, limits.PAGE_MAX_ROWS)
+            page = await self._ports.queries.events(organizer, after, limits.PAGE_MAX_ROWS)
             found += [each for each in page if each.event.status in _PUBLIC]
             scanned += len(page)
             if len(page) < limits.PAGE_MAX_ROWS:

@@ -10,9 +10,12 @@ from typing import Any, Final, NamedTuple
 
 from markupsafe import Markup
 
-from veltrix.commands.core import Core, Request
-from veltrix.commands.event_cache import PUBLIC, REGISTER, CachedEvent
-from veltrix.commands.gateway import Settled
+from veltrix.commands.code_lookup import TypedCodes
+from veltrix.commands.event_cache import PUBLIC, REGISTER, CachedEvent, EventCache
+from veltrix.commands.feature_interfaces import SeriesReader
+from veltrix.commands.gateway import CommandGateway, Settled
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import Request
 from veltrix.domain import limits
 from veltrix.domain.codes import times_used
 from veltrix.domain.commands import Actor, Envelope, Register
@@ -25,7 +28,8 @@ from veltrix.domain.registration import PaymentMethod, Source
 from veltrix.formatting.formats import amount, clock_time, whole
 from veltrix.invoices.issuer import DetailsOperations
 from veltrix.payments.online.accounts import NOT_SET_UP, AccountStore
-from veltrix.ports.queries import EventView
+from veltrix.ports.queries import EventView, Queries
+from veltrix.ports.registration import Ports
 from veltrix.registrations.register import RegisterHandler
 from veltrix.site.common.cover_images import cover
 from veltrix.site.common.event_summary import event_facts, programme
@@ -66,6 +70,7 @@ from veltrix.site.event.recent_registrations import RecentRegistrations
 from veltrix.texts import texts
 from veltrix.web.authorization import Who
 from veltrix.web.headers import is_strong
+from veltrix.web.links import Links
 from veltrix.web.operations import html_page
 from veltrix.web.problem_codes import STATUS, problem_words
 from veltrix.web.problems import Problem, explain
@@ -111,25 +116,77 @@ class CodeState(NamedTuple):
 NO_CODE: Final = CodeState()
 
 
-class EventPages:
-    """Handlers for the page and its form."""
+class EventViews:
+    """Loads the event of a page, and notes on the request what else the page shows about it."""
 
     def __init__(
         self,
-        core: Core,
-        intake: RegisterHandler,
+        queries: Queries,
+        series_reader: SeriesReader,
         pages: Pages,
         lists: EventLists,
         details: DetailsOperations,
         accounts: AccountStore,
     ) -> None:
-        self._core = core
+        self._queries = queries
+        self._series_reader = series_reader
+        self._pages = pages
+        self._lists = lists
         self._details = details
+        self._accounts = accounts
+
+    async def view(self, call: Call) -> EventView:
+        """The event in the path, by id or by slug. Raises `Problem` unknown_event, also for drafts."""
+        queries = self._queries
+        if "slug" in call.params:
+            view = await queries.event_by_slug(call.params["organizer"], call.params["slug"])
+        else:
+            event = call.params["event"]
+            view = await queries.event(event) if is_id(EVENT, event) else None
+        if view is None or view.event.status is EventStatus.DRAFT:
+            raise Problem("unknown_event")
+        call.speak(view.event.spec)
+        await self._pages.brand(call, view.event.organizer, view.event.id)
+        details = await self._details.offered(view.event.organizer)
+        call.invoices = None if details is None else (details.country, details.receipts)
+        first = await self._series_reader.first_of_course(view.event)
+        call.course = None if first is None else Course.beginning_with(first.spec)
+        call.few_dates = await self._lists.series.few_dates(view.event)
+        terms = view.event.spec.payment
+        if terms is not None and terms.online is not None:
+            call.caution = await self._accounts.caution(view.event.organizer)
+        if is_framed(call):
+            call.sites = tuple(await self._lists.sites(view.event.organizer))
+        return view
+
+
+class EventPages:
+    """Handlers for the page and its form."""
+
+    def __init__(
+        self,
+        ports: Ports,
+        settings: LiveSettings,
+        links: Links,
+        event_cache: EventCache,
+        gateway: CommandGateway,
+        typed_codes: TypedCodes,
+        intake: RegisterHandler,
+        pages: Pages,
+        lists: EventLists,
+        views: EventViews,
+    ) -> None:
+        self._ports = ports
+        self._settings = settings
+        self._links = links
+        self._event_cache = event_cache
+        self._gateway = gateway
+        self._typed_codes = typed_codes
         self._lists = lists
         self._intake = intake
         self._pages = pages
-        self._accounts = accounts
-        self._recent = RecentRegistrations(core.signer)
+        self._views = views
+        self._recent = RecentRegistrations(links.signer)
         self._cache = PageCache()
 
     @html_page("GET", "/e/{event}", "eventPage", Who.EVERYBODY)
@@ -145,7 +202,7 @@ class EventPages:
 
     async def event(self, call: Call) -> Answer:
         """An event with the registration form."""
-        view, given = await self._view(call), parameters(call.scope)
+        view, given = await self._views.view(call), parameters(call.scope)
         values = {name: value for name, value in given.items() if name in ("seats", "code")}
         if not values:
             return self._cached(call, view)
@@ -160,8 +217,8 @@ class EventPages:
     async def register(self, call: Call) -> Answer:
         """Register from the submitted form. Submitting the same form again does not register twice."""
         require_type(call.headers.get(b"content-type"), FORM)
-        values = read_form(await call.body(self._core.settings.body_max_bytes))
-        view = await self._view(call)
+        values = read_form(await call.body(self._settings.current.body_max_bytes))
+        view = await self._views.view(call)
         if call.few_dates == 0:
             return self._page(call, view, values, status=409)
         added = take_counts(values, view.event.spec)
@@ -185,7 +242,7 @@ class EventPages:
         except Problem as problem:
             if is_decided(problem):
                 values["key"] = next_key(values["key"])
-                view = await self._view(call)  # free seats may have changed
+                view = await self._views.view(call)  # free seats may have changed
                 code = await self._code(call, view, values)
             if problem.code == Refusal.ACCESS_CODE_USED_UP and code.applied is not None:
                 return self._page(call, view, values, status=problem.status, notice="code_too_few", code=code)
@@ -195,12 +252,14 @@ class EventPages:
             return self._page(call, view, values, problem, code=code)
         if path is None:
             notice = "waits_now" if waits and not values.get("registered") else ""
-            return self._page(call, await self._view(call), values, status=409, notice=notice, code=code)
+            return self._page(
+                call, await self._views.view(call), values, status=409, notice=notice, code=code
+            )
         return self._pages.redirect(call, path, "&done=register" if path.startswith("/r/") else "")
 
     def _cached(self, call: Call, view: EventView) -> Answer:
         """The page as everybody sees it who has not typed anything yet."""
-        pages, spec, now_ms = self._pages, view.event.spec, self._core.ports.clock.now_ms()
+        pages, spec, now_ms = self._pages, view.event.spec, self._ports.clock.now_ms()
         looks = (
             call.branding,
             call.sites,
@@ -240,13 +299,12 @@ class EventPages:
         spec, text = view.event.spec, values.get("code", "").strip()[:_CODE_MAX_CHARS]
         if not text or not (spec.access_codes or spec.code_batches):
             return CodeState()
-        core = self._core
-        entry = await core.event_cache.find(view.event.id)
+        entry = await self._event_cache.find(view.event.id)
         try:
-            code = core.typed_codes.find(call, entry, text)
+            code = self._typed_codes.find(call, entry, text)
         except Problem as problem:
             return CodeState(fault=problem.code, stops=True)
-        if code is None or (code.valid is not None and not code.valid.contains(core.ports.clock.now_ms())):
+        if code is None or (code.valid is not None and not code.valid.contains(self._ports.clock.now_ms())):
             return CodeState(fault=Refusal.ACCESS_CODE_INVALID.value, stops=code is None)
         left = None if code.uses is None else code.uses - times_used(view.code_uses or {}, code.hash)
         if left is not None and left <= 0:
@@ -256,7 +314,7 @@ class EventPages:
 
     def _waits(self, call: Call, view: EventView, code: CodeState, tickets: Sequence[str]) -> bool:
         """Whether whoever asks for tickets of these categories now joins the waitlist."""
-        language, now_ms = self._pages.language(call), self._core.ports.clock.now_ms()
+        language, now_ms = self._pages.language(call), self._ports.clock.now_ms()
         shown = event_view(view.event, language, now_ms, view.pools, view.waiting, code.applied)
         offered = {each.key for each in shown.on_sale if each.offer is not Offer.FULL}
         return shown.waits or (offered.issuperset(tickets) and would_wait(view, tickets))
@@ -271,28 +329,27 @@ class EventPages:
         Raises `Problem`: key_reused if the form's key was used for another accepted request. If that request
         was refused, the visitor has corrected the form, and it is sent with the next key.
         """
-        core = self._core
-        entry = await core.event_cache.find(view.event.id)
+        entry = await self._event_cache.find(view.event.id)
         event = max(view.event, entry.event, key=lambda each: each.version)
         for _ in range(_REFUSALS_PASSED):
             envelope = await self._envelope(call, values, event, entry)
             earlier_ms = self._registered_before(call, values, envelope)
             changed = waits or bool(self._changes(call, values, event))
             if earlier_ms is not None or changed:
-                known = await core.ports.queries.decision(envelope.id)
+                known = await self._ports.queries.decision(envelope.id)
                 if known is None and earlier_ms is not None:
                     values["registered"] = str(earlier_ms)
                     return None
                 if changed and (known is None or known[0].fingerprint != envelope.fingerprint):
                     return None
             try:
-                outcome = await core.gateway.append_and_wait(
-                    envelope, entry.partition, core.settings.line_shown_after_s, call.trace
+                outcome = await self._gateway.append_and_wait(
+                    envelope, entry.partition, self._settings.current.line_shown_after_s, call.trace
                 )
             except Problem as problem:
                 if problem.code != "key_reused":
                     raise
-                known = await core.ports.queries.decision(envelope.id)
+                known = await self._ports.queries.decision(envelope.id)
                 if known is None or known[0].outcome is Outcome.ACCEPTED:
                     raise
                 values["key"] = next_key(values["key"])
@@ -300,14 +357,14 @@ class EventPages:
             if isinstance(outcome, Settled):
                 return self._pages.registration_path(call, outcome)
             place = outcome.partition, outcome.offset
-            return f"/d/{core.links.receipt(envelope.id, *place, envelope.fingerprint)}"
+            return f"/d/{self._links.receipt(envelope.id, *place, envelope.fingerprint)}"
         raise Problem("key_reused")
 
     def _registered_before(self, call: Call, values: dict[str, str], envelope: Envelope) -> int | None:
         """When this browser registered the same address, unless the form says that it is meant so."""
         if values.get("again") or not isinstance(envelope.body, Register):
             return None
-        now_ms = self._core.ports.clock.now_ms()
+        now_ms = self._ports.clock.now_ms()
         return self._recent.find(call.headers, envelope.event, envelope.body.person, now_ms)
 
     async def _envelope(
@@ -324,37 +381,13 @@ class EventPages:
         request = Request(REGISTER, PUBLIC, key[:256], False, Actor.REGISTRANT)
         return await self._intake.envelope(request, entry, body, Source.PUBLIC, locale)
 
-    async def _view(self, call: Call) -> EventView:
-        """The event in the path, by id or by slug. Raises `Problem` unknown_event, also for drafts."""
-        queries = self._core.ports.queries
-        if "slug" in call.params:
-            view = await queries.event_by_slug(call.params["organizer"], call.params["slug"])
-        else:
-            event = call.params["event"]
-            view = await queries.event(event) if is_id(EVENT, event) else None
-        if view is None or view.event.status is EventStatus.DRAFT:
-            raise Problem("unknown_event")
-        call.speak(view.event.spec)
-        await self._pages.brand(call, view.event.organizer, view.event.id)
-        details = await self._details.offered(view.event.organizer)
-        call.invoices = None if details is None else (details.country, details.receipts)
-        first = await self._core.series_reader.first_of_course(view.event)
-        call.course = None if first is None else Course.beginning_with(first.spec)
-        call.few_dates = await self._lists.series.few_dates(view.event)
-        terms = view.event.spec.payment
-        if terms is not None and terms.online is not None:
-            call.caution = await self._accounts.caution(view.event.organizer)
-        if is_framed(call):
-            call.sites = tuple(await self._lists.sites(view.event.organizer))
-        return view
-
     def _page(
         self, call: Call, view: EventView, values: dict[str, str], problem: Problem | None = None,
         status: int = 200, notice: str = "", code: CodeState = NO_CODE, *, everybody: bool = False,
     ) -> Answer:  # fmt: skip
         """The page with the values in the form. `everybody`: numbers are left to be filled in."""
         event, language = self._pages.translated(call, view.event), self._pages.language(call)
-        now_ms = self._core.ports.clock.now_ms()
+        now_ms = self._ports.clock.now_ms()
         shown = event_view(event, language, now_ms, view.pools, view.waiting, code.applied)
         shown = _for_reader(call, shown, values, language, event.spec, now_ms)
         opens, waiting = str(shown.opens_in_ms), _waiting_text(view, language)
@@ -422,7 +455,7 @@ class EventPages:
             "others": "" if series is None else f"/e/{event.organizer}/{series.id}",
             "facts": event_facts(event.spec, language),
             "programme": programme(event.spec, language),
-            "head": event_head(event, shown, language, look, self._core.links),
+            "head": event_head(event, shown, language, look, self._links),
             "invoices": call.invoices,
             "address_above": limits.INVOICE_ADDRESS_ABOVE_MINOR,
             "words": texts(language, "invoices")["page"],

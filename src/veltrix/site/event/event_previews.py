@@ -7,7 +7,9 @@ from typing import Final
 
 import msgspec
 
-from veltrix.commands.core import Core
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import RandomBytes
 from veltrix.domain import limits
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.event_validation import check_spec
@@ -16,11 +18,13 @@ from veltrix.encoding.encryption import KeyedHashes
 from veltrix.events.operations import owned
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import EventView, PoolView
+from veltrix.ports.registration import Ports
 from veltrix.records.store import Records
 from veltrix.schemas.events import EventIn, faults_in_body, spec_of
 from veltrix.site.common.pages import Pages
 from veltrix.site.event.event_page import EventPages
 from veltrix.web.authorization import Who
+from veltrix.web.links import Links
 from veltrix.web.operations import EVENTS, Operation, Shape, html_page
 from veltrix.web.problems import Problem, invalid_body
 from veltrix.web.requests import Answer, Call, json_answer
@@ -51,12 +55,24 @@ _SHOWN: Final = {200: Shape(PreviewOut, meaning="The address")}
 class EventPreviews:
     """Handlers of previews, and of the links to drafts."""
 
-    def __init__(self, core: Core, pages: Pages, events: EventPages) -> None:
-        self._core = core
+    def __init__(
+        self,
+        ports: Ports,
+        settings: LiveSettings,
+        links: Links,
+        event_cache: EventCache,
+        random_bytes: RandomBytes,
+        pages: Pages,
+        events: EventPages,
+    ) -> None:
+        self._ports = ports
+        self._settings = settings
+        self._links = links
+        self._event_cache = event_cache
+        self._random_bytes = random_bytes
         self._pages = pages
         self._events = events
-        ports = core.ports
-        self._numbers = Records(ports.documents, core.signer, ports.entropy, "preview", int)
+        self._numbers = Records(ports.documents, links.signer, ports.entropy, "preview", int)
 
     @Operation(
         "POST",
@@ -72,12 +88,12 @@ class EventPreviews:
     async def unsaved(self, call: Call) -> Answer:
         """The page of the event in the body."""
         call.query()
-        body = await call.json(_decoder, self._core.settings.body_max_bytes)
+        body = await call.json(_decoder, self._settings.current.body_max_bytes)
         spec, faults = spec_of(body, KeyedHashes(b""))
         faults += faults_in_body(check_spec(spec), body)
         if faults:
             raise invalid_body(*faults)
-        now_ms = self._core.ports.clock.now_ms()
+        now_ms = self._ports.clock.now_ms()
         event = Event(_NOT_CREATED, call.organizer_key.organizer, spec, "", now_ms, now_ms)
         pools = tuple(PoolView(each.key, each.capacity, 0, each.capacity) for each in spec.pools)
         return await self._page(call, EventView(event, pools, 0, 0, 0))
@@ -95,7 +111,7 @@ class EventPreviews:
     async def read(self, call: Call) -> Answer:
         """The link, if there is one."""
         call.query()
-        event = (await owned(self._core, call)).event
+        event = (await owned(self._event_cache, call)).event
         number = await self._numbers.get(event.organizer, event.id)
         return self._out(event, None if number is None else number.value)
 
@@ -113,10 +129,10 @@ class EventPreviews:
     )
     async def share(self, call: Call) -> Answer:
         """The link, which is made if there is none."""
-        await call.no_body(self._core.settings.body_max_bytes)
-        event = (await owned(self._core, call)).event
-        number = int.from_bytes(self._core.random_bytes.token(_NUMBER_BYTES), "big")
-        now_ms = self._core.ports.clock.now_ms()
+        await call.no_body(self._settings.current.body_max_bytes)
+        event = (await owned(self._event_cache, call)).event
+        number = int.from_bytes(self._random_bytes.token(_NUMBER_BYTES), "big")
+        now_ms = self._ports.clock.now_ms()
         made = self._numbers.new(
             event.organizer, event.id, number, now_ms, event=event.id,
             expires_ms=now_ms + limits.PREVIEW_DAYS * limits.DAY_MS,
@@ -137,20 +153,20 @@ class EventPreviews:
     async def end(self, call: Call) -> Answer:
         """End the link, if there is one."""
         call.query()
-        event = (await owned(self._core, call)).event
+        event = (await owned(self._event_cache, call)).event
         await self._numbers.remove(event.organizer, event.id)
         return Answer(204)
 
     @html_page("GET", "/preview/{preview}", "previewPage", Who.COLLEAGUE, "not_found")
     async def draft(self, call: Call) -> Answer:
         """The page of a draft. Once the event is open, its own page."""
-        preview = self._core.signer.read_preview(call.params["preview"])
-        view = None if preview is None else await self._core.ports.queries.event(preview.event)
+        preview = self._links.signer.read_preview(call.params["preview"])
+        view = None if preview is None else await self._ports.queries.event(preview.event)
         if preview is None or view is None:
             raise Problem("not_found")
         event = view.event
         number = await self._numbers.get(event.organizer, event.id)
-        if number is None or not self._core.signer.preview_holds(preview, number.value):
+        if number is None or not self._links.signer.preview_holds(preview, number.value):
             raise Problem("not_found")
         if event.status is not EventStatus.DRAFT:
             return self._pages.redirect(call, f"/e/{event.id}")
@@ -165,9 +181,7 @@ class EventPreviews:
     def _out(self, event: Event, number: int | None) -> Answer:
         """The address of the page: a public event needs no link."""
         if event.status is not EventStatus.DRAFT:
-            return json_answer(PreviewOut(self._core.links.event_page(event.id)))
+            return json_answer(PreviewOut(self._links.event_page(event.id)))
         if number is None:
             return json_answer(PreviewOut(None))
-        return json_answer(
-            PreviewOut(self._core.links.preview_page(self._core.signer.preview(event.id, number)))
-        )
+        return json_answer(PreviewOut(self._links.preview_page(self._links.signer.preview(event.id, number))))

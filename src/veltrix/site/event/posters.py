@@ -8,7 +8,7 @@ from typing import Final
 
 import msgspec
 
-from veltrix.commands.core import Core
+from veltrix.commands.event_cache import EventCache
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.events.operations import owned
@@ -20,13 +20,16 @@ from veltrix.organizers.short_links import ShortAddresses
 from veltrix.ports.access import Scope
 from veltrix.ports.branding import Branding
 from veltrix.ports.isolation import Isolation
+from veltrix.ports.registration import Ports
 from veltrix.printing.typesetting import PDF, pdf_answer, picture, typeset
+from veltrix.records.brandings import BrandingStore
 from veltrix.records.store import Records
 from veltrix.site.common.cover_images import cover
 from veltrix.site.common.event_summary import event_facts
 from veltrix.site.common.pages import asked_language
 from veltrix.web.authorization import Who
 from veltrix.web.disconnects import unless_gone
+from veltrix.web.links import Links
 from veltrix.web.operations import WEBSITE, Operation, Param, Shape, html_page
 from veltrix.web.problems import Problem, invalid_query
 from veltrix.web.requests import Answer, Call
@@ -53,13 +56,24 @@ class Drawn(msgspec.Struct, frozen=True):
 class Posters:
     """Handlers of codes and posters."""
 
-    def __init__(self, core: Core, isolation: Isolation, addresses: ShortAddresses, images: Images) -> None:
-        self._core = core
+    def __init__(
+        self,
+        ports: Ports,
+        links: Links,
+        event_cache: EventCache,
+        brandings: BrandingStore,
+        isolation: Isolation,
+        addresses: ShortAddresses,
+        images: Images,
+    ) -> None:
+        self._ports = ports
+        self._links = links
+        self._event_cache = event_cache
+        self._brandings = brandings
         self._images = images
         self._isolation = isolation
         self._addresses = addresses
-        ports = core.ports
-        self._drawn = Records(ports.documents, core.signer, ports.entropy, "preview", Drawn)
+        self._drawn = Records(ports.documents, links.signer, ports.entropy, "preview", Drawn)
         self._drawing = asyncio.Lock()
 
     @Operation(
@@ -79,8 +93,8 @@ class Posters:
         kind = call.query("format").get("format", "svg")
         if kind not in _TYPES:
             raise invalid_query("format", "wrong_value", expected=", ".join(_TYPES))
-        event = (await owned(self._core, call)).event
-        address = (await self._addresses.of(event.id)).url or self._core.links.named_page(event)
+        event = (await owned(self._event_cache, call)).event
+        address = (await self._addresses.of(event.id)).url or self._links.named_page(event)
         if kind == "pdf":
             return await self._poster(call, event, address)
         picture = poster_qr_file(address, kind, _PIXELS)
@@ -91,11 +105,11 @@ class Posters:
     async def preview(self, call: Call) -> Answer:
         """The picture that messengers show with a link to the event. It is drawn once for each language."""
         named = call.params["event"]
-        view = await self._core.ports.queries.event(named) if is_id(EVENT, named) else None
+        view = await self._ports.queries.event(named) if is_id(EVENT, named) else None
         if view is None or view.event.status is EventStatus.DRAFT:
             raise Problem("unknown_event")
         event, language = view.event, language_of(asked_language(call), view.event.spec.title.default)
-        data = shown_on_picture(event, await self._core.brandings.find(event.organizer, event.id), language)
+        data = shown_on_picture(event, await self._brandings.find(event.organizer, event.id), language)
         shows = hashlib.sha256(msgspec.json.encode(data)).hexdigest()
         name = f"{event.id}.{language}"
         known = await self._drawn.get(event.organizer, name)
@@ -104,7 +118,7 @@ class Posters:
                 raise Problem("overloaded").retry_after(_RETRY_S)
             async with self._drawing:
                 made = Drawn(shows, await picture(self._isolation, "preview", data, _DPI))
-            now_ms = self._core.ports.clock.now_ms()
+            now_ms = self._ports.clock.now_ms()
             await self._drawn.put(event.organizer, name, known, made, now_ms, event=event.id)
         else:
             made = known.value
@@ -116,7 +130,7 @@ class Posters:
         return Answer(200, made.png, headers, _TYPES["png"].encode(), private=False)
 
     async def _poster(self, call: Call, event: Event, address: str) -> Answer:
-        branding = await self._core.brandings.find(event.organizer, event.id)
+        branding = await self._brandings.find(event.organizer, event.id)
         data = shown_on_picture(event, branding, language_of(call.language, event.spec.title.default))
         data |= {"people": [{"code": address}], "address": address.partition("://")[2]}
         if branding.picture and (own := await self._images.content(branding.picture)):

@@ -13,12 +13,15 @@ from functools import cache, partial
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from veltrix.commands.core import Core
-from veltrix.commands.event_cache import REGISTER
-from veltrix.commands.intake import Standing
+from veltrix.commands.event_cache import REGISTER, EventCache
+from veltrix.commands.gateway import CommandGateway
+from veltrix.commands.intake import Demand, Standing
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain.identifiers import EVENT, is_id, partition_of
 from veltrix.messaging.deliverability import MailReach
 from veltrix.ports.errors import PortError
+from veltrix.ports.queries import Queries
 from veltrix.registrations.live.queue_position import Line, PlaceStreams
 from veltrix.registrations.register import RegisterHandler
 from veltrix.schemas.events import Seats, seats_of
@@ -26,6 +29,7 @@ from veltrix.schemas.registration_requests import RegisterBody
 from veltrix.site.common.ticket_types import would_wait
 from veltrix.web.authorization import Who
 from veltrix.web.event_streams import Client, Hub, Stream, event_of
+from veltrix.web.links import Links
 from veltrix.web.operations import Operation
 from veltrix.web.problem_responses import problem_answer
 from veltrix.web.problems import Problem
@@ -53,14 +57,22 @@ class _Watched:
 
     def __init__(
         self,
-        core: Core,
+        settings: LiveSettings,
+        links: Links,
+        event_cache: EventCache,
+        gateway: CommandGateway,
+        demand: Demand,
         line: Line,
         reach: MailReach,
         call: Call,
         standing: Standing,
         task: asyncio.Task[Answer],
     ) -> None:
-        self._core = core
+        self._settings = settings
+        self._links = links
+        self._event_cache = event_cache
+        self._gateway = gateway
+        self._demand = demand
         self._line = line
         self._reach = reach
         self._call = call
@@ -90,16 +102,18 @@ class _Watched:
         return None if identity == seen else (event_of("place", _encoder.encode(place)), identity, False)
 
     def _place(self) -> WhereYouStand:
-        core, standing, event = self._core, self._standing, self._call.params["event"]
+        standing, event = self._standing, self._call.params["event"]
         partition = partition_of(event)
-        progress = core.gateway.progress[partition]
+        progress = self._gateway.progress[partition]
         if standing.offset is None:
-            ahead = core.gateway.intake.ahead(standing) * core.settings.processes + progress.undecided
+            ahead = (
+                self._gateway.intake.ahead(standing) * self._settings.current.processes + progress.undecided
+            )
         else:
             ahead = progress.place(standing.offset)
-        place = WhereYouStand(ahead, progress.wait_s(ahead), core.demand.before(event, ahead))
+        place = WhereYouStand(ahead, progress.wait_s(ahead), self._demand.before(event, ahead))
         if standing.offset is not None:
-            place.location = core.links.decision_path(
+            place.location = self._links.decision_path(
                 standing.command, partition, standing.offset, standing.fingerprint
             )
             if self._mail_reaches(event):
@@ -108,7 +122,7 @@ class _Watched:
 
     def _mail_reaches(self, event: str) -> bool:
         """Whether they get mail, as soon as that is known. Nothing else waits for it."""
-        entry, client = self._core.event_cache.known(event), self._client
+        entry, client = self._event_cache.known(event), self._client
         if self._reached is None and entry is not None and client is not None:
             asked = self._reach.reaches(entry.event.organizer, self._standing.email)
             self._reached = asyncio.create_task(asked, name="registration/mail reaches")
@@ -128,12 +142,29 @@ class _Watched:
 class RushPages:
     """The handler of forms that wait for their decision."""
 
-    def __init__(self, core: Core, register: RegisterHandler, places: PlaceStreams, hub: Hub) -> None:
-        self._core = core
+    def __init__(
+        self,
+        queries: Queries,
+        settings: LiveSettings,
+        links: Links,
+        event_cache: EventCache,
+        submitter: CommandSubmitter,
+        demand: Demand,
+        mail_reach: MailReach,
+        register: RegisterHandler,
+        places: PlaceStreams,
+        hub: Hub,
+    ) -> None:
+        self._queries = queries
+        self._settings = settings
+        self._links = links
+        self._event_cache = event_cache
+        self._submitter = submitter
+        self._demand = demand
         self._register = register
         self._places = places
         self._hub = hub
-        self._reach = MailReach(core)
+        self._reach = mail_reach
         self._tasks: set[asyncio.Task[Answer]] = set()
         self._held: Callable[[], object] | None = None  # begins the registration whose seats are looked up
 
@@ -164,11 +195,22 @@ class RushPages:
                 if self._held is begin:
                     self._held = None
         task = begin()
-        await asyncio.wait({task}, timeout=self._core.settings.line_shown_after_s)
+        await asyncio.wait({task}, timeout=self._settings.current.line_shown_after_s)
         if task.done():
             return task.result()
         line = self._places.line(partition_of(call.params["event"]))
-        watched = _Watched(self._core, line, self._reach, call, standing, task)
+        watched = _Watched(
+            self._settings,
+            self._links,
+            self._event_cache,
+            self._submitter.gateway,
+            self._demand,
+            line,
+            self._reach,
+            call,
+            standing,
+            task,
+        )
         return self._hub.admit(watched, "")
 
     def _begin(self, call: Call, body: RegisterBody, standing: Standing) -> asyncio.Task[Answer]:
@@ -179,17 +221,19 @@ class RushPages:
         return task
 
     def _has_line(self, event: str) -> bool:
-        gateway = self._core.gateway
+        gateway = self._submitter.gateway
         return gateway.intake.waiting or gateway.progress[partition_of(event)].undecided > 0
 
     async def _too_few(self, call: Call, body: RegisterBody) -> Seats | None:
         """The free seats, if this registration is new and would join the waitlist."""
-        core, event = self._core, call.params["event"]
-        view = await core.ports.queries.event(event)
+        event = call.params["event"]
+        view = await self._queries.event(event)
         if view is None or not would_wait(view, [seat.category for seat in body.seats]):
             return None
-        command = core.command_id(core.request(call, REGISTER), await core.event_cache.find(event))
-        return seats_of(view) if await core.ports.queries.decision(command) is None else None
+        command = self._submitter.command_id(
+            self._submitter.request(call, REGISTER), await self._event_cache.find(event)
+        )
+        return seats_of(view) if await self._queries.decision(command) is None else None
 
     def _forget(self, task: asyncio.Task[Answer]) -> None:
         self._tasks.discard(task)

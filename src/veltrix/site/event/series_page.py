@@ -11,12 +11,13 @@ from typing import Final, NamedTuple
 
 from markupsafe import Markup
 
-from veltrix.commands.core import Core
+from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.codes import locked_categories
 from veltrix.domain.event import Event, EventSpec, EventStatus
 from veltrix.formatting.formats import amount, day_and_time, local_day, month_name
-from veltrix.ports.queries import EventView
+from veltrix.ports.queries import EventView, Queries
+from veltrix.ports.system import Clock
 from veltrix.series.occupancy import places_of
 from veltrix.series.occurrence_generator import coming, going_on, public_dates
 from veltrix.series.records import Series, SeriesDate, SeriesStore
@@ -64,8 +65,12 @@ class CourseView(NamedTuple):
 class SeriesPages:
     """Makes the page, and finds the events of the feed."""
 
-    def __init__(self, core: Core, pages: Pages, store: SeriesStore) -> None:
-        self._core = core
+    def __init__(
+        self, queries: Queries, clock: Clock, settings: LiveSettings, pages: Pages, store: SeriesStore
+    ) -> None:
+        self._queries = queries
+        self._clock = clock
+        self._settings = settings
         self._pages = pages
         self.store = store
         self._views: OrderedDict[str, tuple[float, EventView | None]] = OrderedDict()
@@ -73,7 +78,7 @@ class SeriesPages:
     async def page(self, call: Call, organizer: str, series_id: str) -> Answer:
         """The page. Raises `Problem` unknown_event."""
         series = await self.find(organizer, series_id)
-        now_ms = self._core.ports.clock.now_ms()
+        now_ms = self._clock.now_ms()
         left = public_dates(series, now_ms)
         next_free = await self._next(left, only_free=not series.only_together)
         known = next_free or [
@@ -93,7 +98,7 @@ class SeriesPages:
         sale = await self._sale(series)
         few = None if sale is None else _few(sale.event.spec, series, now_ms)
         course = await self.whole(await self.free(organizer, series_id)) if series.only_together else None
-        address = f"{self._core.settings.base_url}/e/{organizer}/{series_id}/calendar.ics"
+        address = f"{self._settings.current.base_url}/e/{organizer}/{series_id}/calendar.ics"
         whole = await self._whole_state(series, course)
         following = [self._shown(call, each, whole) for each in known[:_SHOWN]]
         answer = self._pages.page(
@@ -136,7 +141,7 @@ class SeriesPages:
         if spec.series is None or not spec.sells_cards:
             return None
         series = await self.store.recent(sale.organizer, spec.series.id)
-        return None if series is None else _few(spec, series, self._core.ports.clock.now_ms())
+        return None if series is None else _few(spec, series, self._clock.now_ms())
 
     async def find(self, organizer: str, series: str) -> Series:
         """A series. Raises `Problem` unknown_event."""
@@ -148,9 +153,9 @@ class SeriesPages:
     async def events(self, organizer: str, series_id: str) -> Sequence[EventView]:
         """The public events of a series for calendars: the next ones, and those of the last months."""
         series = await self.find(organizer, series_id)
-        oldest_ms = self._core.ports.clock.now_ms() - limits.LISTED_PAST_DAYS * limits.DAY_MS
+        oldest_ms = self._clock.now_ms() - limits.LISTED_PAST_DAYS * limits.DAY_MS
         oldest = f"{datetime.fromtimestamp(oldest_ms / 1000, UTC):%Y-%m-%d}"
-        now_ms = self._core.ports.clock.now_ms()
+        now_ms = self._clock.now_ms()
         left = [each for each in series.dates if each.event and not each.left_out and each.starts >= oldest]
         over = len(left) - len(public_dates(series, now_ms))
         first = max(0, over - limits.SERIES_IN_FEED_MAX)
@@ -159,7 +164,7 @@ class SeriesPages:
 
     async def free(self, organizer: str, series_id: str) -> list[EventView]:
         """The dates that can be booked now. Raises `Problem` unknown_event."""
-        series, now_ms = await self.find(organizer, series_id), self._core.ports.clock.now_ms()
+        series, now_ms = await self.find(organizer, series_id), self._clock.now_ms()
         left = public_dates(series, now_ms)[: limits.BOOKED_DATES_MAX]
         found = [await self._view(each) for each in left]
         return [
@@ -183,7 +188,7 @@ class SeriesPages:
         another reason. Empty if each date is sold alone."""
         if not series.only_together:
             return ""
-        now_ms = self._core.ports.clock.now_ms()
+        now_ms = self._clock.now_ms()
         if course:
             return "free" if takes_several(course[0].event.spec, now_ms, whole=True) else "ask"
         to_come = coming(series, now_ms)
@@ -207,7 +212,7 @@ class SeriesPages:
         if not dates or not ends(series.calendar, series.zone):
             return False
         last = await self._view(max(dates, key=lambda each: each.starts))
-        return last is not None and last.event.spec.ends_ms() <= self._core.ports.clock.now_ms()
+        return last is not None and last.event.spec.ends_ms() <= self._clock.now_ms()
 
     async def _by_day(self, call: Call, dates: Sequence[SeriesDate], whole: str) -> dict[int, list[DateView]]:
         """The dates of a month that are no drafts, by their days."""
@@ -221,7 +226,7 @@ class SeriesPages:
 
     def _course(self, call: Call, dates: Sequence[EventView]) -> CourseView:
         """What a course with these dates costs."""
-        language, now_ms = self._pages.language(call), self._core.ports.clock.now_ms()
+        language, now_ms = self._pages.language(call), self._clock.now_ms()
         event = event_view(self._pages.translated(call, dates[0].event), language, now_ms, dates[0].pools)
         prices = prices_together(event, dates, language)
         return CourseView(len(dates), [(each.title, prices[each.key]) for each in event.on_sale])
@@ -245,10 +250,10 @@ class SeriesPages:
 
     async def _view(self, date: SeriesDate) -> EventView | None:
         """The event of a date, a second old at most: many people open the page at the same time."""
-        now_s = self._core.ports.clock.monotonic_s()
+        now_s = self._clock.monotonic_s()
         known = self._views.get(date.event)
         if known is None or known[0] <= now_s:
-            view = await self._core.ports.queries.event(date.event) if date.event else None
+            view = await self._queries.event(date.event) if date.event else None
             known = now_s + _FRESH_S, view
             self._views[date.event] = known
             self._views.move_to_end(date.event)
@@ -258,7 +263,7 @@ class SeriesPages:
 
     def _shown(self, call: Call, view: EventView, whole: str) -> DateView:
         """A date. `whole` is the state of its course, which has no waitlist, and all places or none."""
-        language, now_ms = self._pages.language(call), self._core.ports.clock.now_ms()
+        language, now_ms = self._pages.language(call), self._clock.now_ms()
         words, spec = texts(language, "pages"), view.event.spec
         it = event_view(view.event, language, now_ms, view.pools, view.waiting)
         free = not it.closed and not it.waits

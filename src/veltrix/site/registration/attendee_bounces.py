@@ -5,18 +5,19 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 from urllib.parse import quote
 
-from veltrix.commands.core import Core, canonical
+from veltrix.commands.submitter import canonical
 from veltrix.domain import limits
 from veltrix.domain.outcomes import Refusal
 from veltrix.formatting.email_addresses import same_email
-from veltrix.messaging.deliverability import MailTrouble, mail_trouble
+from veltrix.messaging.deliverability import MailReach, MailTrouble
+from veltrix.ports.vault import Vault
 from veltrix.registrations.actions import Subject
 from veltrix.registrations.corrections import Corrections
 from veltrix.schemas.email_typos import meant
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.site.common.pages import Pages
 from veltrix.site.common.registration_view import can_change
-from veltrix.site.registration.registration_page import RegistrationPages, seat_in
+from veltrix.site.registration.registration_page import RegistrationRenderer, seat_in
 from veltrix.web.authorization import Who
 from veltrix.web.operations import html_page
 from veltrix.web.problems import Problem
@@ -37,8 +38,9 @@ class Unreached(NamedTuple):
 class UnreachedFriends:
     """The part of the registration's page that lists them."""
 
-    def __init__(self, core: Core) -> None:
-        self._core = core
+    def __init__(self, vault: Vault, mail_reach: MailReach) -> None:
+        self._vault = vault
+        self._mail_reach = mail_reach
 
     async def unreached(self, _: Call, subject: Subject) -> list[Unreached]:
         """The friends of the contact whose tickets did not arrive."""
@@ -47,13 +49,13 @@ class UnreachedFriends:
         own -= {seat.number for seat in registration.seats if seat.is_transferred}
         if not own or subject.seat is not None or not can_change(registration, event):
             return []
-        (opened,) = await decrypt_registrations(self._core.ports.vault, [registration])
+        (opened,) = await decrypt_registrations(self._vault, [registration])
         return [
             Unreached(number, person.name, person.email, meant(person.email) or "")
             for number, person in opened.seats.items()
             if number in own
             and person is not None
-            and await mail_trouble(self._core, event.organizer, person.email) is MailTrouble.RETURNED
+            and await self._mail_reach.mail_trouble(event.organizer, person.email) is MailTrouble.RETURNED
         ]
 
 
@@ -62,13 +64,13 @@ class FriendPages:
 
     def __init__(
         self,
-        core: Core,
+        vault: Vault,
         pages: Pages,
-        own_page: RegistrationPages,
+        own_page: RegistrationRenderer,
         corrections: Corrections,
         friends: UnreachedFriends,
     ) -> None:
-        self._core = core
+        self._vault = vault
         self._pages = pages
         self._own_page = own_page
         self._corrections = corrections
@@ -98,6 +100,6 @@ class FriendPages:
 
     async def _has(self, subject: Subject, number: int | None, email: str) -> bool:
         """Whether this ticket's attendee has the address."""
-        (opened,) = await decrypt_registrations(self._core.ports.vault, [subject.registration])
+        (opened,) = await decrypt_registrations(self._vault, [subject.registration])
         person = None if number is None else opened.seats.get(number)
         return person is not None and same_email(person.email, email)

@@ -3,11 +3,14 @@ can pay, and sees no more than what is owed."""
 
 from __future__ import annotations
 
-from veltrix.commands.core import Core
+from veltrix.commands.consistent_reads import ConsistentReads
+from veltrix.commands.feature_interfaces import OnlineSales
+from veltrix.domain.credentials import Signer
 from veltrix.domain.registration import RegistrationStatus
 from veltrix.door.cash_payments import due_minor
 from veltrix.formatting.formats import amount
 from veltrix.payments.online.lifecycle import OnlinePayments
+from veltrix.ports.queries import Queries
 from veltrix.registrations.actions import Registrations, Subject
 from veltrix.site.common.pages import Pages
 from veltrix.site.registration.pay_page import PayPages
@@ -21,9 +24,20 @@ class DoorPayPages:
     """Handlers of this page, and of the way to the provider and back."""
 
     def __init__(
-        self, core: Core, pages: Pages, single: Registrations, own: PayPages, payments: OnlinePayments
+        self,
+        queries: Queries,
+        signer: Signer,
+        reads: ConsistentReads,
+        online_sales: OnlineSales,
+        pages: Pages,
+        single: Registrations,
+        own: PayPages,
+        payments: OnlinePayments,
     ) -> None:
-        self._core = core
+        self._queries = queries
+        self._signer = signer
+        self._reads = reads
+        self._online_sales = online_sales
         self._pages = pages
         self._single = single
         self._own = own
@@ -64,14 +78,14 @@ class DoorPayPages:
 
     async def _subject(self, call: Call) -> Subject:
         """The registration that the code is about. Raises `Problem`."""
-        core, text = self._core, call.params["payer"]
-        link = core.signer.read_payer(text)
+        text = call.params["payer"]
+        link = self._signer.read_payer(text)
         found = None
         if link is not None:
-            found = await core.reads.find(lambda: core.ports.queries.registration(link.registration))
-        if link is None or found is None or not core.signer.payer_holds(link, found.holder):
+            found = await self._reads.find(lambda: self._queries.registration(link.registration))
+        if link is None or found is None or not self._signer.payer_holds(link, found.holder):
             raise Problem("unknown_registration")
-        subject = await self._single.by_link(core.signer.link(found.id, found.holder))
+        subject = await self._single.by_link(self._signer.link(found.id, found.holder))
         await self._pages.brand(call, subject.entry.event.organizer, subject.entry.event.id)
         return subject
 
@@ -79,7 +93,7 @@ class DoorPayPages:
         event, registration = self._pages.translated(call, subject.entry.event), subject.registration
         language, due = self._pages.language(call), due_minor(subject.registration)
         online, opened = (
-            await self._core.takes_money(event),
+            await self._online_sales.takes_money(event),
             await self._payments.opened(event.organizer, registration),
         )
         if online and opened is not None and opened.value.one_mail:  # the button leads to this one

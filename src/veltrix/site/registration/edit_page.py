@@ -9,9 +9,11 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from veltrix.commands.core import Core, canonical
+from veltrix.commands.submitter import canonical
 from veltrix.domain.event import Event, Question, QuestionScope
 from veltrix.formatting.email_addresses import same_email
+from veltrix.ports.system import Clock
+from veltrix.ports.vault import Vault
 from veltrix.registrations.actions import Registrations, Subject
 from veltrix.registrations.corrections import ChangeBody, Corrections, SeatChange
 from veltrix.schemas.personal_data import decrypt_registrations
@@ -39,8 +41,11 @@ class SeatFields(NamedTuple):
 class EditPage:
     """Handlers for the page and its form."""
 
-    def __init__(self, core: Core, pages: Pages, single: Registrations, corrections: Corrections) -> None:
-        self._core = core
+    def __init__(
+        self, vault: Vault, clock: Clock, pages: Pages, single: Registrations, corrections: Corrections
+    ) -> None:
+        self._vault = vault
+        self._clock = clock
         self._pages = pages
         self._single = single
         self._corrections = corrections
@@ -98,13 +103,13 @@ class EditPage:
         """Whether the ticket that somebody claims with this address has another attendee by now."""
         if subject.seat is None:
             return False
-        (opened,) = await decrypt_registrations(self._core.ports.vault, [subject.registration])
+        (opened,) = await decrypt_registrations(self._vault, [subject.registration])
         attendee = opened.seats.get(subject.seat)
         return attendee is not None and not same_email(email, attendee.email)
 
     async def _fields(self, subject: Subject) -> dict[str, str]:
         """The present values of the form's fields. Raises `Problem` person_erased."""
-        (opened,) = await decrypt_registrations(self._core.ports.vault, [subject.registration])
+        (opened,) = await decrypt_registrations(self._vault, [subject.registration])
         person = opened.person if subject.seat is None else opened.seats.get(subject.seat)
         if subject.is_unclaimed:
             return {"name": "", "email": ""}
@@ -137,7 +142,7 @@ class EditPage:
         answer = pages.page(
             call,
             "edit.html",
-            event=event_view(event, language, self._core.ports.clock.now_ms()),
+            event=event_view(event, language, self._clock.now_ms()),
             link=subject.link,
             single=subject.seat,
             claims=subject.is_unclaimed,

@@ -14,9 +14,11 @@ from typing import Final, NamedTuple, TypeVar
 
 import msgspec
 
-from veltrix.commands.core import Core, Request, content_of
-from veltrix.commands.event_cache import CachedEvent
+from veltrix.commands.consistent_reads import ConsistentReads
+from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.gateway import Settled
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import CommandSubmitter, RandomBytes, Request, content_of
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, ChangeAnswers, Transfer
 from veltrix.domain.event import Event
@@ -29,6 +31,8 @@ from veltrix.messaging.direct_mail_rendering import DirectMail
 from veltrix.messaging.direct_mails import Letters
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.notices import FAILED, OPEN
+from veltrix.ports.registration import Ports
+from veltrix.records.brandings import BrandingStore
 from veltrix.registrations.actions import Registrations, Subject
 from veltrix.registrations.corrections import ChangeBody, ContactChange, Corrections
 from veltrix.schemas.email_typos import meant
@@ -37,6 +41,7 @@ from veltrix.schemas.registration_requests import Email, check_email
 from veltrix.site.common.event_view import event_view
 from veltrix.site.common.pages import FORM, REDRAW, Pages
 from veltrix.web.authorization import Who
+from veltrix.web.links import Links
 from veltrix.web.operations import BY_REF_CHANGING, PUBLIC, Operation, Shape, html_page
 from veltrix.web.problems import Problem, invalid_body
 from veltrix.web.rate_limits import RateLimits
@@ -113,30 +118,86 @@ def _held(wanted: _Wanted, registration: Registration) -> Registration | Seat | 
     return next((seat for seat in registration.tickets() if seat.number == wanted.seat), None)
 
 
+class AddressProofs:
+    """Encrypts and checks the links with which somebody proves that they receive mail at a new address."""
+
+    def __init__(
+        self,
+        ports: Ports,
+        event_cache: EventCache,
+        random_bytes: RandomBytes,
+        reads: ConsistentReads,
+        secret_key: bytes,
+    ) -> None:
+        self._ports = ports
+        self._event_cache = event_cache
+        self._random_bytes = random_bytes
+        self._reads = reads
+        self._secret_key = secret_key
+
+    def sealed(self, value: _Wanted | _Sent, owner: str, purpose: str) -> str:
+        """The value, encrypted, as a part of a URL."""
+        nonce = self._random_bytes.token(NONCE_BYTES)
+        sealed = seal_secret(msgspec.msgpack.encode(value), self._secret_key, nonce, owner, purpose)
+        return base64.urlsafe_b64encode(sealed).decode().rstrip("=")
+
+    def opened(self, text: str, decoder: msgspec.msgpack.Decoder[_T], owner: str, purpose: str) -> _T | None:
+        """What `sealed` made this text of; None if it did not."""
+        try:
+            sealed = base64.urlsafe_b64decode(text + "=" * (-len(text) % 4))
+            return decoder.decode(open_secret(sealed, self._secret_key, owner, purpose))
+        except (PayloadBroken, msgspec.DecodeError, binascii.Error, ValueError):
+            return None
+
+    async def found(self, call: Call) -> tuple[_Wanted, Registration, CachedEvent]:
+        """What the link in the path confirms. Raises `Problem` address_link_over."""
+        wanted = self.opened(call.params["proof"], _wanted, _PURPOSE, _PURPOSE)
+        if wanted is None:
+            raise Problem("address_link_over")
+        found = await self._reads.find(lambda: self._ports.queries.registration(wanted.registration))
+        over = self._ports.clock.now_ms() >= wanted.until_h * _HOUR_MS
+        if found is None or over:
+            raise Problem("address_link_over")
+        entry = await self._event_cache.find(found.event)
+        held = _held(wanted, found)
+        confirmed = (wanted.holder + 1, entry.hashes.person(canonical_email(wanted.email) or ""))
+        if held is None or (held.holder != wanted.holder and (held.holder, held.person) != confirmed):
+            raise Problem("address_link_over")
+        return wanted, found, entry
+
+
 class AddressChanges:
     """Handlers for the pages and the API."""
 
     def __init__(
         self,
-        core: Core,
+        ports: Ports,
+        settings: LiveSettings,
+        links: Links,
+        submitter: CommandSubmitter,
+        brandings: BrandingStore,
         pages: Pages,
         registrations: Registrations,
         corrections: Corrections,
         letters: Letters,
-        secret_key: bytes,
+        proofs: AddressProofs,
     ) -> None:
-        self._core = core
+        self._ports = ports
+        self._settings = settings
+        self._links = links
+        self._submitter = submitter
+        self._brandings = brandings
         self._pages = pages
         self._registrations = registrations
         self._corrections = corrections
         self._letters = letters
-        self._secret_key = secret_key
+        self._proofs = proofs
         self._asked = RateLimits(
-            core.ports.clock,
+            ports.clock,
             1 / limits.ADDRESS_ASKED_S,
             limits.ADDRESS_ASKED_MAX,
-            core.settings.trusted_proxies,
-            core.settings.rate_times,
+            settings.current.trusted_proxies,
+            settings.current.rate_times,
             "address ",
         )
 
@@ -144,7 +205,7 @@ class AddressChanges:
     async def page(self, call: Call) -> Answer:
         """A form for the new address, and what became of the mail to it."""
         subject, given = await self._registrations.of_page(call), parameters(call.scope)
-        sent = self._opened(given.get("sent", ""), _sent, subject.registration.id, _SENT_PURPOSE)
+        sent = self._proofs.opened(given.get("sent", ""), _sent, subject.registration.id, _SENT_PURPOSE)
         if sent is None:
             person = await self._person(subject.registration, subject.seat)
             return await self._page(call, subject, {"email": meant(person.email) or ""})
@@ -161,7 +222,7 @@ class AddressChanges:
             sent = await self._send(call, subject, values.get("email", "")[: limits.EMAIL_MAX_CHARS + 1])
         except Problem as problem:
             return await self._page(call, subject, values, problem)
-        sealed = self._sealed(sent, subject.registration.id, _SENT_PURPOSE)
+        sealed = self._proofs.sealed(sent, subject.registration.id, _SENT_PURPOSE)
         return self._pages.redirect(call, f"/r/{subject.link}/address", f"&sent={sealed}")
 
     @Operation(
@@ -179,14 +240,14 @@ class AddressChanges:
     )
     async def ask(self, call: Call) -> Answer:
         """Mail a link to the new address."""
-        body = await call.json(_decoder, self._core.settings.body_max_bytes)
+        body = await call.json(_decoder, self._settings.current.body_max_bytes)
         await self._send(call, await self._registrations.subject(call), body.email)
         return Answer(204)
 
     @html_page("GET", "/a/{proof}", "newAddressPage", Who.ADDRESSEE, "address_link_over")
     async def show(self, call: Call) -> Answer:
         """What the link confirms, with a button."""
-        wanted, registration, entry = await self._found(call)
+        wanted, registration, entry = await self._proofs.found(call)
         done = self._done(wanted, registration)
         if done is not None:
             return self._pages.redirect(call, f"/r/{done}")
@@ -196,8 +257,8 @@ class AddressChanges:
     async def confirm_from_page(self, call: Call) -> Answer:
         """Use the new address, and lead to the registration."""
         require_type(call.headers.get(b"content-type"), FORM)
-        await call.body(self._core.settings.body_max_bytes)
-        wanted, registration, entry = await self._found(call)
+        await call.body(self._settings.current.body_max_bytes)
+        wanted, registration, entry = await self._proofs.found(call)
         try:
             link = await self._confirm(call, wanted, registration, entry)
         except Problem as problem:
@@ -224,14 +285,14 @@ class AddressChanges:
     )
     async def confirm(self, call: Call) -> Answer:
         """Use the new address."""
-        await call.no_body(self._core.settings.body_max_bytes)
-        link = await self._confirm(call, *await self._found(call))
-        return json_answer(AddressConfirmed(link, self._core.links.page(link)))
+        await call.no_body(self._settings.current.body_max_bytes)
+        link = await self._confirm(call, *await self._proofs.found(call))
+        return json_answer(AddressConfirmed(link, self._links.page(link)))
 
     async def _send(self, call: Call, subject: Subject, email: str) -> _Sent:
         """Mail a link to the new address. Raises `Problem`."""
-        core, registration, event = self._core, subject.registration, subject.entry.event
-        faults = [*check_email("/email", email, core.settings.private_domains)]
+        registration, event = subject.registration, subject.entry.event
+        faults = [*check_email("/email", email, self._settings.current.private_domains)]
         if faults:
             raise invalid_body(*faults)
         if registration.status not in ACTIVE:
@@ -240,45 +301,15 @@ class AddressChanges:
         wait_s = self._asked.take(self._asked.address(call.scope, call.headers), registration.id)
         if wait_s:
             raise Problem("too_many_requests").retry_after(wait_s)
-        until_h = core.ports.clock.now_ms() // _HOUR_MS + limits.ADDRESS_LINK_H + 1
+        until_h = self._ports.clock.now_ms() // _HOUR_MS + limits.ADDRESS_LINK_H + 1
         holder = subject.holder or registration.holder
         wanted = _Wanted(registration.id, holder, email, until_h, subject.seat or 0)
         language = language_of(person.locale)
-        url = core.links.file(f"/a/{self._sealed(wanted, _PURPOSE, _PURPOSE)}?lang={language}")
+        url = self._links.file(f"/a/{self._proofs.sealed(wanted, _PURPOSE, _PURPOSE)}?lang={language}")
         mail = AddressConfirmationMail(
             language, event.spec.title.best(person.locale), url, limits.ADDRESS_LINK_H
         )
         return _Sent(email, await self._letters.send(event.organizer, email, person.name, mail))
-
-    def _sealed(self, value: _Wanted | _Sent, owner: str, purpose: str) -> str:
-        """The value, encrypted, as a part of a URL."""
-        nonce = self._core.random_bytes.token(NONCE_BYTES)
-        sealed = seal_secret(msgspec.msgpack.encode(value), self._secret_key, nonce, owner, purpose)
-        return base64.urlsafe_b64encode(sealed).decode().rstrip("=")
-
-    def _opened(self, text: str, decoder: msgspec.msgpack.Decoder[_T], owner: str, purpose: str) -> _T | None:
-        """What `_sealed` made this text of; None if it did not."""
-        try:
-            sealed = base64.urlsafe_b64decode(text + "=" * (-len(text) % 4))
-            return decoder.decode(open_secret(sealed, self._secret_key, owner, purpose))
-        except (PayloadBroken, msgspec.DecodeError, binascii.Error, ValueError):
-            return None
-
-    async def _found(self, call: Call) -> tuple[_Wanted, Registration, CachedEvent]:
-        """What the link in the path confirms. Raises `Problem` address_link_over."""
-        core, wanted = self._core, self._opened(call.params["proof"], _wanted, _PURPOSE, _PURPOSE)
-        if wanted is None:
-            raise Problem("address_link_over")
-        found = await core.reads.find(lambda: core.ports.queries.registration(wanted.registration))
-        over = core.ports.clock.now_ms() >= wanted.until_h * _HOUR_MS
-        if found is None or over:
-            raise Problem("address_link_over")
-        entry = await core.event_cache.find(found.event)
-        held = _held(wanted, found)
-        confirmed = (wanted.holder + 1, entry.hashes.person(canonical_email(wanted.email) or ""))
-        if held is None or (held.holder != wanted.holder and (held.holder, held.person) != confirmed):
-            raise Problem("address_link_over")
-        return wanted, found, entry
 
     def _done(self, wanted: _Wanted, registration: Registration) -> str | None:
         """The new link, if the address was confirmed before."""
@@ -288,8 +319,8 @@ class AddressChanges:
     def _link(self, wanted: _Wanted, holder: int) -> str:
         """The link to the registration or the single ticket, for this holder version."""
         if wanted.seat:
-            return self._core.signer.seat_link(wanted.registration, wanted.seat, holder)
-        return self._core.signer.link(wanted.registration, holder)
+            return self._links.signer.seat_link(wanted.registration, wanted.seat, holder)
+        return self._links.signer.link(wanted.registration, holder)
 
     async def _confirm(
         self, call: Call, wanted: _Wanted, registration: Registration, entry: CachedEvent
@@ -298,7 +329,7 @@ class AddressChanges:
         done = self._done(wanted, registration)
         if done is not None:
             return done
-        core, before = self._core, await self._person(registration, wanted.seat)
+        before = await self._person(registration, wanted.seat)
         if same_email(before.email, wanted.email):
             return self._link(wanted, wanted.holder)
         request = Request(
@@ -311,14 +342,16 @@ class AddressChanges:
             subject, command = await self._corrections.of_friend(subject, wanted.seat, wanted.email, request)
         else:
             command = await self._corrections.command(body, subject, request)
-        envelope = core.envelope(request, entry, command, content_of((request.route, registration.id), body))
+        envelope = self._submitter.envelope(
+            request, entry, command, content_of((request.route, registration.id), body)
+        )
         subject.prove(envelope)
         async with self._corrections.following.after(None, registration, command):
-            outcome = await core.gateway.append_and_wait(
-                envelope, entry.partition, core.settings.wait_default_s, call.trace
+            outcome = await self._submitter.gateway.append_and_wait(
+                envelope, entry.partition, self._submitter.gateway.wait_default_s, call.trace
             )
         if isinstance(outcome, Settled) and outcome.decision.outcome is not Outcome.ACCEPTED:
-            raise core.refused(call, outcome)
+            raise self._submitter.refused(call, outcome)
         await self._tell(entry.event, before, for_all=await self._is_for_all(registration, wanted.seat))
         return self._link(wanted, wanted.holder + 1)
 
@@ -328,7 +361,7 @@ class AddressChanges:
 
     async def _tell(self, event: Event, before: Person, *, for_all: bool) -> None:
         """Tell the old address, which may be a stranger's."""
-        branding = await self._core.brandings.find(event.organizer, event.id)
+        branding = await self._brandings.find(event.organizer, event.id)
         mail = AddressChangedMail(
             language_of(before.locale),
             title=event.spec.title.best(before.locale),
@@ -339,7 +372,7 @@ class AddressChanges:
 
     async def _person(self, registration: Registration, seat: int | None) -> Person:
         """The contact, or the attendee of a single ticket."""
-        (opened,) = await decrypt_registrations(self._core.ports.vault, [registration])
+        (opened,) = await decrypt_registrations(self._ports.vault, [registration])
         person = opened.seats.get(seat) if seat else opened.person
         if person is None:
             raise Problem("person_erased")
@@ -358,7 +391,7 @@ class AddressChanges:
             "address.html",
             values,
             problem,
-            event=event_view(pages.translated(call, event), language, self._core.ports.clock.now_ms()),
+            event=event_view(pages.translated(call, event), language, self._ports.clock.now_ms()),
             link=subject.link,
             redraws=f"/r/{subject.link}/address",
             present=person.email,
@@ -378,7 +411,7 @@ class AddressChanges:
         answer = pages.page(
             call,
             "new_address.html",
-            event=event_view(pages.translated(call, event), language, self._core.ports.clock.now_ms()),
+            event=event_view(pages.translated(call, event), language, self._ports.clock.now_ms()),
             path=f"/a/{call.params['proof']}?lang={language}",
             email=wanted.email,
             for_all=await self._is_for_all(registration, wanted.seat),

@@ -18,7 +18,7 @@ from veltrix.schemas.countries import country_options
 from veltrix.schemas.registration_requests import BUYER_FIELDS, Buyer
 from veltrix.site.common.forms import is_decided
 from veltrix.site.common.pages import Pages
-from veltrix.site.registration.registration_page import RegistrationPages
+from veltrix.site.registration.registration_page import RegistrationRenderer
 from veltrix.texts import texts
 from veltrix.web.authorization import Who
 from veltrix.web.operations import html_page
@@ -30,7 +30,7 @@ class InvoicePages:
     """Handlers of the form for an invoice."""
 
     def __init__(
-        self, pages: Pages, single: Registrations, own_page: RegistrationPages, invoices: Invoices
+        self, pages: Pages, single: Registrations, own_page: RegistrationRenderer, invoices: Invoices
     ) -> None:
         self._pages = pages
         self._single = single

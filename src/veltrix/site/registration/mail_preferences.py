@@ -15,14 +15,15 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import Meta
 
-from veltrix.commands.core import Core
+from veltrix.commands.settings import LiveSettings
+from veltrix.domain.credentials import Signer
 from veltrix.domain.notices import CATEGORIES
 from veltrix.encoding.encryption import AddressHashes
 from veltrix.formatting.email_addresses import spellings
 from veltrix.messaging.suppressions import address_hashes, suppressions_of
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.settings import EVERY_CATEGORY, Reason, Suppression
-from veltrix.ports.registration import NotificationPorts
+from veltrix.ports.registration import NotificationPorts, Ports
 from veltrix.registrations.actions import Registrations, Subject
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.site.common.forms import read_form
@@ -64,14 +65,18 @@ class PreferencePages:
 
     def __init__(
         self,
-        core: Core,
+        ports: Ports,
+        settings: LiveSettings,
+        signer: Signer,
         notification_ports: NotificationPorts,
         hashes: AddressHashes,
         pages: Pages,
         single: Registrations,
         tickets: TicketsAgain,
     ) -> None:
-        self._core = core
+        self._ports = ports
+        self._settings = settings
+        self._signer = signer
         self._notification_ports = notification_ports
         self._hashes = hashes
         self._pages = pages
@@ -91,7 +96,7 @@ class PreferencePages:
         kind = media_type(call.headers.get(b"content-type"))
         if kind:
             require_type(call.headers.get(b"content-type"), _FORMS)
-        raw = await call.body(self._core.settings.body_max_bytes)
+        raw = await call.body(self._settings.current.body_max_bytes)
         if _ONE_CLICK_FIELD in raw and _ONE_CLICK in raw:
             await self._choose(organizer, addresses, call.params["category"], wanted=False)
             return await self._page(call, organizer, addresses, _own_path(call), done=STOP)
@@ -110,7 +115,7 @@ class PreferencePages:
     async def choose_by_link(self, call: Call) -> Answer:
         """Send a mail with a link that changes the choices."""
         require_type(call.headers.get(b"content-type"), _FORMS[:1])
-        await call.body(self._core.settings.body_max_bytes)
+        await call.body(self._settings.current.body_max_bytes)
         subject = await self._single.of_page(call)
         await self._contact(subject)
         await self._tickets.send_to(subject.entry, subject.person)
@@ -153,7 +158,7 @@ class PreferencePages:
     )
     async def change(self, call: Call) -> Answer:
         """Change a person's preferences."""
-        body = await call.json(_decoder, self._core.settings.body_max_bytes)
+        body = await call.json(_decoder, self._settings.current.body_max_bytes)
         unknown = [name for name in body.categories if name not in CATEGORIES]
         if unknown:
             expected = {"expected": ", ".join(CATEGORIES)}
@@ -167,14 +172,14 @@ class PreferencePages:
     def _holder(self, call: Call) -> tuple[str, list[str]]:
         """The organizer and address hash of an unsubscribe link. Raises `Problem` unknown_choice."""
         organizer, category = call.params["organizer"], call.params["category"]
-        address = self._core.signer.read_choice(call.params["token"], organizer, category)
+        address = self._signer.read_choice(call.params["token"], organizer, category)
         if address is None or category not in CATEGORIES:
             raise Problem("unknown_choice")
         return organizer, [address]
 
     async def _contact(self, subject: Subject) -> tuple[str, list[str]]:
         """The organizer, and the hashes of the address of the link's holder, older spellings last."""
-        (opened,) = await decrypt_registrations(self._core.ports.vault, [subject.registration])
+        (opened,) = await decrypt_registrations(self._ports.vault, [subject.registration])
         person = opened.person if subject.seat is None else opened.seats.get(subject.seat)
         if person is None:
             raise Problem("person_erased")
@@ -195,7 +200,7 @@ class PreferencePages:
         """Save a choice. People cannot remove suppressions by the organizer or after a bounce."""
         notification_settings = self._notification_ports.notification_settings
         if not wanted:
-            now_ms = self._core.ports.clock.now_ms()
+            now_ms = self._ports.clock.now_ms()
             await notification_settings.suppress(
                 [Suppression(organizer, addresses[0], category, Reason.UNSUBSCRIBE, now_ms)]
             )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from veltrix.commands.core import Request
+from veltrix.commands.submitter import Request
 from veltrix.domain import limits
 from veltrix.domain.commands import OpenPayment
 from veltrix.formatting.formats import amount
@@ -11,11 +11,12 @@ from veltrix.payments.online.practice_provider import Practice, PracticePayment
 from veltrix.payments.online.records import PaymentRecord, Stage
 from veltrix.ports.errors import Rejected
 from veltrix.ports.payment_provider import ProviderPaymentState
+from veltrix.ports.system import Clock
 from veltrix.records.store import Record
 from veltrix.registrations.actions import Registrations, Subject
 from veltrix.site.common.forms import is_decided, read_form
 from veltrix.site.common.pages import FORM, SECURITY, Pages
-from veltrix.site.registration.registration_page import RegistrationPages
+from veltrix.site.registration.registration_page import RegistrationRenderer
 from veltrix.web.authorization import Who
 from veltrix.web.operations import html_page
 from veltrix.web.problems import Problem
@@ -27,12 +28,18 @@ class PayPages:
     """Handlers of paying online."""
 
     def __init__(
-        self, pages: Pages, single: Registrations, own_page: RegistrationPages, payments: OnlinePayments
+        self,
+        clock: Clock,
+        pages: Pages,
+        single: Registrations,
+        own_page: RegistrationRenderer,
+        payments: OnlinePayments,
     ) -> None:
         self._pages = pages
         self._single = single
         self._own_page = own_page
         self._payments = payments
+        self._clock = clock
 
     @html_page("POST", "/r/{link}/pay", "payForm", Who.CONTACT)
     async def pay(self, call: Call) -> Answer:
@@ -79,7 +86,7 @@ class PayPages:
     async def back(self, call: Call) -> Answer:
         """Somebody comes back from the provider: see whether they have paid. If the provider does not say so
         now, nobody is told to pay, because they may have."""
-        subject, now_ms = await self._single.of_page(call), self._payments.core.ports.clock.now_ms()
+        subject, now_ms = await self._single.of_page(call), self._clock.now_ms()
         record = await self._payments.opened(subject.entry.event.organizer, subject.registration)
         if record is not None:
             record = await self._payments.advance(record)

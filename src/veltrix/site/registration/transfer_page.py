@@ -8,21 +8,25 @@ from urllib.parse import quote
 import msgspec
 from msgspec import UNSET
 
-from veltrix.commands.core import Core, Request, canonical, content_of
+from veltrix.commands.event_cache import EventCache
 from veltrix.commands.gateway import Settled
+from veltrix.commands.settings import LiveSettings
+from veltrix.commands.submitter import CommandSubmitter, Request, canonical, content_of
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor
+from veltrix.domain.credentials import Signer
 from veltrix.domain.event import QuestionScope
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import PaymentMethod, Registration, RegistrationStatus, Seat
 from veltrix.formatting.formats import amount
+from veltrix.ports.registration import Ports
 from veltrix.registrations.actions import Registrations, Subject, TransferBody
 from veltrix.registrations.transfer_offers import Offers
 from veltrix.schemas.registration_requests import check_answers, check_contact
 from veltrix.site.common.event_view import event_view
 from veltrix.site.common.forms import answers_of, faults_by_field, read_form, seat_questions
 from veltrix.site.common.pages import FORM, REDRAW, Pages
-from veltrix.site.registration.registration_page import RegistrationPages, seat_in
+from veltrix.site.registration.registration_page import RegistrationRenderer, seat_in
 from veltrix.texts import texts
 from veltrix.web.authorization import Who
 from veltrix.web.headers import is_strong
@@ -37,13 +41,26 @@ class OfferPages:
     """Handlers for offering a ticket, and for accepting one."""
 
     def __init__(
-        self, core: Core, pages: Pages, registrations: Registrations, own_page: RegistrationPages
+        self,
+        ports: Ports,
+        settings: LiveSettings,
+        signer: Signer,
+        event_cache: EventCache,
+        submitter: CommandSubmitter,
+        pages: Pages,
+        registrations: Registrations,
+        own_page: RegistrationRenderer,
+        offers: Offers,
     ) -> None:
-        self._core = core
+        self._ports = ports
+        self._settings = settings
+        self._signer = signer
+        self._event_cache = event_cache
+        self._submitter = submitter
         self._pages = pages
         self._registrations = registrations
         self._own_page = own_page
-        self._offers = Offers(core, registrations)
+        self._offers = offers
 
     @html_page("GET", "/r/{link}/offer", "offerMadePage", Who.EVERYBODY, *BY_LINK)
     async def back(self, call: Call) -> Answer:
@@ -61,7 +78,7 @@ class OfferPages:
             return await self._own_page.page(call, subject, problem=problem)
         await self._pages.brand(call, subject.entry.event.organizer, subject.entry.event.id)
         event, language = self._pages.translated(call, subject.entry.event), self._pages.language(call)
-        text, view = texts(language, "pages"), event_view(event, language, self._core.ports.clock.now_ms())
+        text, view = texts(language, "pages"), event_view(event, language, self._ports.clock.now_ms())
         waits = subject.registration.status is RegistrationStatus.WAITLISTED
         message = text["offer_message_waits" if waits else "offer_message"].format(
             title=view.title, url=made.url
@@ -91,7 +108,7 @@ class OfferPages:
     async def accept(self, call: Call) -> Answer:
         """Accept the ticket, and lead to the new holder's page."""
         require_type(call.headers.get(b"content-type"), FORM)
-        values = read_form(await call.body(self._core.settings.body_max_bytes))
+        values = read_form(await call.body(self._settings.current.body_max_bytes))
         if REDRAW in values:
             return await self._page(call, values)
         if not is_strong(values.get("key", "")):
@@ -114,20 +131,20 @@ class OfferPages:
         self, call: Call, values: dict[str, str], request: Request, subject: Subject, seat: Seat
     ) -> str:
         """Transfer the ticket. Returns the path of the new holder's page. Raises `Problem`."""
-        core, event = self._core, subject.entry.event
-        body = _body_of(values, subject, seat, core.settings.private_domains)
+        event = subject.entry.event
+        body = _body_of(values, subject, seat, self._settings.current.private_domains)
         locale = self._pages.mail_locale(call, event)
         command = await self._registrations.transfer_command(subject, body, request, locale)
         content = content_of((request.route, subject.registration.id), canonical(body).decode())
-        envelope = core.envelope(request, subject.entry, command, content)
+        envelope = self._submitter.envelope(request, subject.entry, command, content)
         subject.prove(envelope)
-        outcome = await core.gateway.append_and_wait(
-            envelope, subject.entry.partition, core.settings.wait_default_s, call.trace
+        outcome = await self._submitter.gateway.append_and_wait(
+            envelope, subject.entry.partition, self._submitter.gateway.wait_default_s, call.trace
         )
         after: Registration | None = None
         if isinstance(outcome, Settled):
             if outcome.decision.outcome is not Outcome.ACCEPTED:
-                raise core.refused(call, outcome)
+                raise self._submitter.refused(call, outcome)
             after = None if outcome.own is None else outcome.own.fact.registration
         if after is None:  # not decided yet
             split = await self._registrations.splits(subject.registration, subject.entry.partition)
@@ -141,13 +158,12 @@ class OfferPages:
 
     async def _accepted_before(self, text: str, request: Request) -> str | None:
         """The path of the new holder's page, if this very form accepted the offer: it may be sent twice."""
-        core = self._core
-        offer = core.signer.read_offer(text)
-        found = None if offer is None else await core.ports.queries.registration(offer.registration)
+        offer = self._signer.read_offer(text)
+        found = None if offer is None else await self._ports.queries.registration(offer.registration)
         if offer is None or found is None:
             return None
-        known = await core.ports.queries.decision(
-            core.command_id(request, await core.event_cache.find(found.event))
+        known = await self._ports.queries.decision(
+            self._submitter.command_id(request, await self._event_cache.find(found.event))
         )
         if known is None or known[0].outcome is not Outcome.ACCEPTED or known[1] is None:
             return None
@@ -164,7 +180,7 @@ class OfferPages:
         subject, seat = await self._offers.subject(text)
         await pages.brand(call, subject.entry.event.organizer, subject.entry.event.id)
         event, language = pages.translated(call, subject.entry.event), pages.language(call)
-        shown = event_view(event, language, self._core.ports.clock.now_ms())
+        shown = event_view(event, language, self._ports.clock.now_ms())
         offer = await self._offers.view(text, language)
         registration = subject.registration
         categories = registration.categories_of(seat.number)

@@ -7,12 +7,12 @@ from collections.abc import Iterator, Sequence
 from msgspec import UNSET
 
 from veltrix.commands.booked_occurrences import DatesTogether
-from veltrix.commands.core import Core
 from veltrix.domain.money.payers import going_back, sum_minor
 from veltrix.domain.money.refunds import undecided_minor
 from veltrix.domain.registration import ACTIVE, Money, MoneySource, Payment, Registration
 from veltrix.formatting.formats import amount, minute
 from veltrix.payments.online.records import PaymentRecord
+from veltrix.ports.queries import Queries
 from veltrix.records.store import Records
 from veltrix.registrations.actions import Subject
 from veltrix.registrations.transfers import received_from, received_ids
@@ -24,11 +24,17 @@ from veltrix.web.requests import Call
 class GivenMoney:
     """Makes this part of the page."""
 
-    def __init__(self, core: Core, pages: Pages, records: Records[PaymentRecord]) -> None:
-        self._core = core
+    def __init__(
+        self,
+        queries: Queries,
+        booked_occurrences: DatesTogether,
+        pages: Pages,
+        records: Records[PaymentRecord],
+    ) -> None:
+        self._queries = queries
         self._pages = pages
         self._records = records
-        self._together = DatesTogether(core)
+        self._together = booked_occurrences
 
     async def said(self, call: Call, subject: Subject) -> list[str]:
         """What somebody who paid should know, if a ticket was cancelled or money went back."""
@@ -36,7 +42,7 @@ class GivenMoney:
         if subject.seat is not None or not received_ids(giver):
             return []
         said: list[str] = []
-        for given in await received_from(self._core.ports.queries, giver):
+        for given in await received_from(self._queries, giver):
             taker = await self._together.present(subject.entry.event.organizer, given.id) or given
             payment = taker.payment
             if payment is UNSET:

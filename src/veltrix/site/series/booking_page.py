@@ -22,10 +22,12 @@ from veltrix.commands.booked_occurrences import (
     refund_together,
     was_paid,
 )
-from veltrix.commands.core import Core, Request
-from veltrix.commands.event_cache import PUBLIC
+from veltrix.commands.event_cache import PUBLIC, EventCache
+from veltrix.commands.feature_interfaces import SeriesReader
+from veltrix.commands.submitter import Request
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor
+from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventSpec
 from veltrix.domain.identifiers import SERIES
 from veltrix.domain.money.refunds import Course, may_return_moved, undecided_minor
@@ -36,6 +38,8 @@ from veltrix.invoices.issuer import DetailsOperations
 from veltrix.payments.online.accounts import AccountStore
 from veltrix.payments.online.purchases import Purchases
 from veltrix.ports.queries import EventView
+from veltrix.ports.registration import Ports
+from veltrix.ports.system import Clock
 from veltrix.records.bookings import BookingStage
 from veltrix.registrations.actions import Subject
 from veltrix.series.bookings.bank_transfer import TransferView, day_of, transfer_view
@@ -61,7 +65,7 @@ from veltrix.site.event.series_page import (
     takes_several,
     ticket_price_minor,
 )
-from veltrix.site.registration.registration_page import RegistrationPages
+from veltrix.site.registration.registration_page import RegistrationRenderer
 from veltrix.texts import texts
 from veltrix.web.authorization import Who
 from veltrix.web.headers import is_strong
@@ -255,11 +259,21 @@ def _is_as_seen(values: dict[str, str], free: Sequence[EventView], *, whole: boo
 class BookingPart:
     """The part of the registration's page that lists the other occurrences of its booking."""
 
-    def __init__(self, core: Core, pages: Pages, purchases: Purchases) -> None:
-        self._core = core
+    def __init__(
+        self,
+        clock: Clock,
+        signer: Signer,
+        series_reader: SeriesReader,
+        booked_occurrences: DatesTogether,
+        pages: Pages,
+        purchases: Purchases,
+    ) -> None:
+        self._clock = clock
+        self._signer = signer
+        self._series_reader = series_reader
         self._pages = pages
         self._purchases = purchases
-        self._dates = DatesTogether(core)
+        self._dates = booked_occurrences
 
     async def together(self, call: Call, subject: Subject) -> TogetherView | None:
         """The other dates of a booking that the same person still has, or that were called off."""
@@ -269,8 +283,8 @@ class BookingPart:
         found = await self._dates.of(registration)
         if len(found) == 1:
             return None
-        signer, yours = self._core.signer, [each for each in found if each.stands]
-        now_ms = self._core.ports.clock.now_ms()
+        signer, yours = self._signer, [each for each in found if each.stands]
+        now_ms = self._clock.now_ms()
         returned = [each for each in yours if may_give_back(each, now_ms)]
         dates = [
             self._other(each, language)
@@ -284,7 +298,7 @@ class BookingPart:
         )
         currency = registration.seats[0].currency
         total, due, back, kept = (amount(each, currency, language) if each else "" for each in sums)
-        whole = len(yours) > 1 and not await self._core.is_alone(subject.entry.event)
+        whole = len(yours) > 1 and not await self._series_reader.is_alone(subject.entry.event)
         if whole and yours[0] not in returned:  # the course has begun
             returned, back = [], ""
         returns = [day_and_time(each.event.spec.starts_local, language) for each in returned]
@@ -305,7 +319,7 @@ class BookingPart:
         )  # fmt: skip
 
     def _other(self, date: DateTogether, language: str) -> OtherDate:
-        link = self._core.signer.link(date.registration.id, date.registration.holder)
+        link = self._signer.link(date.registration.id, date.registration.holder)
         return OtherDate(day_and_time(date.event.spec.starts_local, language), link, date.is_called_off)
 
     def _gone(self, dates: Sequence[DateTogether], language: str) -> GoneView | None:
@@ -346,9 +360,11 @@ class BookingPages:
 
     def __init__(
         self,
-        core: Core,
+        ports: Ports,
+        signer: Signer,
+        event_cache: EventCache,
         pages: Pages,
-        own_page: RegistrationPages,
+        own_page: RegistrationRenderer,
         series: SeriesPages,
         operations: BookingOperations,
         details: DetailsOperations,
@@ -356,7 +372,9 @@ class BookingPages:
         accounts: AccountStore,
     ) -> None:
         self._accounts = accounts
-        self._core = core
+        self._ports = ports
+        self._signer = signer
+        self._event_cache = event_cache
         self._pages = pages
         self._series = series
         self._operations = operations
@@ -404,14 +422,14 @@ class BookingPages:
             if problem.code == "dates_refused":  # perhaps there is room when they press the button again
                 values["key"] = next_key(key)
             return await self._page(call, values, orders=True, problem=problem)
-        first = await self._core.ports.queries.registration(booking.value.dates[0].registration)
+        first = await self._ports.queries.registration(booking.value.dates[0].registration)
         assert first is not None, "its date was taken"
-        return self._pages.redirect(call, f"/r/{self._core.signer.link(first.id, 1)}", "&done=register")
+        return self._pages.redirect(call, f"/r/{self._signer.link(first.id, 1)}", "&done=register")
 
     async def _body(self, call: Call, values: dict[str, str]) -> BookingBody:
         """What the form asks for: the same tickets and answers for every date. Raises `Problem`."""
         events = [name.removeprefix(_DATE) for name in values if name.startswith(_DATE)]
-        spec = (await self._core.event_cache.find(events[0] if events else "")).event.spec
+        spec = (await self._event_cache.find(events[0] if events else "")).event.spec
         _take_tickets(values, spec)
         each = body_of(values, spec, self._pages.language(call))
         dates = [DateIn(event, each.seats, each.answers) for event in events]
@@ -437,7 +455,7 @@ class BookingPages:
         """The dates that can be booked, and whether only all of them can. Raises `Problem`."""
         organizer, series = call.params["organizer"], call.params["slug"]
         free = await self._series.free(organizer, series) if series.startswith(SERIES) else []
-        whole, now_ms = await self._series.whole(free), self._core.ports.clock.now_ms()
+        whole, now_ms = await self._series.whole(free), self._ports.clock.now_ms()
         if not free or not takes_several(free[0].event.spec, now_ms, whole=whole is not None):
             raise Problem("unknown_event")
         if whole == []:
@@ -459,7 +477,7 @@ class BookingPages:
         values = values | {"all": "1"} if whole else values
         await self._pages.brand(call, organizer, free[0].event.id)
         event, language = self._pages.translated(call, free[0].event), self._pages.language(call)
-        now_ms, terms = self._core.ports.clock.now_ms(), event.spec.payment
+        now_ms, terms = self._ports.clock.now_ms(), event.spec.payment
         room = (min if whole else max)(free, key=lambda each: places_of(each).free)
         shown = _offer(free[0], event, language, now_ms, room)
         on_sale = {each.key: each for each in shown.on_sale}

@@ -10,8 +10,10 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from veltrix.commands.booked_occurrences import is_same_person
-from veltrix.commands.core import Core
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
 from veltrix.domain.event import EventStatus
 from veltrix.domain.passes import (
     cards_of,
@@ -30,6 +32,7 @@ from veltrix.formatting.formats import amount, day_and_time, language_of, local_
 from veltrix.messaging.direct_mail_rendering import DirectMail
 from veltrix.messaging.direct_mails import Letters
 from veltrix.ports.queries import EventView
+from veltrix.ports.registration import Ports
 from veltrix.records.store import Record
 from veltrix.registrations.actions import Registrations, Subject
 from veltrix.schemas.personal_data import decrypt_registrations
@@ -40,9 +43,10 @@ from veltrix.series.passes.operations import BEGIN, CardOperations
 from veltrix.series.passes.visits import Visit, VisitStage
 from veltrix.series.records import Series, SeriesStore
 from veltrix.site.common.pages import Pages
-from veltrix.site.registration.registration_page import RegistrationPages
+from veltrix.site.registration.registration_page import RegistrationRenderer
 from veltrix.texts import texts
 from veltrix.web.authorization import Who
+from veltrix.web.links import Links
 from veltrix.web.operations import html_page
 from veltrix.web.problems import Problem, invalid_body
 from veltrix.web.requests import Answer, Call
@@ -110,39 +114,49 @@ class PassWithdrawalMail(DirectMail):
 class PassPart:
     """The parts of the registration's page that show a pass, or the pass that a visit was booked with."""
 
-    def __init__(self, core: Core, pages: Pages, store: SeriesStore, cards: CardOperations) -> None:
-        self._core = core
+    def __init__(
+        self,
+        ports: Ports,
+        signer: Signer,
+        event_cache: EventCache,
+        pages: Pages,
+        store: SeriesStore,
+        cards: CardOperations,
+    ) -> None:
+        self._ports = ports
+        self._signer = signer
+        self._event_cache = event_cache
         self._pages = pages
         self._store = store
         self._cards = cards
 
     async def of_visit(self, call: Call, subject: Subject) -> CardOfVisit | None:
         """What the page of a date says about its card; None unless the same person has both."""
-        core, found, event = self._core, subject.registration, subject.entry.event
+        found, event = subject.registration, subject.entry.event
         visit = found.visit
         if not visit or subject.seat is not None:
             return None
-        card = await core.ports.queries.registration(visit.card)
-        if card is None or not await is_same_person(core, card, found):
+        card = await self._ports.queries.registration(visit.card)
+        if card is None or not await is_same_person(self._ports.vault, card, found):
             return None
         words, note = texts(self._pages.language(call), "pages"), ""
         if card.status is RegistrationStatus.CONFIRMED:
             returns = event.status is EventStatus.CANCELLED or not has_visit(found)
             if returns and all(each.id != visit.id for each in state_of(card).uses):
                 note = words["card_visit_again"]
-            elif returns and core.ports.clock.now_ms() < event.spec.ends_ms():
+            elif returns and self._ports.clock.now_ms() < event.spec.ends_ms():
                 note = words["card_visit_back"]
             elif visit.spent:
                 note = words["card_visit_spent"]
-        return CardOfVisit(core.signer.link(card.id, card.holder), note)
+        return CardOfVisit(self._signer.link(card.id, card.holder), note)
 
     async def part(self, call: Call, subject: Subject) -> CardView | None:
         """What the page shows; None if the registration has no card."""
         card, event = subject.registration, subject.entry.event
-        spec, now_ms, language = event.spec, self._core.ports.clock.now_ms(), self._pages.language(call)
+        spec, now_ms, language = event.spec, self._ports.clock.now_ms(), self._pages.language(call)
         if subject.seat is not None or not cards_of(spec, card):
             return None
-        (opened,) = await decrypt_registrations(self._core.ports.vault, [card])
+        (opened,) = await decrypt_registrations(self._ports.vault, [card])
         asked = opened.person is not None and opened.person.answers.get(BEGIN) is True
         begins_ms, until_ms = self._cards.begins_ms(subject, asked=asked), valid_until_ms(spec, card)
         confirmed = card.status is RegistrationStatus.CONFIRMED
@@ -195,11 +209,11 @@ class PassPart:
     ) -> list[EventView]:
         """The next dates that somebody can book with a card for this kind of ticket, and one more if there
         is. `after`: only those that begin later than this local time."""
-        now_ms = self._core.ports.clock.now_ms()
+        now_ms = self._ports.clock.now_ms()
         found: list[EventView] = []
         left = [each for each in coming(series, now_ms) if each.starts > after]
         for each in left[:_LOOKED_AT]:
-            view = await self._core.ports.queries.event(each.event) if each.event not in taken else None
+            view = await self._ports.queries.event(each.event) if each.event not in taken else None
             if view is None or view.event.status is not EventStatus.OPEN or view.waiting:
                 continue
             spec = view.event.spec
@@ -212,11 +226,11 @@ class PassPart:
         return found
 
     async def _visit(self, record: Record[Visit], card: Registration, language: str) -> BookedVisit:
-        value, core = record.value, self._core
-        found = await core.ports.queries.registration(value.registration) if value.registration else None
-        spec = (await core.event_cache.find(value.date)).event.spec
-        own = found is not None and await is_same_person(core, card, found)
-        link = core.signer.link(found.id, found.holder) if found is not None and own else ""
+        value = record.value
+        found = await self._ports.queries.registration(value.registration) if value.registration else None
+        spec = (await self._event_cache.find(value.date)).event.spec
+        own = found is not None and await is_same_person(self._ports.vault, card, found)
+        link = self._signer.link(found.id, found.holder) if found is not None and own else ""
         return BookedVisit(day_and_time(spec.starts_local, language), link)
 
 
@@ -225,14 +239,18 @@ class CardPages:
 
     def __init__(
         self,
-        core: Core,
+        ports: Ports,
+        settings: LiveSettings,
+        links: Links,
         pages: Pages,
         single: Registrations,
-        own_page: RegistrationPages,
+        own_page: RegistrationRenderer,
         cards: CardOperations,
         letters: Letters | None,
     ) -> None:
-        self._core = core
+        self._ports = ports
+        self._settings = settings
+        self._links = links
         self._pages = pages
         self._single = single
         self._own_page = own_page
@@ -268,7 +286,7 @@ class CardPages:
         name, email = values.get("name", ""), values.get("email", "")
         try:
             contact = Contact(name[: limits.NAME_MAX_CHARS], email[: limits.EMAIL_MAX_CHARS])
-            if faults := list(check_contact("", contact, self._core.settings.private_domains)):
+            if faults := list(check_contact("", contact, self._settings.current.private_domains)):
                 raise invalid_body(*faults)
             request = self._pages.request(subject, "withdraw", values)
             command = await self._cards.withdrawal(subject)
@@ -286,11 +304,11 @@ class CardPages:
         problem: Problem | None = None,
     ) -> Answer:
         card, event = subject.registration, self._pages.translated(call, subject.entry.event)
-        spec, now_ms, language = event.spec, self._core.ports.clock.now_ms(), self._pages.language(call)
+        spec, now_ms, language = event.spec, self._ports.clock.now_ms(), self._pages.language(call)
         if not may_withdraw(spec, card, now_ms):
             return self._pages.redirect(call, f"/r/{subject.link}")
         await self._pages.brand(call, event.organizer, event.id)
-        (opened,) = await decrypt_registrations(self._core.ports.vault, [card])
+        (opened,) = await decrypt_registrations(self._ports.vault, [card])
         person = opened.person
         known = {} if person is None else {"name": person.name, "email": person.email}
         after = card.following(now_ms)
@@ -314,7 +332,7 @@ class CardPages:
         if self._letters is None:
             return
         event, language = subject.entry.event, language_of(self._pages.language(call))
-        (opened,) = await decrypt_registrations(self._core.ports.vault, [subject.registration])
+        (opened,) = await decrypt_registrations(self._ports.vault, [subject.registration])
         own = opened.person is not None and canonical_email(opened.person.email) == canonical_email(
             contact.email
         )
@@ -323,8 +341,8 @@ class CardPages:
         mail = PassWithdrawalMail(
             language,
             title=event.spec.title.best(language),
-            received_at=minute(self._core.ports.clock.now_ms(), event.spec.time_zone, language),
-            url=self._core.links.page(subject.link or ""),
+            received_at=minute(self._ports.clock.now_ms(), event.spec.time_zone, language),
+            url=self._links.page(subject.link or ""),
         )
         once = f"{subject.registration.id} withdrawn"
         await self._letters.send(event.organizer, contact.email, contact.name, mail, once=once)

@@ -7,20 +7,24 @@ from typing import Any
 from msgspec import UNSET
 
 from veltrix.commands.booked_occurrences import is_same_person
-from veltrix.commands.core import Core
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain.commands import ReturnMoney
+from veltrix.domain.credentials import Signer
 from veltrix.domain.event import EventStatus
 from veltrix.domain.money.refunds import returnable_minor, undecided_minor
 from veltrix.domain.registration import ACTIVE
 from veltrix.domain.rules.version_7 import VERSION_7
 from veltrix.formatting.formats import amount, day_and_time, short_day_and_time
 from veltrix.jobs.system_commands import SystemCommands
+from veltrix.ports.queries import Queries
+from veltrix.ports.vault import Vault
 from veltrix.registrations.actions import Registrations, Subject
 from veltrix.series.occupancy import places_of
 from veltrix.series.rebooking import DateChanges, due_again_minor
 from veltrix.site.common.pages import Pages
 from veltrix.site.registration.refund_status import RefundStatus
-from veltrix.site.registration.registration_page import RegistrationPages
+from veltrix.site.registration.registration_page import RegistrationRenderer
 from veltrix.texts import texts
 from veltrix.web.authorization import Who
 from veltrix.web.operations import html_page
@@ -31,8 +35,18 @@ from veltrix.web.requests import Answer, Call
 class RebookingPart:
     """The parts of the registration's page that offer another occurrence, or a refund."""
 
-    def __init__(self, core: Core, pages: Pages, changes: DateChanges, refunds: RefundStatus) -> None:
-        self._core = core
+    def __init__(
+        self,
+        vault: Vault,
+        signer: Signer,
+        event_cache: EventCache,
+        pages: Pages,
+        changes: DateChanges,
+        refunds: RefundStatus,
+    ) -> None:
+        self._vault = vault
+        self._signer = signer
+        self._event_cache = event_cache
         self._pages = pages
         self._changes = changes
         self._refunds = refunds
@@ -89,11 +103,11 @@ class RebookingPart:
     async def _instead(self, call: Call, subject: Subject) -> tuple[str, str] | None:
         """When the new date is, and its link."""
         found = await self._changes.instead(subject.entry.event.organizer, subject.registration)
-        if found is None or not await is_same_person(self._core, subject.registration, found):
+        if found is None or not await is_same_person(self._vault, subject.registration, found):
             return None
-        spec = (await self._core.event_cache.find(found.event)).event.spec
+        spec = (await self._event_cache.find(found.event)).event.spec
         when = day_and_time(spec.starts_local, self._pages.language(call))
-        return when, self._core.signer.link(found.id, found.holder)
+        return when, self._signer.link(found.id, found.holder)
 
     async def money_part(self, call: Call, subject: Subject) -> str:
         """What somebody can have back for a cancelled date; empty if nothing."""
@@ -121,14 +135,20 @@ class DatePages:
 
     def __init__(
         self,
-        core: Core,
+        queries: Queries,
+        signer: Signer,
+        submitter: CommandSubmitter,
+        system_commands: SystemCommands,
         pages: Pages,
         single: Registrations,
-        own_page: RegistrationPages,
+        own_page: RegistrationRenderer,
         changes: DateChanges,
         part: RebookingPart,
     ) -> None:
-        self._core = core
+        self._queries = queries
+        self._signer = signer
+        self._submitter = submitter
+        self._system_commands = system_commands
         self._pages = pages
         self._single = single
         self._own_page = own_page
@@ -139,12 +159,12 @@ class DatePages:
     async def take_money(self, call: Call) -> Answer:
         """Let the money for a cancelled date go back, as if the organizer had decided it."""
         _, subject = await self._pages.submitted(call)
-        core, found, done = self._core, subject.registration, ""
+        found, done = subject.registration, ""
         if await self._part.claim_minor(subject):
             command, name = ReturnMoney(found.id), f"{found.id}/{found.version}"
-            await core.rules.require(subject.entry.partition, VERSION_7)
-            await core.announce(subject.entry.event.organizer, found, command)
-            if await SystemCommands(core).settled(subject.entry, command, "money back", name) is None:
+            await self._submitter.rules.require(subject.entry.partition, VERSION_7)
+            await self._submitter.announcer.announce(subject.entry.event.organizer, found, command)
+            if await self._system_commands.settled(subject.entry, command, "money back", name) is None:
                 done = "&done=pending"
         return self._pages.redirect(call, f"/r/{subject.link}", done)
 
@@ -160,10 +180,10 @@ class DatePages:
             )
         except Problem as problem:
             return await self._own_page.page(call, subject, problem=problem)
-        found = await self._core.ports.queries.registration(made)
+        found = await self._queries.registration(made)
         if found is None:
             raise Problem("overloaded").retry_after(1)
-        link = self._core.signer.link(found.id, found.holder)
+        link = self._signer.link(found.id, found.holder)
         return self._pages.redirect(call, f"/r/{link}", "&done=date")
 
     @html_page("GET", "/r/{link}/money-back", "moneyBackPage", Who.EVERYBODY)

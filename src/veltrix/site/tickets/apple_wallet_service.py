@@ -13,7 +13,7 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import Meta
 
-from veltrix.commands.core import Core
+from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.formatting.formats import language_of
 from veltrix.observability.logging import get_logger
@@ -64,15 +64,15 @@ def _operation(method: str, path: str, name: str, open_to: Who = Who.WALLET) -> 
 class AppleService:
     """Handlers of these requests."""
 
-    def __init__(self, core: Core, updates: WalletUpdates) -> None:
-        self._core = core
+    def __init__(self, settings: LiveSettings, updates: WalletUpdates) -> None:
+        self._settings = settings
         self._updates = updates
 
     @_operation("POST", _PHONE + "/{serial}", "register")
     async def register(self, call: Call) -> Answer:
         """A pass was added to a phone."""
         content = await self._content(call)
-        body = await call.json(_registering, self._core.settings.body_max_bytes)
+        body = await call.json(_registering, self._settings.current.body_max_bytes)
         device = call.params["device"]
         if len(device) > limits.EXTERNAL_REF_MAX_CHARS:
             raise Problem("not_found")
@@ -106,7 +106,7 @@ class AppleService:
     @_operation("GET", "/wallet/{language}/v1/passes/{type}/{serial}", "latest")
     async def latest(self, call: Call) -> Answer:
         """The pass as it is now."""
-        content, passes = await self._content(call), self._core.settings.apple_passes
+        content, passes = await self._content(call), self._settings.current.apple_passes
         assert passes is not None, "checked with the token"
         kept = await self._updates.passes.get(_EVERYBODY, content.serial)
         changed_s = 0 if kept is None else kept.value.changed_ms // 1000
@@ -118,7 +118,7 @@ class AppleService:
     @_operation("POST", "/wallet/{language}/v1/log", "log", Who.EVERYBODY)
     async def log(self, call: Call) -> Answer:
         """Phones say what went wrong with a pass."""
-        body = await call.json(_complaints, self._core.settings.body_max_bytes)
+        body = await call.json(_complaints, self._settings.current.body_max_bytes)
         for each in body.logs[:3]:
             _log.info("wallet_complained", said=each[:300])
         return Answer(200)
@@ -136,7 +136,7 @@ class AppleService:
 
     def _check(self, call: Call) -> None:
         """Raise `Problem` unless the request has the token of its pass."""
-        passes = self._core.settings.apple_passes
+        passes = self._settings.current.apple_passes
         if passes is None or self._updates.pushes is None or call.params["type"] != passes.type:
             raise Problem("not_found")
         given = call.headers.get(b"authorization", b"").decode("latin-1")

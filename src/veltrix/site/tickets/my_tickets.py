@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
-from veltrix.commands.core import Core
+from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.registration import ACTIVE, PaymentState, Registration, RegistrationStatus
@@ -23,12 +23,15 @@ from veltrix.messaging.direct_mails import Letters
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
 from veltrix.ports.queries import Filter
+from veltrix.ports.registration import Ports
+from veltrix.records.brandings import BrandingStore
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_requests import email_spellings
 from veltrix.site.common.forms import read_form
 from veltrix.site.common.pages import FORM, REDRAW, Pages
 from veltrix.site.tickets.resend_tickets import TICKETS_DECODER, TicketsBody
 from veltrix.web.authorization import Who
+from veltrix.web.links import Links
 from veltrix.web.operations import PUBLIC, Operation, Shape, html_page
 from veltrix.web.problems import Problem
 from veltrix.web.rate_limits import RateLimits
@@ -75,8 +78,19 @@ class MyTicketsMail(DirectMail):
 class MyTickets:
     """Handlers for the page and the API."""
 
-    def __init__(self, core: Core, pages: Pages, letters: Letters) -> None:
-        self._core = core
+    def __init__(
+        self,
+        ports: Ports,
+        settings: LiveSettings,
+        link_builder: Links,
+        brandings: BrandingStore,
+        pages: Pages,
+        letters: Letters,
+    ) -> None:
+        self._ports = ports
+        self._settings = settings
+        self._link_builder = link_builder
+        self._brandings = brandings
         self._pages = pages
         self._letters = letters
         self._tasks: set[asyncio.Task[None]] = set()
@@ -84,11 +98,11 @@ class MyTickets:
         self._coming: dict[str, list[_Coming]] = {}
         self._fresh_until_s = float("-inf")
         self._asked = RateLimits(
-            core.ports.clock,
+            ports.clock,
             1 / limits.MY_TICKETS_ASKED_S,
             limits.MY_TICKETS_ASKED_MAX,
-            core.settings.trusted_proxies,
-            core.settings.rate_times,
+            settings.current.trusted_proxies,
+            settings.current.rate_times,
             "my tickets ",
         )
 
@@ -101,7 +115,7 @@ class MyTickets:
     async def send_from_page(self, call: Call) -> Answer:
         """Mail the links of the address in the form."""
         require_type(call.headers.get(b"content-type"), FORM)
-        values = read_form(await call.body(self._core.settings.body_max_bytes))
+        values = read_form(await call.body(self._settings.current.body_max_bytes))
         if REDRAW in values:
             return self._page(call, values)
         try:
@@ -126,7 +140,7 @@ class MyTickets:
     )
     async def send(self, call: Call) -> Answer:
         """Mail the links of an address."""
-        body = await call.json(TICKETS_DECODER, self._core.settings.body_max_bytes)
+        body = await call.json(TICKETS_DECODER, self._settings.current.body_max_bytes)
         self._ask(call, body.email)
         return Answer(204)
 
@@ -164,7 +178,7 @@ class MyTickets:
 
     async def _of_event(self, coming: _Coming, email: str) -> list[tuple[Event, Registration, str]]:
         """This person's registrations for one event."""
-        queries, person = self._core.ports.queries, coming.hashes.person(email)
+        queries, person = self._ports.queries, coming.hashes.person(email)
         links: list[tuple[Registration, str]] = []
         for wanted in (
             Filter(coming.event, ACTIVE, person=person),
@@ -178,7 +192,7 @@ class MyTickets:
 
     async def _look(self) -> None:
         """Read which events are coming, unless that was done a moment ago."""
-        ports, now_s = self._core.ports, self._core.ports.clock.monotonic_s()
+        ports, now_s = self._ports, self._ports.clock.monotonic_s()
         if now_s < self._fresh_until_s:
             return
         found: dict[str, list[_Coming]] = {}
@@ -200,7 +214,7 @@ class MyTickets:
 
     def _links(self, registration: Registration, person: str, *, guest: bool) -> list[str]:
         """The links that this person has to a registration: as its contact, or to their own tickets."""
-        signer = self._core.signer
+        signer = self._link_builder.signer
         if not guest:
             return [signer.link(registration.id, registration.holder)]
         return [
@@ -216,17 +230,16 @@ class MyTickets:
         found: Sequence[tuple[Event, Registration, str]],
         language: str | None,
     ) -> None:
-        core = self._core
-        (opened,) = await decrypt_registrations(core.ports.vault, [found[0][1]])
+        (opened,) = await decrypt_registrations(self._ports.vault, [found[0][1]])
         known = found[0][0].spec.title.default if opened.person is None else opened.person.locale
         locale = language or known
         language = language_of(locale)
-        branding = await core.brandings.find(organizer)
+        branding = await self._brandings.find(organizer)
         per_event = Counter(event.id for event, _, _ in found)
         earliest_first = sorted(found, key=lambda entry: entry[0].spec.starts_ms())
         registrations = [
             ListedRegistration(
-                url=core.links.page(link),
+                url=self._link_builder.page(link),
                 title=event.spec.title.best(locale),
                 when=span(event.spec.starts_ms(), event.spec.ends_ms(), event.spec.time_zone, language),
                 refund_owed=registration.status not in ACTIVE,
@@ -237,7 +250,7 @@ class MyTickets:
             for event, registration, link in earliest_first[: limits.MY_TICKETS_LINKS_MAX]
         ]
         mail = MyTicketsMail(language, branding.name or organizer, registrations)
-        lately = core.ports.clock.now_ms() // 1000 // limits.TICKETS_AGAIN_S
+        lately = self._ports.clock.now_ms() // 1000 // limits.TICKETS_AGAIN_S
         await self._letters.send(organizer, email, "", mail, once=f"my tickets {lately}")
 
     def _page(

@@ -10,14 +10,16 @@ from typing import Final
 
 import msgspec
 
-from veltrix.commands.core import Core
-from veltrix.commands.event_cache import CachedEvent
+from veltrix.commands.event_cache import CachedEvent, EventCache
+from veltrix.commands.rules_versions import RulesInForce
+from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.event import EventStatus
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind, AdminActions
 from veltrix.ports.notification.notices import Wanted
 from veltrix.ports.registration import NotificationPorts
+from veltrix.ports.system import Clock
 from veltrix.registrations.actions import Registrations
 from veltrix.schemas.registration_requests import Email, email_spellings
 from veltrix.site.common.event_view import event_view
@@ -41,15 +43,15 @@ TICKETS_DECODER: Final = msgspec.json.Decoder(TicketsBody)
 
 
 async def ask_for_tickets(
-    core: Core, store: AdminActions, entry: CachedEvent, requests: Mapping[str, str]
+    clock: Clock, rules: RulesInForce, store: AdminActions, entry: CachedEvent, requests: Mapping[str, str]
 ) -> None:
     """Ask notification to send people their tickets. `requests` has a name for each person's (a keyed hash);
     repeating the same one does nothing.
 
     Raises `Problem` upgrade_in_progress: processes of an earlier release cannot read this admin action.
     """
-    await core.rules.require_ticketing(entry.partition)
-    event, now_ms = entry.event, core.ports.clock.now_ms()
+    await rules.require_ticketing(entry.partition)
+    event, now_ms = entry.event, clock.now_ms()
     wanted = Wanted(event=event.id)
     await store.add_actions(
         [
@@ -66,18 +68,28 @@ class TicketsAgain:
     """Handlers for the page and the API."""
 
     def __init__(
-        self, core: Core, notification_ports: NotificationPorts, pages: Pages, registrations: Registrations
+        self,
+        clock: Clock,
+        settings: LiveSettings,
+        event_cache: EventCache,
+        rules: RulesInForce,
+        notification_ports: NotificationPorts,
+        pages: Pages,
+        registrations: Registrations,
     ) -> None:
-        self._core = core
+        self._clock = clock
+        self._settings = settings
+        self._event_cache = event_cache
+        self._rules = rules
         self._registrations = registrations
         self._settings_store = notification_ports.notification_settings
         self._pages = pages
         self._asked = RateLimits(
-            core.ports.clock,
+            clock,
             1 / limits.TICKETS_ASKED_S,
             limits.TICKETS_ASKED_MAX,
-            core.settings.trusted_proxies,
-            core.settings.rate_times,
+            settings.current.trusted_proxies,
+            settings.current.rate_times,
             "tickets ",
         )
 
@@ -94,7 +106,7 @@ class TicketsAgain:
     async def send_from_page(self, call: Call) -> Answer:
         """Send the tickets for the address in the form."""
         require_type(call.headers.get(b"content-type"), FORM)
-        values = read_form(await call.body(self._core.settings.body_max_bytes))
+        values = read_form(await call.body(self._settings.current.body_max_bytes))
         entry = await self._event(call)
         if REDRAW in values:
             return self._page(call, entry, values)
@@ -119,7 +131,7 @@ class TicketsAgain:
     )
     async def send(self, call: Call) -> Answer:
         """Send the tickets for an address."""
-        body = await call.json(TICKETS_DECODER, self._core.settings.body_max_bytes)
+        body = await call.json(TICKETS_DECODER, self._settings.current.body_max_bytes)
         await self._send(call, await self._event(call), body.email)
         return Answer(204)
 
@@ -137,16 +149,16 @@ class TicketsAgain:
     )
     async def send_of(self, call: Call) -> Answer:
         """Send the tickets, once for each Idempotency-Key."""
-        await call.no_body(self._core.settings.body_max_bytes)
+        await call.no_body(self._settings.current.body_max_bytes)
         subject = await self._registrations.subject(call)
         request = self._registrations.request(call, "POST", "tickets", subject)
         name = f"tickets {subject.registration.id} {request.credential} {request.key}"
         person = subject.registration.person
-        await ask_for_tickets(self._core, self._settings_store, subject.entry, {person: name})
+        await ask_for_tickets(self._clock, self._rules, self._settings_store, subject.entry, {person: name})
         return Answer(204)
 
     async def _event(self, call: Call) -> CachedEvent:
-        entry = await self._core.event_cache.find(call.params["event"])
+        entry = await self._event_cache.find(call.params["event"])
         if entry.event.status is EventStatus.DRAFT:
             raise Problem("unknown_event")
         await self._pages.brand(call, entry.event.organizer, entry.event.id)
@@ -163,9 +175,9 @@ class TicketsAgain:
 
     async def send_to(self, entry: CachedEvent, person: str) -> None:
         """Send a person their tickets, once in a while. `person` is the keyed hash of the address."""
-        lately = self._core.ports.clock.now_ms() // 1000 // limits.TICKETS_AGAIN_S
+        lately = self._clock.now_ms() // 1000 // limits.TICKETS_AGAIN_S
         request = f"tickets {entry.event.id} {person} {lately}"
-        await ask_for_tickets(self._core, self._settings_store, entry, {person: request})
+        await ask_for_tickets(self._clock, self._rules, self._settings_store, entry, {person: request})
 
     def _page(
         self,
@@ -183,7 +195,7 @@ class TicketsAgain:
             "tickets_again.html",
             values,
             problem,
-            event=event_view(event, language, self._core.ports.clock.now_ms()),
+            event=event_view(event, language, self._clock.now_ms()),
             redraws=f"/tickets/{event.id}",
             sent=sent,
         )

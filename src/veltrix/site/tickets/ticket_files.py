@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from veltrix.commands.core import Core
+from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.formatting.ical import calendar_of, entry_of, utc
 from veltrix.formatting.sanitizing import prose
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
 from veltrix.ports.isolation import Isolation
+from veltrix.ports.registration import Ports
 from veltrix.printing.typesetting import pdf_answer, typeset
 from veltrix.site.common.event_view import event_view
 from veltrix.site.common.pages import SECURITY, Pages
@@ -21,6 +22,7 @@ from veltrix.site.tickets.wallet_updates import WalletUpdates
 from veltrix.wallets.pass_content import PassContent
 from veltrix.web.authorization import Who
 from veltrix.web.disconnects import unless_gone
+from veltrix.web.links import Links
 from veltrix.web.operations import html_page
 from veltrix.web.problems import Problem
 from veltrix.web.requests import Answer, Call, Headers
@@ -34,9 +36,18 @@ class TicketFiles:
     """Handlers of the files that a registration's page offers."""
 
     def __init__(
-        self, core: Core, pages: Pages, tickets: HeldTickets, isolation: Isolation, updates: WalletUpdates
+        self,
+        ports: Ports,
+        settings: LiveSettings,
+        links: Links,
+        pages: Pages,
+        tickets: HeldTickets,
+        isolation: Isolation,
+        updates: WalletUpdates,
     ) -> None:
-        self._core = core
+        self._ports = ports
+        self._settings = settings
+        self._links = links
         self._pages = pages
         self._tickets = tickets
         self._updates = updates
@@ -49,13 +60,13 @@ class TicketFiles:
         their SEQUENCE is the number of a fact. It has no link or ticket code, because people share calendars.
         """
         held = await self._tickets.held(call)
-        head = await self._core.ports.queries.head(held.subject.entry.partition)
+        head = await self._ports.queries.head(held.subject.entry.partition)
         spec, subject, language = held.event.spec, held.subject, self._pages.language(call)
         entry = entry_of(
             prose(spec.title.best(language)),
             prose(spec.venue.best(language)) if spec.venue else None,
             (spec.starts_ms(), spec.ends_ms()),
-            self._core.links.event_page(held.event.id),
+            self._links.event_page(held.event.id),
             cancelled=False,
         )
         uid, sequence = subject.registration.id, 0 if head is None else head.next_seq - 1
@@ -65,7 +76,7 @@ class TicketFiles:
             uid, sequence = held.person.entry_of(uid, sequence)
         entry.add("uid", uid)
         entry.add("sequence", sequence)
-        entry.add("dtstamp", utc(self._core.ports.clock.now_ms()))
+        entry.add("dtstamp", utc(self._ports.clock.now_ms()))
         calendar = calendar_of("PUBLISH")
         calendar.add_component(entry)
         return Answer(200, calendar.to_ical(), _named(f"{spec.slug}.ics"), _CALENDAR)
@@ -86,7 +97,7 @@ class TicketFiles:
     @html_page("GET", "/r/{link}/apple-wallet/{seat}", "applePass", Who.HOLDER)
     async def apple(self, call: Call) -> Answer:
         """A ticket for Apple Wallet."""
-        passes = self._core.settings.apple_passes
+        passes = self._settings.current.apple_passes
         if passes is None:
             raise Problem("not_found")
         content = await self._pass(call)
@@ -96,10 +107,10 @@ class TicketFiles:
     @html_page("GET", "/r/{link}/google-wallet/{seat}", "googlePass", Who.HOLDER)
     async def google(self, call: Call) -> Answer:
         """Lead to the page of Google that adds a ticket to the wallet."""
-        passes = self._core.settings.google_passes
+        passes = self._settings.current.google_passes
         if passes is None:
             raise Problem("not_found")
-        content, now_s = await self._pass(call), self._core.ports.clock.now_ms() // 1000
+        content, now_s = await self._pass(call), self._ports.clock.now_ms() // 1000
         try:
             location = await self._updates.short_link(content, passes, now_s)
         except PortError as error:  # then the link has all of the ticket, and that does not change
@@ -115,11 +126,11 @@ class TicketFiles:
         if seat is None:
             raise Problem("not_found")
         registration, language = held.subject.registration, self._pages.language(call)
-        return pass_content(self._core, registration, held.event, held.view, seat, call.branding, language)
+        return pass_content(self._links, registration, held.event, held.view, seat, call.branding, language)
 
     def _content(self, call: Call, held: Held) -> dict[str, Any]:
         language = self._pages.language(call)
-        shown = event_view(held.event, language, self._core.ports.clock.now_ms())
+        shown = event_view(held.event, language, self._ports.clock.now_ms())
         return {
             "title": prose(shown.title),
             "language": language,
@@ -133,7 +144,7 @@ class TicketFiles:
                     "more": ", ".join(
                         prose(one.title) for one in each.addons if one.active and not one.waits
                     ),
-                    "code": self._core.links.ticket_page(held.event.id, each.ticket),
+                    "code": self._links.ticket_page(held.event.id, each.ticket),
                     "text": each.ticket,
                 }
                 for each in held.seats

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from typing import Final
 
-from veltrix.commands.core import Core
+from veltrix.commands.settings import LiveSettings
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.passes import cards_of
 from veltrix.domain.registration import RegistrationStatus
 from veltrix.formatting.formats import local_time
+from veltrix.ports.system import Clock
 from veltrix.registrations.actions import Subject
 from veltrix.site.common.event_summary import event_facts, ticket_day
 from veltrix.site.common.event_view import event_view
@@ -29,8 +30,9 @@ _BEFORE_MS: Final = 6 * 3_600_000
 class TicketPage:
     """Handlers of the page and of the script that keeps it on the phone."""
 
-    def __init__(self, core: Core, pages: Pages, tickets: HeldTickets) -> None:
-        self._core = core
+    def __init__(self, clock: Clock, settings: LiveSettings, pages: Pages, tickets: HeldTickets) -> None:
+        self._clock = clock
+        self._settings = settings
         self._pages = pages
         self._tickets = tickets
 
@@ -52,14 +54,14 @@ class TicketPage:
             "tickets.html",
             it=held.view,
             seats=held.seats,
-            event=event_view(held.event, language, self._core.ports.clock.now_ms()),
+            event=event_view(held.event, language, self._clock.now_ms()),
             facts=facts,
             days=days,
             day=next(iter(days.values())) if len({*days.values()}) == 1 else None,
             link=held.subject.link,
             single=held.subject.seat,
             version=registration.version,
-            wallets=wallets_of(call.headers, self._core.settings.wallets),
+            wallets=wallets_of(call.headers, self._settings.current.wallets),
         )
         # The phone forgets it then. It has names on it.
         answer.headers.append((b"x-keep-until", str(spec.ends_ms()).encode()))
@@ -72,7 +74,7 @@ class TicketPage:
         held = await self._found(call)
         if held is None:
             return self._pages.redirect(call, f"/r/{call.params['link']}", ALL)
-        wallets = wallets_of(call.headers, self._core.settings.wallets)
+        wallets = wallets_of(call.headers, self._settings.current.wallets)
         path = f"/r/{held.subject.link}"
         if len(held.seats) == len(wallets) == 1:
             return self._pages.redirect(call, f"{path}/{wallets[0]}-wallet/{held.seats[0].number}")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from veltrix.commands.core import Core
 from veltrix.domain.event import Event
 from veltrix.domain.registration import Registration
 from veltrix.formatting.formats import local_time
@@ -10,10 +9,11 @@ from veltrix.formatting.sanitizing import prose
 from veltrix.ports.branding import Branding
 from veltrix.site.common.registration_view import RegistrationPageView, SeatView
 from veltrix.wallets.pass_content import PassContent
+from veltrix.web.links import Links
 
 
 def pass_content(
-    core: Core,
+    links: Links,
     registration: Registration,
     event: Event,
     view: RegistrationPageView,
@@ -35,7 +35,7 @@ def pass_content(
         ends_at=local_time(spec.ends_ms(), spec.time_zone),
         name=prose(seat.attendee or view.name),
         category=prose(seat.title),
-        code=core.links.ticket_page(event.id, seat.ticket) if seat.ticket else "",
+        code=links.ticket_page(event.id, seat.ticket) if seat.ticket else "",
         ticket=seat.ticket,
         colour=branding.colour,
         language=language,

@@ -16,16 +16,20 @@ from typing import Final, NamedTuple, TypeVar
 
 import msgspec
 
-from veltrix.commands.core import Core
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError, Rejected, Unavailable
+from veltrix.ports.registration import Ports
+from veltrix.records.brandings import BrandingStore
 from veltrix.records.store import Record, Records
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.site.common.registration_view import RegistrationViewer
 from veltrix.site.tickets.wallet_content import pass_content
 from veltrix.wallets.pass_content import PassContent, PassLinks, PassService
+from veltrix.web.links import Links
 from veltrix.web.problems import Problem
 
 _log = get_logger("registration")
@@ -86,12 +90,23 @@ def read_serial(text: str) -> Serial | None:
 class WalletUpdates:
     """Records passes, and works on those that may have changed."""
 
-    def __init__(self, core: Core) -> None:
-        self._core = core
-        ports, settings = core.ports, core.settings
+    def __init__(
+        self,
+        ports: Ports,
+        live_settings: LiveSettings,
+        links: Links,
+        event_cache: EventCache,
+        brandings: BrandingStore,
+    ) -> None:
+        self._ports = ports
+        self._live_settings = live_settings
+        self._links = links
+        self._event_cache = event_cache
+        self._brandings = brandings
+        settings = live_settings.current
         self.pushes, self.objects = settings.pass_pushes, settings.pass_objects
-        self.passes = Records(ports.documents, core.signer, ports.entropy, "wallet-pass", KeptPass)
-        self.phones = Records(ports.documents, core.signer, ports.entropy, "wallet-phone", KeptPhone)
+        self.passes = Records(ports.documents, links.signer, ports.entropy, "wallet-pass", KeptPass)
+        self.phones = Records(ports.documents, links.signer, ports.entropy, "wallet-phone", KeptPhone)
         self._events: set[str] = set()
         self._registrations: set[str] = set()
         self._wake = asyncio.Event()
@@ -102,30 +117,31 @@ class WalletUpdates:
         """What an Apple pass has to know, so that it can change."""
         if self.pushes is None:
             return None
-        url = f"{self._core.settings.base_url}/wallet/{content.language}"
+        url = f"{self._live_settings.current.base_url}/wallet/{content.language}"
         return PassService(url, self.token(content.serial))
 
     def token(self, serial: str) -> str:
         """The secret of a pass, with which its phone asks for changes."""
-        key = hashlib.blake2b(self._core.signer.secret, person=b"veltrix-wallet").digest()
+        key = hashlib.blake2b(self._links.signer.secret, person=b"veltrix-wallet").digest()
         return hashlib.blake2b(serial.encode(), key=key, digest_size=20).hexdigest()
 
     async def content(self, serial: Serial, language: str) -> PassContent | None:
         """What a pass shows now. It is void if the ticket is not valid or somebody else's by now; None if
         there is no such registration."""
-        core = self._core
-        found = await core.ports.queries.registration(serial.registration)
+        found = await self._ports.queries.registration(serial.registration)
         if found is None or serial.seat not in [each.number for each in found.seats]:
             return None
-        event = (await core.event_cache.latest(found.event)).event
-        (opened,) = await decrypt_registrations(core.ports.vault, [found])
-        now_ms = core.ports.clock.now_ms()
-        view = RegistrationViewer(found, event, opened, core.signer, core.links, language, now_ms).view()
+        event = (await self._event_cache.latest(found.event)).event
+        (opened,) = await decrypt_registrations(self._ports.vault, [found])
+        now_ms = self._ports.clock.now_ms()
+        view = RegistrationViewer(
+            found, event, opened, self._links.signer, self._links, language, now_ms
+        ).view()
         seat = next((each for each in view.seats if each.number == serial.seat), None)
         if seat is None:
             return None
-        branding = await core.brandings.find(event.organizer, event.id)
-        made = pass_content(core, found, event, view, seat, branding, language)
+        branding = await self._brandings.find(event.organizer, event.id)
+        made = pass_content(self._links, found, event, view, seat, branding, language)
         if made.holder != serial.holder:
             made = made._replace(holder=serial.holder, name="", code="", ticket="")
         return made
@@ -215,7 +231,7 @@ class WalletUpdates:
                 name, before = next(iter(changed)), None
                 while True:
                     found = await self.passes.page(_ALL, limits.PAGE_MAX_ROWS, before=before, **{key: name})
-                    now_ms = self._core.ports.clock.now_ms()
+                    now_ms = self._ports.clock.now_ms()
                     for each in found:
                         await self.passes.change(each, each.value, due_ms=now_ms)
                     if len(found) < limits.PAGE_MAX_ROWS:
@@ -224,7 +240,7 @@ class WalletUpdates:
                 changed.discard(name)
 
     async def _work(self) -> int:
-        now_ms = self._core.ports.clock.now_ms()
+        now_ms = self._ports.clock.now_ms()
         due = await self.passes.due(now_ms, limits.WALLET_UPDATES_AT_ONCE)
         claimed = [await self.passes.change(each, each.value, due_ms=now_ms + _LEASE_MS) for each in due]
         await asyncio.gather(*(self._tried(each) for each in claimed if each is not None))
@@ -240,8 +256,11 @@ class WalletUpdates:
 
     async def _update(self, record: Record[KeptPass]) -> None:
         """Compare a pass with its ticket, and tell who has it of a change."""
-        value, now_ms = record.value, self._core.ports.clock.now_ms()
-        serial, links = read_serial(record.id.removeprefix(_GOOGLE)), self._core.settings.google_passes
+        value, now_ms = record.value, self._ports.clock.now_ms()
+        serial, links = (
+            read_serial(record.id.removeprefix(_GOOGLE)),
+            self._live_settings.current.google_passes,
+        )
         content = None if serial is None else await self.content(serial, value.language)
         if content is None:
             await self.passes.remove(_ALL, record.id)
@@ -295,14 +314,14 @@ class WalletUpdates:
 
     async def _until_ms(self, event: str) -> int:
         """How long passes of an event are kept."""
-        spec = (await self._core.event_cache.latest(event)).event.spec
-        return max(spec.ends_ms(), self._core.ports.clock.now_ms()) + limits.DAY_MS
+        spec = (await self._event_cache.latest(event)).event.spec
+        return max(spec.ends_ms(), self._ports.clock.now_ms()) + limits.DAY_MS
 
     async def _change_pass(
         self, name: str, change: Callable[[KeptPass | None], KeptPass], content: PassContent
     ) -> None:
         about = {"event": content.event, "about": content.registration}
-        times = {"due_ms": self._core.ports.clock.now_ms() + limits.DAY_MS}
+        times = {"due_ms": self._ports.clock.now_ms() + limits.DAY_MS}
         times["expires_ms"] = await self._until_ms(content.event)
         await self._change(self.passes, name, change, about, **times)
 
@@ -315,7 +334,7 @@ class WalletUpdates:
         **times: int,
     ) -> None:
         """Change a record, or make it."""
-        now_ms = self._core.ports.clock.now_ms()
+        now_ms = self._ports.clock.now_ms()
         while True:
             known = await records.get(_ALL, name)
             value = change(None if known is None else known.value)

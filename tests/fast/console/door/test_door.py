@@ -6,7 +6,6 @@ from tests.support.console.browsing import Browser, a_console
 from tests.support.console.door import a_phone
 from tests.support.house import person
 from veltrix.domain.credentials import ticket_url
-from veltrix.door.access import DoorAccess
 from veltrix.ports.members import Role
 
 
@@ -214,8 +213,8 @@ async def test_check_in_pages_of_the_last_release_go_on():
     """They do not say whose they are, and last up to 18 hours. Opened again, they end with the session."""
     async with a_console() as (house, _, browser):
         event, member = await house.open_event(), await browser(Role.DOOR)
-        access = DoorAccess(house.service.core)
-        entry = await house.service.core.event_cache.find(event)
+        access = house.service.features.door_access
+        entry = await house.service.base.event_cache.find(event)
         secret = await access.admit(entry, "The door", "", house.clock.now_ms() + 3_600_000, [])
         member.client.cookies.set(f"veltrix_door_{event[-12:]}", secret, path="/")
         assert (await member.client.get(f"/door/{event}/tickets")).status_code == 200

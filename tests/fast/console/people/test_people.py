@@ -490,7 +490,7 @@ async def test_what_was_not_paid_at_the_door_is_asked_for_afterwards(monkeypatch
         made = (await house.register(event)).json()["registration"]["id"]
         ada, path = await browser(), f"/console/events/{event}/people/{made}"
         assert "Send a reminder" not in await ada.open(path)
-        ends_ms = (await house.service.core.event_cache.latest(event)).event.spec.ends_ms()
+        ends_ms = (await house.service.base.event_cache.latest(event)).event.spec.ends_ms()
         monkeypatch.setattr(SystemClock, "now_ms", lambda _: ends_ms)
         ada = await browser()
         assert "Send a reminder" in await ada.open(path)

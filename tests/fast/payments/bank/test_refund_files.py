@@ -154,7 +154,7 @@ async def test_people_enter_their_account_on_their_page():
     async with a_house() as house:
         office = Office(house, await house.open_event(**TERMS))
         ada = await office.paid("Ada")
-        link = house.service.core.signer.link(ada["id"], 1)
+        link = house.service.base.signer.link(ada["id"], 1)
         assert "To which account?" not in (await house.public.get(f"/r/{link}")).text
         await office.cancel(ada)
         text = (await house.public.get(f"/r/{link}")).text
@@ -178,7 +178,7 @@ async def test_the_account_of_a_refund_in_a_file_stays():
         ada = await office.paid("Ada", IBAN)
         await office.cancel(ada)
         made = await office.make()
-        link = house.service.core.signer.link(ada["id"], 1)
+        link = house.service.base.signer.link(ada["id"], 1)
         page = (await house.public.get(f"/r/{link}")).text
         assert "DE89 … 3000" in page and "cannot be changed any more" in page and 'name="iban"' not in page
         typed = {"account_holder": "Ada", "iban": OTHER}
@@ -187,7 +187,7 @@ async def test_the_account_of_a_refund_in_a_file_stays():
         path = f"/v1/registrations/{ada['id']}/refund-account"
         assert (await house.organizer.put(path, json=typed)).json()["type"].endswith("refund_in_file")
         found = await house.ledger.registration(ada["id"])
-        accounts = house.service.core.refund_accounts
+        accounts = house.service.base.stores.refund_accounts
         await accounts.enter("acme", found, BankAccount("Ada", OTHER), 1)  # at the same time
         assert (await house.organizer.get(path)).json()["account"]["iban"] == IBAN
         assert (await office.owed())[0][2] == IBAN
@@ -202,7 +202,7 @@ async def test_people_read_how_and_when_their_money_comes_back():
         all_back = {"returning": True, "refund_steps": [{"hours": 24, "percent": 100}]}
         office = Office(house, await house.open_event(**TERMS, **all_back))
         ada, bo = await office.paid("Ada", IBAN), await office.paid("Bo")
-        pages = [f"/r/{house.service.core.signer.link(each['id'], 1)}?lang=en" for each in (ada, bo)]
+        pages = [f"/r/{house.service.base.signer.link(each['id'], 1)}?lang=en" for each in (ada, bo)]
 
         async def read(page):
             return (await house.public.get(page)).text

@@ -394,7 +394,7 @@ async def test_a_page_that_has_to_wait_speaks_of_no_key():
     """That is for programs. Here, the ledger does not know the registration of a genuine link yet."""
     async with a_house() as house:
         registration = (await house.register(await house.open_event())).json()["registration"]["id"]
-        link = house.service.core.signer.link(registration[:-4] + "0000", 1)
+        link = house.service.base.signer.link(registration[:-4] + "0000", 1)
         page = await house.public.get(f"/r/{link}")
         assert (page.status_code, "Please try again in a moment.<" in page.text) == (503, True)
 
@@ -408,7 +408,7 @@ async def test_who_pays_by_transfer_is_not_led_to_pay_twice():
         event = await house.open_event(payment={"online": {}, "transfer": transfer})
         for method, instead in (("transfer", True), ("online", False)):
             made = (await house.register(event, person(method) | {"payment": method})).json()["registration"]
-            text = (await house.public.get(f"/r/{house.service.core.signer.link(made['id'], 1)}")).text
+            text = (await house.public.get(f"/r/{house.service.base.signer.link(made['id'], 1)}")).text
             assert ("Or pay online instead" in text) is instead
             assert text.find("Please transfer") < text.index("Pay €")
 

@@ -104,9 +104,9 @@ async def with_own_dinner(house, provider, event):
     """Ada pays for a ticket and passes it on to Bo, who pays for a dinner: the link and both payments."""
     registration, _, adas = await paid(house, provider, event)
     await house.organizer.post(f"/v1/registrations/{registration}/transfer", json=BO)
-    core = house.service.core
-    found = await core.ports.queries.registration(registration)
-    link = core.signer.link(found.id, found.holder)
+    base = house.service.base
+    found = await base.ports.queries.registration(registration)
+    link = base.signer.link(found.id, found.holder)
     body = {"seat": found.seats[0].number, "category": "dinner"}
     chosen = await house.public.post(f"/v1/registrations/{link}/addons", json=body)
     assert chosen.is_success, chosen.text
@@ -130,7 +130,7 @@ async def test_an_extra_goes_back_to_the_card_of_the_holder_who_paid_it():
         assert (provider.page_of(adas).refunded_minor, letters(house)) == (0, [])
         facts = [each.fact for each in await house.ledger.facts(0, -1, 1_000)]
         (after,) = [each.registration for each in facts if each.kind == "registration.seat_cancelled"]
-        held = (await house.service.core.event_cache.latest(event)).event
+        held = (await house.service.base.event_cache.latest(event)).event
         balance = balance_of(after, held, "en", house.clock.now_ms())
         assert (balance.due_minor, balance.giver_minor) == (-500, 0)
 
@@ -153,10 +153,10 @@ async def test_who_paid_reads_of_no_refund_when_the_ticket_takes_another_date():
     async with a_shop() as (house, provider, _):
         _, events = await a_course(house, payment={"online": {}}, **WITH_DINNER)
         registration, link, payment = await paid(house, provider, events[0])
-        core = house.service.core
+        base = house.service.base
         await house.organizer.post(f"/v1/registrations/{registration}/transfer", json=BO | {"seat": 1})
-        (bo,) = await received_from(core.ports.queries, await core.ports.queries.registration(registration))
-        moved = await take(house, core.signer.link(bo.id, bo.holder), events[1])
+        (bo,) = await received_from(base.ports.queries, await base.ports.queries.registration(registration))
+        moved = await take(house, base.signer.link(bo.id, bo.holder), events[1])
         assert "that you had paid" not in (await house.public.get(f"/r/{link}?lang=en")).text
         await give_back(house, re.findall(r"/r/(\w+)", moved.headers["location"])[0])
         await gone_back(provider, payment, 1250)
@@ -244,8 +244,8 @@ async def test_a_moved_event_promises_the_money_to_who_paid():
         made = await house.organizer.post(f"/v1/registrations/{registration}/transfer", json=BO)
         assert made.status_code == 200, made.text
         await house.organizer.patch(f"/v1/events/{event}", json={"venue": "New Barn"})
-        found = await house.service.core.ports.queries.registration(registration)
-        moved = (await house.service.core.event_cache.latest(event)).event
+        found = await house.service.base.ports.queries.registration(registration)
+        moved = (await house.service.base.event_cache.latest(event)).event
         said = balance_of(found, moved, "en", house.clock.now_ms()).terms
         assert "Whoever paid for them gets the full price back." in said
         assert "you get" not in said
@@ -255,7 +255,7 @@ async def test_mails_after_the_event_do_not_speak_of_giving_back():
     """Such as that with a corrected invoice."""
     async with a_shop(**STEPS) as (house, provider, event):
         registration, _, _ = await paid(house, provider, event)
-        found = await house.service.core.ports.queries.registration(registration)
-        held = (await house.service.core.event_cache.latest(event)).event
+        found = await house.service.base.ports.queries.registration(registration)
+        held = (await house.service.base.event_cache.latest(event)).event
         assert balance_of(found, held, "en", house.clock.now_ms()).terms
         assert not balance_of(found, held, "en", held.spec.ends_ms()).terms

@@ -143,7 +143,11 @@ async def test_a_screen_may_go_on_at_another_process():
         await first.until(lambda: first.events)
         for name in ("Ada", "Bob"):
             await house.register(other, person(name))
-        newer = EventFactSource(house.service.core, EventUpdates(house.service.core, event))
+        newer = EventFactSource(
+            house.service.base.ports.queries,
+            house.service.base.settings,
+            EventUpdates(house.service.base.ports.queries, house.service.base.settings, event),
+        )
         begun = await newer.news("")  # as a process says that nobody had asked for the event
         assert begun is not None
         back = Screen(house, path, begun[1])

@@ -25,7 +25,7 @@ async def test_page_mail_and_invoice_ask_for_the_same_transfer():
         page = (await house.public.get(own)).text
         reference = reference_on(page)
         assert re.findall(r"Please transfer (\S+)", page) == ["€150.00"]
-        last = house.service.core.links.page(house.service.core.signer.link(ids[-1], 1))
+        last = house.service.base.links.page(house.service.base.signer.link(ids[-1], 1))
         assert reference_on((await house.public.get(last[last.index("/r/") :])).text) == reference
         ((_, mail),) = mails(house)
         text = " ".join(mail.get_body(("plain",)).get_content().split())

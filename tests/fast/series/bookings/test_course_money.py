@@ -53,12 +53,12 @@ async def invoiced(house, first, total_minor):
         return (await invoices(house, first))[-1] == (False, total_minor)
 
     await eventually(written)
-    return (await house.service.core.ports.queries.registration(first)).invoices[-1]
+    return (await house.service.base.ports.queries.registration(first)).invoices[-1]
 
 
 async def move(house, registration, day):
     """Move the date of a registration to another day."""
-    event = (await house.service.core.ports.queries.registration(registration)).event
+    event = (await house.service.base.ports.queries.registration(registration)).event
     times = {"starts_at": f"{day}T19:00", "ends_at": f"{day}T21:00"}
     assert (await house.organizer.patch(f"/v1/events/{event}", json=times)).is_success
 
@@ -78,7 +78,7 @@ async def test_what_is_kept_names_the_days_that_somebody_had(monkeypatch):
     async with a_school() as house:
         own, ids, _, _ = await paid(house, 150, invoice="true")
         days = [line.day for line in (await invoiced(house, ids[0], 15000)).lines]
-        queries = house.service.core.ports.queries
+        queries = house.service.base.ports.queries
         monkeypatch.setattr(limits, "INVOICE_QUIET_S", 60.0)
         await given_back(house, own)
         await move(house, ids[0], "2031-03-19")
@@ -127,7 +127,7 @@ async def test_what_was_kept_before_is_no_part_of_what_comes_back():
     async with a_school() as house:
         own, ids, _, _ = await paid(house, 300, seats="2")
         first = f"/v1/registrations/{ids[0]}"
-        seat = (await house.service.core.ports.queries.registration(ids[0])).seats[-1].number
+        seat = (await house.service.base.ports.queries.registration(ids[0])).seats[-1].number
         for path, body in (
             ("cancel", {"seat": seat}),
             ("money-returns", {"keep": True}),
@@ -165,7 +165,7 @@ async def test_a_date_that_stays_leads_to_the_cancelled_ones_and_their_money():
         gone = page.partition("Dates that you no longer have")[2].partition("</section>")[0]
         assert (gone.count('href="/r/'), sums(gone)) == (5, {"Not decided yet": "€125.00"})
         house.clock.now_ms = now_ms  # her session would be over
-        second = (await house.service.core.ports.queries.registration(ids[1])).event
+        second = (await house.service.base.ports.queries.registration(ids[1])).event
         page = await ada.open(f"/console/events/{second}/people/{ids[1]}")
         (link,) = re.findall(r'href="([^"]+/payments/refunds)"', page)
         assert "€125.00" in await ada.open(link)
@@ -238,7 +238,7 @@ async def test_a_course_goes_back_with_one_transfer(euros, back):
         assert "/payments/refunds" in await (await browser()).open(f"/console/events/{desk.event}/payments")
         await house.public.post(f"{own}/refund-account", data=ACCOUNT)
         first, api = f"/v1/events/{desk.event}", house.organizer
-        fifth = "/v1/events/" + (await house.service.core.ports.queries.registration(ids[4])).event
+        fifth = "/v1/events/" + (await house.service.base.ports.queries.registration(ids[4])).event
         for path in (first, fifth):
             (row,) = (await api.get(f"{path}/transfer-refunds")).json()["items"]
             assert (row["amount_minor"], row["account"]) == (back * 100, ACCOUNT)
@@ -259,7 +259,7 @@ async def test_the_series_and_its_cancellation_name_sums():
     """Of all dates, and of those that are cancelled."""
     async with a_console() as (house, _, browser):
         _, ids, _, _ = await paid(house, 85)
-        second = (await house.service.core.ports.queries.registration(ids[1])).event
+        second = (await house.service.base.ports.queries.registration(ids[1])).event
         ada, series = await browser(), (await house.organizer.get("/v1/series")).json()["items"][0]["id"]
         page = await ada.open(f"/console/series/{series}")
         assert ("€85.00" in page, "€65.00" in page) == (True, True)

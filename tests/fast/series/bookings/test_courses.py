@@ -434,7 +434,7 @@ async def test_booking_a_course_reads_each_date_a_few_times(monkeypatch):
     async with a_house() as house:
         series = await a_series(house, rule="FREQ=DAILY;COUNT=40", only_together=True)
         events = [each["event"] for each in await dates_of(house, series)]
-        queries = house.service.core.ports.queries
+        queries = house.service.base.ports.queries
         read = AsyncMock(wraps=queries.event)
         monkeypatch.setattr(queries, "event", read)
         assert (await book(house, booking(events))).status_code == 200

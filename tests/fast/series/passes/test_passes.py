@@ -133,7 +133,7 @@ async def test_a_crash_costs_no_visit():
     async with a_house(partitions=4) as house:
         series, sale = await a_sale(house)
         date = (await dates_of(house, series))[0]["event"]
-        link, visits = await a_card(house, sale), house.service.features.series.visits
+        link, visits = await a_card(house, sale), house.service.features.passes.visits
 
         class Killed(BaseException):
             pass

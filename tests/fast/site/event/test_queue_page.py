@@ -87,7 +87,7 @@ async def test_whoever_waits_longest_is_decided_too(monkeypatch):
         async def late(_):
             await turn.wait()
 
-        house.service.core.gateway.intake.turn = late
+        house.service.base.submitter.gateway.intake.turn = late
         sent = asyncio.create_task(
             house.public.post(f"/line/{event}", json=person(), headers={"idempotency-key": strong_key()})
         )

@@ -158,7 +158,9 @@ async def test_another_date_knows_which_one_it_replaces():
         for event, before in ((events[1], "2031-03-18T19:00"), (events[2], "2031-03-25T19:00")):
             link = (await take(house, link, event)).headers["location"].split("/r/")[1].partition("?")[0]
             made = (await house.public.get(f"/v1/registrations/{link}")).json()["registration"]
-            contact = await contact_of(house.service.core, await house.ledger.registration(made["id"]))
+            contact = await contact_of(
+                house.service.base.ports.vault, await house.ledger.registration(made["id"])
+            )
             assert contact.instead_of == DateBefore(before, booked=False)
 
 

@@ -75,7 +75,7 @@ async def test_nothing_is_asked_of_processes_of_the_last_release(monkeypatch):
     earlier release, which cannot read the request."""
     async with a_house() as house:
         event = await house.open_event()
-        rules = house.service.core.rules
+        rules = house.service.base.submitter.rules
 
         async def older(partition):
             rules._versions[partition] = TICKETING - 1

@@ -4,7 +4,7 @@ from tests.support.simulator.mutants.planting import Mutant, Patch
 
 _DESK = "veltrix.commands.gateway"
 _ERASURES = "veltrix.organizers.privacy.erasures"
-_CORE = "veltrix.commands.core"
+_SUBMITTER = "veltrix.commands.submitter"
 _DECISIONS = "veltrix.commands.decisions"
 
 MUTANTS = (
@@ -50,8 +50,8 @@ MUTANTS = (
             ),
             Patch(
                 "veltrix.registrations.register",
-                "        core.gateway.admit(entry.partition, event, newcomer=True)",
-                "        _ = core",
+                "        self._submitter.gateway.admit(entry.partition, event, newcomer=True)",
+                "        _ = event",
             ),
         ),
     ),
@@ -60,7 +60,7 @@ MUTANTS = (
         "two requests without a key are two requests",
         (
             Patch(
-                _CORE,
+                _SUBMITTER,
                 "            key, made = "
                 "base64.urlsafe_b64encode(self.random_bytes.token(18)).decode(), True\n",
                 '            self.made_keys = getattr(self, "made_keys", 0) + 1\n'
@@ -75,7 +75,7 @@ MUTANTS = (
             Patch(
                 "veltrix.door.checkin",
                 'event.id, "scan", body.scan_id))',
-                'event.id, "scan", body.scan_id, str(core.ports.clock.now_ms())))',
+                'event.id, "scan", body.scan_id, str(self._submitter._clock.now_ms())))',
             ),
         ),
     ),

@@ -44,7 +44,7 @@ async def test_people_in_line_see_their_place_and_are_offered_what_is_free_again
             await tab.fill({"Your e-mail address (required)": LONGEST})
             await house.pause()
             first = asyncio.create_task(house.register(event))
-            await until(lambda: house.service.core.gateway.progress[0].undecided == 1)
+            await until(lambda: house.service.base.submitter.gateway.progress[0].undecided == 1)
             await tab.click("Buy now", "Register")
             await shown(tab, LINE, "You may close this page")
             text = await shown(tab, LINE, "Those before you will probably take them")

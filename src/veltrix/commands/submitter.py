@@ -1,56 +1,34 @@
-"""What all handlers of registration share: ports, caches, the command gateway, and `submit`, which appends a
-command and answers the request."""
+"""The way from a request to its response: identify the request, wrap its command in an envelope, append it to
+the log, and turn the decision into a response."""
 
 from __future__ import annotations
 
 import base64
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 import msgspec
 
 from veltrix.commands.announcer import Announcer
-from veltrix.commands.cache_updates import CacheUpdates
-from veltrix.commands.code_lookup import TypedCodes
-from veltrix.commands.consistent_reads import ConsistentReads
 from veltrix.commands.decision_responses import DecisionResponses
-from veltrix.commands.event_cache import PUBLIC, REGISTER, CachedEvent, EventCache
-from veltrix.commands.feature_interfaces import OnlineSales, SeriesReader
+from veltrix.commands.event_cache import PUBLIC, REGISTER, CachedEvent
 from veltrix.commands.gateway import CommandGateway, Queued, Settled
-from veltrix.commands.intake import Demand, Standing
+from veltrix.commands.intake import Standing
 from veltrix.commands.key_reserve import KeyReserve
-from veltrix.commands.progress import Progress
 from veltrix.commands.rules_versions import RulesInForce
-from veltrix.commands.service_state import ServiceState
-from veltrix.commands.settings import Settings
-from veltrix.commands.waitlist_positions import WaitlistPositions
-from veltrix.domain import limits
 from veltrix.domain.commands import (
     Actor,
     Command,
     Envelope,
 )
-from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.registration import Registration
-from veltrix.observability.tracing import Tracer
-from veltrix.ports.registration import NotificationPorts, Ports
-from veltrix.ports.system import Entropy
-from veltrix.records.actors import Actors
-from veltrix.records.audit_log import AuditLog
-from veltrix.records.brandings import BrandingStore
-from veltrix.records.locks import Turns
-from veltrix.records.notes import Notes
-from veltrix.records.refund_accounts import RefundAccounts
+from veltrix.ports.system import Clock, Entropy
 from veltrix.schemas.registration_responses import Place, Undecided, decision_ref
 from veltrix.web.headers import is_strong, preference
 from veltrix.web.links import Links
-from veltrix.web.meters import Meters
 from veltrix.web.problem_codes import STATUS
-from veltrix.web.problems import Problem, invalid_query
-from veltrix.web.rate_limits import RateLimits
+from veltrix.web.problems import Problem
 from veltrix.web.requests import Answer, Call, json_answer
 
 _REPLAYED = (b"idempotent-replayed", b"true")
@@ -89,75 +67,30 @@ class RandomBytes:
         return self._block[at : at + size]
 
 
-class Core:
-    """The shared parts of one registration process."""
+class CommandSubmitter:
+    """Submits commands. Its public attributes are what making a command needs: `rules` says whether a
+    partition knows the command, and `reserve` and `random_bytes` give the key and nonce for personal data.
+    `gateway` appends a command without making a response."""
 
-    def __init__(  # noqa: PLR0913 - it has everything
+    def __init__(
         self,
-        ports: Ports,
-        signer: Signer,
-        settings: Settings,
-        meters: Meters,
-        tracer: Tracer,
-        *,
-        notification: NotificationPorts | None,
-        series_reader: SeriesReader,
-        online_sales: OnlineSales,
+        gateway: CommandGateway,
+        rules: RulesInForce,
+        reserve: KeyReserve,
+        random_bytes: RandomBytes,
         announcer: Announcer,
-        actors: Actors,
-        on_progress: Callable[[Progress], None],
+        responses: DecisionResponses,
+        links: Links,
+        clock: Clock,
     ) -> None:
-        self.ports = ports
-        self.settings = settings
-        self.meters = meters
-        self.tracer = tracer
-        self.random_bytes = RandomBytes(ports.entropy)
-        self.signer = signer
-        self.actors = actors
-        self.audit_log = AuditLog(ports, signer, self.actors)
-        self.notes = Notes(ports.documents, ports.vault, signer, ports.entropy)
-        self.refund_accounts = RefundAccounts(ports.documents, ports.vault, signer, ports.entropy)
-        self.links = Links(signer, settings.base_url)
-        self.reserve = KeyReserve(ports.vault, settings.key_block, settings.keys_reserved_low)
-        self.reads = ConsistentReads(lambda: self.ports.queries)
-        self.code_guesses = RateLimits(
-            ports.clock,
-            1 / limits.CODE_GUESS_S,
-            limits.CODE_GUESSES_MAX,
-            settings.trusted_proxies,
-            settings.rate_times,
-            "codes ",
-        )
-        self.typed_codes = TypedCodes(self.code_guesses)
-        self.rules = RulesInForce(ports.queries, ports.clock)
-        self.event_cache = EventCache(ports.queries, ports.vault, fresh=self.reads)
-        self.waitlists = WaitlistPositions(ports.queries)
-        self.cache_updates = CacheUpdates(self.event_cache, self.waitlists)
-        self.brandings = BrandingStore(ports.documents, signer, ports.entropy, ports.clock)
-        self.gateway = CommandGateway(
-            ports, self.links, settings, meters, tracer,
-            on_fact=self.cache_updates.apply,
-on_progress=on_progress,
-            on_sweep=lambda: meters.gauge("keys_reserved", len(self.reserve)),
-        )  # fmt: skip
-        self.responses = DecisionResponses(ports.queries, ports.vault, signer, self.links, self.waitlists)
-        self.demand = Demand()
-        self.turns = Turns(ports.documents, signer, ports.entropy, ports.clock)
-        self.state, self.notification = ServiceState(), notification
-        self.series_reader, self.online_sales, self.announcer = series_reader, online_sales, announcer
-
-    def reconfigure(self, settings: Settings) -> None:
-        """Use these settings from now on. What was built at the start keeps its values."""
-        self.settings = self.gateway.settings = settings
-
-    async def consistent(self, query: dict[str, str]) -> None:
-        """With `consistency=strong`, wait until following reads are linearizable. Raises `Problem`."""
-        wanted = query.get("consistency")
-        if wanted is None:
-            return
-        if wanted != "strong":
-            raise invalid_query("consistency", "wrong_value", expected="strong")
-        await self.ports.queries.barrier()
+        self.gateway = gateway
+        self.rules = rules
+        self.reserve = reserve
+        self.random_bytes = random_bytes
+        self.announcer = announcer
+        self._responses = responses
+        self._links = links
+        self._clock = clock
 
     def request(self, call: Call, route: str, link: str | None = None) -> Request:
         """The request's identity. Without an Idempotency-Key one is generated, and returned in the
@@ -182,7 +115,7 @@ on_progress=on_progress,
             event=event,
             body=body,
             actor=request.actor,
-            stamp_ms=self.ports.clock.now_ms(),
+            stamp_ms=self._clock.now_ms(),
             fingerprint=entry.hashes.request(content),
         )
 
@@ -193,20 +126,6 @@ on_progress=on_progress,
         return command_id(
             (entry.event.organizer, request.route, entry.event.id, request.credential, request.key)
         )
-
-    async def is_alone(self, event: Event) -> bool:
-        """See `SeriesReader`."""
-        return await self.series_reader.is_alone(event)
-
-    async def takes_money(self, event: Event) -> bool:
-        """See `OnlineSales`."""
-        return await self.online_sales.takes_money(event)
-
-    async def announce(
-        self, organizer: str, registration: Registration, command: Command, *, told: bool = False
-    ) -> None:
-        """See `Announcer`."""
-        await self.announcer.announce(organizer, registration, command, told=told)
 
     async def submit(
         self,
@@ -223,7 +142,7 @@ on_progress=on_progress,
         `standing` is told where the command is in the log.
         """
         preferred = preference(call.headers.get(b"prefer"))
-        wait_s = self.settings.wait_default_s if preferred.wait_s is None else preferred.wait_s
+        wait_s = self.gateway.wait_default_s if preferred.wait_s is None else preferred.wait_s
         made_key = request.key if request.made_key else None
         try:
             outcome = await self.gateway.append_and_wait(envelope, partition, wait_s, call.trace, standing)
@@ -247,7 +166,7 @@ on_progress=on_progress,
         self, queued: Queued, command: str, fingerprint: str, made_key: str | None = None, location: str = ""
     ) -> Answer:
         """202: the command is durable. Has its place in line and the URL of the decision, or `location`."""
-        path = location or self.links.decision_path(command, queued.partition, queued.offset, fingerprint)
+        path = location or self._links.decision_path(command, queued.partition, queued.offset, fingerprint)
         body = Undecided(
             "undecided",
             queued.place,
@@ -265,7 +184,7 @@ on_progress=on_progress,
         decision = settled.decision
         if decision.outcome is not Outcome.ACCEPTED:
             raise self.refused(call, settled, made_key)
-        answer = await self.responses.make(settled, made_key)
+        answer = await self._responses.make(settled, made_key)
         if settled.replayed:
             answer.headers.append(_REPLAYED)
         return answer

@@ -1,10 +1,9 @@
-"""Puts the console's pages together."""
+"""Constructs the handlers of the organizers' console."""
 
 from __future__ import annotations
 
 from typing import Final
 
-from veltrix.commands.core import Core
 from veltrix.console.access.account import AccountPages
 from veltrix.console.access.attempt_limits import Attempts
 from veltrix.console.access.audit_log import AuditPages
@@ -18,8 +17,10 @@ from veltrix.console.access.sign_in_pages import Welcome
 from veltrix.console.access.team import TeamPages
 from veltrix.console.common.pages import ConsolePages
 from veltrix.console.common.sessions import SignIns
+from veltrix.console.door.devices import Devices
 from veltrix.console.door.helper_page import HelperPages
 from veltrix.console.door.organizer_tab import DoorPages
+from veltrix.console.door.scans import Scanner
 from veltrix.console.event.event_list import EventListPages
 from veltrix.console.event.import_columns import ImportPages
 from veltrix.console.event.import_export import FilePages
@@ -55,8 +56,8 @@ from veltrix.console.setup.series_updates import LaterDatePages
 from veltrix.console.setup.settings import SettingsPages
 from veltrix.console.setup.share import SharePages
 from veltrix.console.tickets.page import TicketPages
-from veltrix.ports.identity import IdentityProvider
-from veltrix.web.routing import InProcessRouter
+from veltrix.door.access import DoorAccess
+from veltrix.server.wiring.foundation import Foundation
 
 _PAGES: Final = (
     # people
@@ -65,14 +66,12 @@ _PAGES: Final = (
     NewEventPages, CopyPages, SeriesPages, LaterDatePages, OpeningPages, SettingsPages, TicketPages,
     PrivacyPages, SharePages, ProgrammePages,
     # running events
-    EventListPages, OverviewPages, PrintPages, ReportPages, FilePages, ImportPages, NewsPages, MessagePages,
+    EventListPages, PrintPages, ReportPages, FilePages, ImportPages, NewsPages, MessagePages,
     JobPages,
     # money
     PaymentPages, BankRefundPages, BookPages, BankFilePages, PaymentAccountPages, InvoicePages,
     # the organization
     TeamPages, AuditPages, BrandingPages, WebsitePages, MailTextPages, SuppressionPages, WebhookPages,
-    # the door
-    DoorPages, HelperPages,
 )  # fmt: skip
 """The handlers that take only `ConsolePages`."""
 
@@ -80,20 +79,55 @@ _PAGES: Final = (
 class Console:
     """The console's handlers. With an identity provider, members can sign in with their account there."""
 
-    def __init__(
-        self, core: Core, sign_ins: SignIns, router: InProcessRouter, provider: IdentityProvider | None
-    ) -> None:
-        console = ConsolePages(core, sign_ins, router)
-        mails = SignInMails(core, sign_ins, Attempts(core))
-        passkeys = Passkeys(core, sign_ins)
-        identities = Identities(core, sign_ins)
-        openid = None if provider is None else OpenIdPages(console, identities, provider)
-        self.low_booking_alerts = SeriesWarnings(core, sign_ins, mails)
+    def __init__(self, base: Foundation, sign_ins: SignIns, door: DoorAccess) -> None:
+        provider = base.identity_provider
+        console = ConsolePages(
+            base.ports.clock,
+            base.settings,
+            base.submitter.random_bytes,
+            base.stores.series,
+            base.stores.brandings,
+            sign_ins,
+            base.router,
+            sends_mail=base.notification is not None,
+        )
+        devices = Devices(console, base.event_cache, door)
+        helpers = HelperPages(
+            console,
+            base.ports.queries,
+            base.links,
+            base.event_cache,
+            base.stores.payment_accounts,
+            devices,
+            Scanner(base.ports.queries, devices),
+        )
+        mails = SignInMails(
+            base.ports,
+            base.settings,
+            base.signer,
+            base.submitter.random_bytes,
+            base.code_guesses,
+            base.stores.brandings,
+            base.notification,
+            sign_ins,
+            Attempts(base.ports, base.signer),
+        )
+        passkeys = Passkeys(base.ports, base.settings, base.signer, base.submitter.random_bytes, sign_ins)
+        identities = Identities(base.ports, base.signer, sign_ins)
+        openid = (
+            None
+            if provider is None
+            else OpenIdPages(console, base.signer, base.submitter.random_bytes, identities, provider)
+        )
+        self.low_booking_alerts = SeriesWarnings(base.settings, sign_ins, mails)
         self.handlers: list[object] = [
             console,
-            Welcome(console, mails, passkeys, openid),
+            Welcome(console, base.ports, mails, passkeys, openid),
             AccountPages(console, passkeys, identities, "" if provider is None else provider.name),
-            MemberHandlers(core, sign_ins, mails),
+            MemberHandlers(base.ports, base.settings, base.event_cache, base.stores.series, sign_ins, mails),
+            OverviewPages(console, base.event_cache),
+            DoorPages(console, base.event_cache, devices, helpers),
+            helpers,
             *([] if openid is None else [openid]),
             *(pages(console) for pages in _PAGES),
         ]
