@@ -20,7 +20,7 @@ from veltrix.domain.event import Category, EventSpec, PoolSpec, Text
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.state import PartitionState
-from veltrix.encoding.encryption import KeyedHashes, Person, seal, seal_secret
+from veltrix.encoding.encryption import KeyedHashes, Person, encrypt_person, encrypt_secret
 from veltrix.encoding.wire import encode_command
 from veltrix.messaging.webhook_endpoints import new_secret
 from veltrix.notification.config import NotificationConfig
@@ -92,7 +92,7 @@ class Stage:
         name, secret = f"ep_{number:032x}", f"sgn_{number:032x}"
         await self.notification_settings.put_endpoint(Endpoint(name, ORGANIZER, url))
         text = new_secret(Scheme.V1, SystemEntropy())
-        sealed = seal_secret(text.encode(), SECRET_KEY, SystemEntropy().token(12), name, secret)
+        sealed = encrypt_secret(text.encode(), SECRET_KEY, SystemEntropy().token(12), name, secret)
         await self.notification_settings.add_secret(SigningSecret(secret, name, Scheme.V1, sealed, 0))
 
 
@@ -155,7 +155,9 @@ async def _decided(ledger: SqliteLedger, vault: SqliteVault, people: int) -> lis
         for number in range(start, min(start + _BATCH, people)):
             identity, (key_id, key) = command_id(["register", str(number)]), keys[number]
             email = f"person{number}@example.org"
-            box = seal(Person(f"Person {number}", email), key, b"n" * 12, event, identity, key_id, 1)
+            box = encrypt_person(
+                Person(f"Person {number}", email), key, b"n" * 12, event, identity, key_id, 1
+            )
             bodies.append((identity, Register(hashes.person(email), box, ("std",), 1)))
         await decide(bodies, Actor.REGISTRANT)
     await ledger.relayed(0, TERM, facts[-1].seq)

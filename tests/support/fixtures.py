@@ -11,7 +11,7 @@ from veltrix.site.event import series_page
 def nothing_is_cached(monkeypatch):
     """Pages may show what was true a second ago, and these tests do not wait for that."""
     monkeypatch.setattr(limits, "BRANDING_FRESH_S", 0.0)
-    monkeypatch.setattr(series_page, "_FRESH_S", 0.0)
+    monkeypatch.setattr(series_page, "_CACHE_TTL_S", 0.0)
 
 
 @pytest.fixture

@@ -58,7 +58,7 @@ from veltrix.app.telemetry import (
 from veltrix.commands.settings import Settings
 from veltrix.config import Config
 from veltrix.domain import limits
-from veltrix.invoices.attachments import MailedInvoices
+from veltrix.invoices.attachments import InvoiceAttachments
 from veltrix.notification.service import NotificationService
 from veltrix.observability.checker import RESOURCE, Checker
 from veltrix.observability.diagnosis import Diagnosis
@@ -264,7 +264,7 @@ async def _notification(to: EngineSetup) -> _Process:
     to.stack.push_async_callback(channel.close)
     documents = SqlDocuments(PostgresTables(postgres))
     brandings = BrandingStore(documents, signer, to.entropy, to.clock)
-    attachments = MailedInvoices(keys, documents, brandings, signer, to.entropy, Processes(1))
+    attachments = InvoiceAttachments(keys, documents, brandings, signer, to.entropy, Processes(1))
     to.stack.push_async_callback(attachments.close)
     service = NotificationService(
         notices=notices,

@@ -16,7 +16,7 @@ from veltrix.domain import limits
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.logging import get_logger
 from veltrix.observability.metrics import Metrics
-from veltrix.web.rate_limits import household, is_in
+from veltrix.web.rate_limits import client_network, is_in_networks
 
 _log = get_logger("http")
 
@@ -125,9 +125,9 @@ class Connections:
         """Count a new connection, and refuse it if there are too many."""
         one.since_s = monotonic()
         address = one.client[0] if one.client else ""
-        self._open[one] = key = household(address)
+        self._open[one] = key = client_network(address)
         self._of_address[key] += 1
-        if self._of_address[key] > self._limits.per_address and not is_in(address, self._trusted):
+        if self._of_address[key] > self._limits.per_address and not is_in_networks(address, self._trusted):
             if not self._made_room(one, "address", key):
                 self._refuse(one, "address", "too_many_requests")
         elif len(self._open) - self._refused > self._limits.most and not self._made_room(one, "full"):
@@ -207,7 +207,7 @@ class Connections:
 
     def _of_proxy(self, one: Connection) -> bool:
         """Whether a proxy has it, which sends a request at any time while it keeps the connection."""
-        return one.client is not None and is_in(one.client[0], self._trusted)
+        return one.client is not None and is_in_networks(one.client[0], self._trusted)
 
     def _waited_s(self, one: Connection, now_s: float) -> float:
         """Time since the last progress: a new request, more of an answer that was read, or work of ours."""

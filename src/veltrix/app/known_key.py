@@ -8,7 +8,7 @@ from typing import Any, Final
 from veltrix.adapters.master_key import derive
 from veltrix.adapters.sqlite.database import rows_of
 from veltrix.adapters.sqlite.tables import MembersFile, OutreachFile
-from veltrix.encoding.encryption import PayloadBroken, members_key, open_secret
+from veltrix.encoding.encryption import DecryptionError, decrypt_secret, members_key
 
 _SECRETS: Final = "SELECT endpoint, id, sealed FROM secrets ORDER BY created_ms DESC LIMIT 100"
 _MEMBERS: Final = """
@@ -30,8 +30,8 @@ def could_be_its_key(directory: Path, master: bytes) -> bool:
 def _opens(key: bytes, rows: list[tuple[Any, ...]]) -> bool:
     for owner, name, sealed in rows:
         try:
-            open_secret(sealed, key, owner, name)
-        except PayloadBroken:
+            decrypt_secret(sealed, key, owner, name)
+        except DecryptionError:
             continue
         return True
     return False

@@ -14,7 +14,7 @@ from veltrix.app.telemetry import watch_bounds
 from veltrix.app.throttle import MailThrottle
 from veltrix.config import Config
 from veltrix.domain.credentials import Signer
-from veltrix.invoices.attachments import MailedInvoices
+from veltrix.invoices.attachments import InvoiceAttachments
 from veltrix.notification.service import NotificationService
 from veltrix.observability.metrics import Metrics
 from veltrix.observability.tracing import Tracer
@@ -56,7 +56,7 @@ def notification_of(
     """The service. `held` returns how many requests wait for a decision: they go first."""
     throttle = MailThrottle(ports.clock, held, config.notification.rush_delay_s)
     brandings = BrandingStore(ports.documents, ports.signer, ports.entropy, ports.clock)
-    attachments = MailedInvoices(
+    attachments = InvoiceAttachments(
         ports.vault, ports.documents, brandings, ports.signer, ports.entropy, Processes(1)
     )
     stack.push_async_callback(attachments.close)

@@ -26,7 +26,7 @@ from veltrix.ports.errors import PortError, Unavailable
 from veltrix.ports.people_search import Counts, Movements, PeopleFound, PeopleQuery, ReportQuery, Totals
 from veltrix.ports.queries import Queries
 from veltrix.ports.vault import Vault
-from veltrix.records.notes import Notes
+from veltrix.records.notes import NoteStore
 from veltrix.registrations.people_index import PeopleIndex
 
 _LENGTH_BYTES: Final = 8
@@ -182,7 +182,7 @@ def _exactly(size: int) -> bytes:
     return read
 
 
-async def _sources(config: Config, stack: AsyncExitStack) -> tuple[Queries, Vault, Notes]:
+async def _sources(config: Config, stack: AsyncExitStack) -> tuple[Queries, Vault, NoteStore]:
     signer = signer_of(config)
     if config.clustered:
         require_extra()
@@ -192,7 +192,7 @@ async def _sources(config: Config, stack: AsyncExitStack) -> tuple[Queries, Vaul
         name = "veltrix-search"
         postgres = await opened_postgres(config, name, REGISTRATION_ROLE, stack)
         vault = PostgresVault(await opened_postgres(config, name, REGISTRATION_ROLE, stack, vault=True))
-        notes = Notes(SqlDocuments(PostgresTables(postgres)), vault, signer, SystemEntropy())
+        notes = NoteStore(SqlDocuments(PostgresTables(postgres)), vault, signer, SystemEntropy())
         return PostgresLedger(postgres), vault, notes
     own = await SqliteLedger.open(config.data.directory / "ledger.db", read_only=True)
     stack.push_async_callback(own.close)
@@ -200,7 +200,7 @@ async def _sources(config: Config, stack: AsyncExitStack) -> tuple[Queries, Vaul
     stack.push_async_callback(keys.close)
     documents = SqlDocuments(await DocumentsFile.open(config.data.directory / "documents.db"))
     stack.push_async_callback(documents.close)
-    return own, keys, Notes(documents, keys, signer, SystemEntropy())
+    return own, keys, NoteStore(documents, keys, signer, SystemEntropy())
 
 
 if __name__ == "__main__":

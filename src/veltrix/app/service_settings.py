@@ -30,7 +30,7 @@ from veltrix.ports.notification.channel import MailTransport
 from veltrix.ports.payment_books import BookedProvider
 from veltrix.ports.system import Clock
 from veltrix.ports.wallets import PassObjects, PassPushes
-from veltrix.wallets.pass_content import PassFiles, PassLinks, Unusable
+from veltrix.wallets.pass_content import InvalidWalletCredentials, WalletPassFiles, WalletPassLinks
 
 
 def registration_settings(
@@ -85,7 +85,7 @@ def registration_settings(
     )
 
 
-def passes_of(config: Config) -> tuple[PassFiles | None, PassLinks | None]:
+def passes_of(config: Config) -> tuple[WalletPassFiles | None, WalletPassLinks | None]:
     """What makes tickets for Apple Wallet and Google Wallet, as far as configured. Raises `Rejected`."""
     wallet = config.wallet
     apple = google = None
@@ -98,26 +98,28 @@ def passes_of(config: Config) -> tuple[PassFiles | None, PassLinks | None]:
 
 # Files are read once, because settings are made again whenever one changes while the service runs.
 @lru_cache(maxsize=1)
-def _apple_passes(certificates: Path, key: Path) -> PassFiles:
+def _apple_passes(certificates: Path, key: Path) -> WalletPassFiles:
     from veltrix.wallets.apple import ApplePasses  # few need it, and it takes long to import
 
     try:
         return ApplePasses(certificates.read_bytes(), key.read_bytes())
-    except (Unusable, OSError) as error:
+    except (InvalidWalletCredentials, OSError) as error:
         raise Rejected(f"wallet.apple_certificate_file, wallet.apple_key_file: {error}") from None
 
 
 @lru_cache(maxsize=1)
-def _google_passes(issuer: str, account: Path) -> PassLinks:
+def _google_passes(issuer: str, account: Path) -> WalletPassLinks:
     from veltrix.wallets.google import GooglePasses  # likewise
 
     try:
         return GooglePasses(issuer, account.read_bytes())
-    except (Unusable, OSError) as error:
+    except (InvalidWalletCredentials, OSError) as error:
         raise Rejected(f"wallet.google_issuer, wallet.google_account_file: {error}") from None
 
 
-def _wallets_of(config: Config, apple: PassFiles | None) -> tuple[PassPushes | None, PassObjects | None]:
+def _wallets_of(
+    config: Config, apple: WalletPassFiles | None
+) -> tuple[PassPushes | None, PassObjects | None]:
     """Who is told when a pass changes, if the operator wants passes to change."""
     wallet = config.wallet
     pushes = objects = None

@@ -227,7 +227,7 @@ def enable(
 
 
 async def _request(service: EndpointService, endpoint: Endpoint, kind: AdminActionKind) -> dict[str, Any]:
-    return _plain(await service.request(endpoint, kind, BY))
+    return _plain(await service.queue_action(endpoint, kind, BY))
 
 
 def _on_endpoint(

@@ -49,7 +49,7 @@ def list_(
 
 
 def _shown(view: EventView) -> dict[str, Any]:
-    from veltrix.formatting.formats import local_time
+    from veltrix.formatting.formats import format_iso_local
 
     event = view.event
     return {
@@ -57,7 +57,7 @@ def _shown(view: EventView) -> dict[str, Any]:
         "id": event.id,
         "slug": event.spec.slug,
         "title": event.spec.title.best("en"),
-        "starts_at": local_time(event.spec.starts_ms(), event.spec.time_zone),
+        "starts_at": format_iso_local(event.spec.starts_ms(), event.spec.time_zone),
         "status": event.status.value,
         "taken": sum(pool.taken for pool in view.pools),
         "capacity": sum(pool.capacity for pool in view.pools),

@@ -200,15 +200,15 @@ def _request(
 
     async def request(ports: NotificationPorts) -> list[dict[str, Any]]:
         from veltrix.adapters.system import SystemClock
-        from veltrix.messaging.notices import action_on, replayed
+        from veltrix.messaging.notices import build_notice_action, with_replay_defaults
         from veltrix.ports.notification.admin_actions import AdminActionKind
 
         wanted = _wanted(organizer, given, anything=organizer is not None)
         if kind is AdminActionKind.REPLAY:
-            wanted = replayed(wanted)
+            wanted = with_replay_defaults(wanted)
         made = []
         for name in [organizer] if organizer is not None else await _organizers(ports, wanted):
-            action = action_on(kind, name, wanted, SystemClock().now_ms(), by=BY)
+            action = build_notice_action(kind, name, wanted, SystemClock().now_ms(), by=BY)
             number = await ports.notification_settings.add_action(action)
             made.append({"order": number, "organizer": name})
         return made
@@ -243,7 +243,7 @@ async def _organizers(ports: NotificationPorts, wanted: Wanted) -> list[str]:
 
 def _wanted(organizer: str | None, given: dict[str, Any], *, anything: bool = False) -> Wanted:
     """The selected notices, checked by the API's rules. With `anything`, an empty selection means all."""
-    from veltrix.messaging.notices import NoticesChosen, chosen
+    from veltrix.messaging.notices import NoticesChosen, notice_filter_from_body
     from veltrix.ports.notification.notices import NoticeStatus, Wanted
 
     named = {name: value for name, value in given.items() if value}
@@ -254,7 +254,7 @@ def _wanted(organizer: str | None, given: dict[str, Any], *, anything: bool = Fa
         return Wanted(organizer=organizer)
     if not anything and not named.keys() - {"since", "until"}:
         raise typer.BadParameter("select notices by id, --organizer, --endpoint or --event")
-    return chosen(organizer, request_body(NoticesChosen, named))
+    return notice_filter_from_body(organizer, request_body(NoticesChosen, named))
 
 
 def _minute(time: str | None) -> str:

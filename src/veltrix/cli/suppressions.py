@@ -153,23 +153,23 @@ def _taken(config: Config, raw: bytes) -> Taken:
     import asyncio
 
     from veltrix.cli.common.failures import Failure
-    from veltrix.messaging.bounce_parser import Unusable
-    from veltrix.messaging.bounces import FAULTS
+    from veltrix.messaging.bounce_parser import UnusableReport
+    from veltrix.messaging.bounces import REPORT_FAULT_CODES
     from veltrix.ops.returned_mail import opened_returns
     from veltrix.ports.errors import PortError
-    from veltrix.web.problem_codes import fault_words
+    from veltrix.web.problem_codes import fault_text
     from veltrix.web.problems import Problem
 
     async def main() -> Taken:
         async with opened_returns(config) as returns:
-            return await returns.take(raw)
+            return await returns.process(raw)
 
     if not store_exists(config, "notices.db"):
         raise Failure("there are no notices in this data directory", "set it with --data", ExitCode.TRY_LATER)
     try:
         return asyncio.run(main())
-    except Unusable as unusable:
-        words = fault_words(FAULTS[unusable.fault], "en")
+    except UnusableReport as unusable:
+        words = fault_text(REPORT_FAULT_CODES[unusable.fault], "en")
         raise Failure(f"the report {words.fault}", words.remedy, ExitCode.UNUSABLE) from None
     except Problem as problem:
         failure = failure_of(problem)

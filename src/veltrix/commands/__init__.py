@@ -1,1 +1,3 @@
-"""The way from a validated request to its decision: the gateway to the log, and the caches it needs."""
+"""The path from a validated request to its decision. Handlers do not change state: they submit a command to a
+partitioned log, and the processing service decides it. This package has the gateway to that log, and the
+caches it needs."""

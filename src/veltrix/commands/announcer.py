@@ -11,7 +11,7 @@ from veltrix.domain.commands import Cancel, Command, Move, RecordPayment, Releas
 from veltrix.domain.registration import Registration
 
 _MAY_REFUND = Cancel | Move | RecordPayment | ReleaseHold | ReturnMoney | Withdraw
-"""After these, a registration may have more money than its seats cost."""
+"""After these, a registration may be overpaid."""
 _MAY_RETURN_VISIT = Cancel | ReleaseHold | Withdraw
 
 
@@ -19,7 +19,8 @@ class RefundScheduler(Protocol):
     """Implemented by `payments.online.refund_checks.RefundChecks`."""
 
     async def expect_refund(self, organizer: str, registration: Registration, told: bool) -> None:
-        """Schedule a check of the registration's online payments. `told`: the refund needs no own mail."""
+        """Schedule a check of the registration's online payments. `told`: the refund needs no separate
+        mail."""
 
 
 class VisitScheduler(Protocol):
@@ -39,8 +40,8 @@ class Announcer:
     async def announce(
         self, organizer: str, registration: Registration, command: Command, *, told: bool = False
     ) -> None:
-        """Call this before submitting `command`. `told`: a mail about several occurrences names the
-        refund."""
+        """Call this before submitting `command`. `told`: a combined mail about several occurrences
+        already mentions the refund."""
         if isinstance(command, _MAY_REFUND):
             await self._refunds.expect_refund(organizer, registration, told)
         if (registration.visit or registration.card) and isinstance(command, _MAY_RETURN_VISIT):

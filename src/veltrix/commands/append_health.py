@@ -1,9 +1,8 @@
-"""Judges whether commands can be appended to the log.
+"""Tracks whether this process can append commands to the log, for the readiness probe.
 
-Two things tell: the appends themselves, and a check of the log that also runs while nobody sends anything.
-One failure is normal, as when a leader is replaced. Only a failure that lasts makes the process unready:
-otherwise a load balancer would remove and add it again and again. And only one of the whole log does, because
-all processes notice it at once.
+It uses the results of appends, and a periodic check of the log that also runs without traffic. Single
+failures are normal, as when a leader is replaced. Only a lasting failure makes the process unready, or the
+load balancer would flap; and only one of the whole log, because all processes notice it at the same time.
 """
 
 from __future__ import annotations
@@ -16,8 +15,6 @@ from veltrix.ports.system import Clock
 
 @dataclass(slots=True)
 class AppendHealth:
-    """Whether this process can append, as of now."""
-
     clock: Clock
     partitions: int = 1
     error: str = ""
@@ -32,8 +29,8 @@ class AppendHealth:
     """The latest failure of each partition that has not succeeded since."""
 
     @property
-    def accepts(self) -> bool:
-        """False once nothing could be appended for `limits.APPENDS_FAIL_S`."""
+    def can_append(self) -> bool:
+        """False once appending has been impossible for `limits.APPENDS_FAIL_S`."""
         if self._stopped:
             return False
         now_s = self.clock.monotonic_s()
@@ -44,33 +41,37 @@ class AppendHealth:
             or now_s - self._succeeded_s < limits.APPENDS_FAIL_S
         )
 
-    def succeeded(self, partition: int) -> bool:
-        """An append was acknowledged. Returns whether the partition's appends failed before."""
+    def record_success(self, partition: int) -> bool:
+        """Record an acknowledged append. Returns whether the partition was failing before."""
         self._succeeded_s = self.clock.monotonic_s()
         self._failing_s, self._stopped, self._doubtful = None, False, False
         return self._failed_at_s.pop(partition, None) is not None
 
-    def failed(self, partition: int, error: str) -> bool:
-        """An append failed. Returns whether it is the partition's first failure since its last success."""
+    def record_failure(self, partition: int, error: str) -> bool:
+        """Record a failed append. Returns whether it is the partition's first failure since its last
+        success."""
         now_s = self.clock.monotonic_s()
         if self._failing_s is None or now_s - self._failed_s > limits.APPENDS_RETRY_S:
             self._failing_s = now_s
         self._failed_s, self.error = now_s, error
-        first = partition not in self._failed_at_s
+        is_first = partition not in self._failed_at_s
         self._failed_at_s[partition] = now_s
         # One partition may fail alone. Its events get 503, and all others must stay reachable.
-        together = sum(now_s - at_s <= limits.APPENDS_RETRY_S for at_s in self._failed_at_s.values())
-        if together >= min(2, self.partitions) and (
+        failing_partitions = sum(
+            now_s - at_s <= limits.APPENDS_RETRY_S for at_s in self._failed_at_s.values()
+        )
+        if failing_partitions >= min(2, self.partitions) and (
             self._doubtful or now_s - self._failing_s >= limits.APPENDS_FAIL_S
         ):
             self._stopped = True
-        return first
+        return is_first
 
-    def checked(self, error: str) -> None:
-        """The latest check of the log: why it cannot be used, or an empty text.
+    def record_check(self, error: str) -> None:
+        """Record the latest check of the log; `error` is empty if the log is usable.
 
-        Requests do not reach an unready process. So it becomes ready again once the log has looked usable for
-        a while; if the next append fails all the same, it is unready at once.
+        An unready process gets no requests, so no append can prove recovery. It becomes ready again once the
+        check passes and no append has failed for a while; if appends then still fail, it is unready
+        immediately.
         """
         now_s = self.clock.monotonic_s()
         if error:

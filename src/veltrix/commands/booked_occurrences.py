@@ -1,4 +1,9 @@
-"""Finds the dates that somebody booked together, also after they took other ones instead."""
+"""Finds the occurrences of a booking, and sums their amounts due, refunds and cancellation fees.
+
+A booking is several occurrences of a series that were booked at once, each with a registration of its own; a
+course is a series sold only as a whole. Rebookings are followed to the current registration. Amounts are in
+minor units.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +14,7 @@ from msgspec import UNSET
 
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.feature_interfaces import SeriesReader
-from veltrix.commands.rules_versions import RulesInForce
+from veltrix.commands.rules_versions import RulesVersions
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.money.course_fees import course_fees
@@ -20,46 +25,46 @@ from veltrix.encoding.encryption import Person
 from veltrix.formatting.email_addresses import same_email
 from veltrix.ports.registration import Ports
 from veltrix.ports.vault import Vault
-from veltrix.records.bookings import Booking, booking_records, taken_dates
+from veltrix.records.bookings import Booking, booking_records, rebooking_records
 from veltrix.records.store import Record
 from veltrix.schemas.personal_data import decrypt_payloads
 
-_FOLLOWED: Final = 20
+_REBOOKINGS_FOLLOWED_MAX: Final = 20
 
 
-class DateTogether(NamedTuple):
-    """A date that somebody booked with others."""
+class BookedOccurrence(NamedTuple):
+    """One occurrence of a booking, with the registration for it."""
 
     registration: Registration
     event: Event
 
     @property
-    def is_called_off(self) -> bool:
-        """Whether the organizer cancelled the date. That leaves its registration as it was."""
+    def is_event_cancelled(self) -> bool:
+        """Whether the organizer cancelled the occurrence. That does not change the registration's status."""
         return self.event.status is EventStatus.CANCELLED
 
     @property
-    def stands(self) -> bool:
-        """Whether somebody still has the date."""
-        return self.registration.status in ACTIVE and not self.is_called_off
+    def is_active(self) -> bool:
+        """Whether the registration is active and the occurrence takes place."""
+        return self.registration.status in ACTIVE and not self.is_event_cancelled
 
     @property
     def due_minor(self) -> int:
-        """What is still to be paid for it; negative if a refund is owed."""
+        """The amount due; negative if a refund is due. Never positive for a cancelled occurrence."""
         payment = self.registration.payment
         due_minor = 0 if payment is UNSET else self.registration.total_minor() - payment.paid_minor
-        return min(0, due_minor) if self.is_called_off else due_minor
+        return min(0, due_minor) if self.is_event_cancelled else due_minor
 
 
-class DatesTogether:
-    """Reads which dates belong together."""
+class BookingLookup:
+    """Finds the registrations that belong to the same booking."""
 
     def __init__(
         self,
         ports: Ports,
         signer: Signer,
         event_cache: EventCache,
-        rules: RulesInForce,
+        rules: RulesVersions,
         series_reader: SeriesReader,
     ) -> None:
         self._ports = ports
@@ -67,198 +72,242 @@ class DatesTogether:
         self._rules = rules
         self._series_reader = series_reader
         self._bookings = booking_records(ports.documents, signer, ports.entropy)
-        self._taken = taken_dates(ports.documents, signer, ports.entropy)
+        self._rebookings = rebooking_records(ports.documents, signer, ports.entropy)
 
-    async def of(self, found: Registration) -> list[DateTogether]:
-        """The dates that were booked with a registration, and itself, the earliest first. Somebody who got a
-        date from its first holder has only that one."""
-        event = (await self._event_cache.find(found.event)).event
-        own = [DateTogether(found, event)]
-        if found.booking is UNSET or found.is_passed_on:
-            return own
-        booking = await self._booking(event.organizer, found.booking)
+    async def occurrences_of(self, registration: Registration) -> list[BookedOccurrence]:
+        """The occurrences of this registration's booking, its own included, the earliest first. The new
+        holder of a transferred ticket gets only that occurrence."""
+        event = (await self._event_cache.find(registration.event)).event
+        only_this = [BookedOccurrence(registration, event)]
+        if registration.booking is UNSET or registration.is_passed_on:
+            return only_this
+        booking = await self._original_booking(event.organizer, registration.booking)
         if booking is None or len(booking.value.dates) == 1:
-            return own
-        dates = dict[str, DateTogether]()
-        for each in booking.value.registrations():
-            other = await self.present(event.organizer, each.registration)
+            return only_this
+        occurrences = dict[str, BookedOccurrence]()
+        for entry in booking.value.registrations():
+            other = await self.current_registration(event.organizer, entry.registration)
             if (
                 other is None
                 or other.is_passed_on
-                or not await is_same_person(self._ports.vault, found, other)
+                or not await is_same_person(self._ports.vault, registration, other)
             ):
                 continue
-            registration = found if other.id == found.id else other
-            other_event = (await self._event_cache.find(registration.event)).event
-            dates[registration.id] = DateTogether(registration, other_event)
-        dates.setdefault(found.id, own[0])
-        return sorted(dates.values(), key=lambda date: date.event.spec.starts_ms())
+            sibling = registration if other.id == registration.id else other
+            other_event = (await self._event_cache.find(sibling.event)).event
+            occurrences[sibling.id] = BookedOccurrence(sibling, other_event)
+        occurrences.setdefault(registration.id, only_this[0])
+        return sorted(occurrences.values(), key=lambda occurrence: occurrence.event.spec.starts_ms())
 
-    async def given_back_with(self, found: Registration) -> list[DateTogether]:
-        """The dates whose money people read of as one sum: this one, and if it was given back, the others of
-        which that is true, as far as their refunds are decided alike. Of a course that nobody has a date of
-        any more, these are all: it does not matter for which of them the money was recorded."""
-        own = DateTogether(found, (await self._event_cache.find(found.event)).event)
-        if found.status is not RegistrationStatus.CANCELLED:
-            return [own]
-        dates = await self.of(found)
-        gone = [
-            each
-            for each in dates
-            if each.registration.status is RegistrationStatus.CANCELLED
-            and each.registration.seats[0].currency == found.seats[0].currency
+    async def cancelled_with(self, registration: Registration) -> list[BookedOccurrence]:
+        """The occurrences whose refunds are shown as one sum with this registration's.
+
+        For a registration that is cancelled and was paid, these are the booking's paid and cancelled ones
+        whose cancellation fee is equally decided or undecided. For a course without any active occurrence
+        they are all cancelled ones, whichever the payment was recorded on. Otherwise only its own.
+        """
+        this_occurrence = BookedOccurrence(
+            registration, (await self._event_cache.find(registration.event)).event
+        )
+        if registration.status is not RegistrationStatus.CANCELLED:
+            return [this_occurrence]
+        occurrences = await self.occurrences_of(registration)
+        cancelled = [
+            occurrence
+            for occurrence in occurrences
+            if occurrence.registration.status is RegistrationStatus.CANCELLED
+            and occurrence.registration.seats[0].currency == registration.seats[0].currency
         ]
-        paid = [each for each in gone if was_paid(each.registration)]
+        paid = [occurrence for occurrence in cancelled if was_paid(occurrence.registration)]
         if (
             paid
-            and not any(each.stands for each in dates)
-            and not await self._series_reader.is_alone(own.event)
+            and not any(occurrence.is_active for occurrence in occurrences)
+            and not await self._series_reader.is_sold_individually(this_occurrence.event)
         ):
-            return gone
-        undecided = bool(undecided_minor(found))
-        alike = [each for each in paid if bool(undecided_minor(each.registration)) == undecided]
-        return alike if was_paid(found) else [own]
+            return cancelled
+        undecided = bool(undecided_minor(registration))
+        same_state = [
+            occurrence for occurrence in paid if bool(undecided_minor(occurrence.registration)) == undecided
+        ]
+        return same_state if was_paid(registration) else [this_occurrence]
 
-    async def fees(self, dates: Sequence[DateTogether], now_ms: int) -> dict[str, int]:
-        """What each of these dates bears of the fee if they are given back now: see `course_fees`. Empty
-        unless they are a course whose rules know of that."""
-        fees = course_fees([(each.event.spec, each.registration) for each in dates], now_ms)
+    async def cancellation_fees(self, occurrences: Sequence[BookedOccurrence], now_ms: int) -> dict[str, int]:
+        """Each registration's share of the cancellation fee if all are cancelled now: see `course_fees`.
+        Empty unless they are a course whose rules version supports that."""
+        fees = course_fees(
+            [(occurrence.event.spec, occurrence.registration) for occurrence in occurrences], now_ms
+        )
         if (
             not fees
-            or await self._series_reader.is_alone(dates[0].event)
-            or not await self.have_rules(dates, VERSION_10)
+            or await self._series_reader.is_sold_individually(occurrences[0].event)
+            or not await self.have_rules_version(occurrences, VERSION_10)
         ):
             return {}
         return fees
 
-    async def have_rules(self, dates: Sequence[DateTogether], version: int) -> bool:
-        """Whether all these dates are decided by this rules version, or a newer one."""
-        partitions = {(await self._event_cache.find(each.event.id)).partition for each in dates}
-        return all([await self._rules.adopted(each, version) for each in sorted(partitions)])
+    async def have_rules_version(self, occurrences: Sequence[BookedOccurrence], version: int) -> bool:
+        """Whether the partitions of all these occurrences have adopted at least this rules version."""
+        partitions = {
+            (await self._event_cache.find(occurrence.event.id)).partition for occurrence in occurrences
+        }
+        return all([await self._rules.adopted(partition, version) for partition in sorted(partitions)])
 
-    async def ever_with(self, organizer: str, found: Registration) -> list[str]:
-        """The ids of a registration, of those that were booked with it, and of all taken instead."""
-        booking = None if found.booking is UNSET else await self._booking(organizer, found.booking)
-        booked = [] if booking is None else booking.value.registrations()
-        ids = list(dict.fromkeys([found.id, *(each.registration for each in booked)]))
-        for each in ids:
-            taken = await self._taken.get(organizer, each)
-            if taken is not None and taken.value.registration and taken.value.registration not in ids:
-                ids.append(taken.value.registration)  # that one may be given up, too
+    async def related_registration_ids(self, organizer: str, registration: Registration) -> list[str]:
+        """The ids of this registration, of the others in its booking, and of all their rebookings."""
+        booking = (
+            None
+            if registration.booking is UNSET
+            else await self._original_booking(organizer, registration.booking)
+        )
+        entries = [] if booking is None else booking.value.registrations()
+        ids = list(dict.fromkeys([registration.id, *(entry.registration for entry in entries)]))
+        for registration_id in ids:
+            rebooking = await self._rebookings.get(organizer, registration_id)
+            if (
+                rebooking is not None
+                and rebooking.value.registration
+                and rebooking.value.registration not in ids
+            ):
+                ids.append(rebooking.value.registration)  # it may have been rebooked again
         return ids
 
-    async def _booking(self, organizer: str, booking: str) -> Record[Booking] | None:
-        """A booking, or the first one if it is of a date that was taken instead."""
-        found = await self._bookings.get(organizer, booking)
-        if found is not None and found.value.instead_of:
-            return await self._bookings.get(organizer, found.value.instead_of)
-        return found
+    async def _original_booking(self, organizer: str, booking: str) -> Record[Booking] | None:
+        """A booking; for the booking of a rebooking, the original one."""
+        record = await self._bookings.get(organizer, booking)
+        if record is not None and record.value.instead_of:
+            return await self._bookings.get(organizer, record.value.instead_of)
+        return record
 
-    async def look_again(self, found: Registration) -> None:
-        """Have the dates of a booking confirmed soon, if all are paid."""
-        organizer = (await self._event_cache.find(found.event)).event.organizer
-        while found.booking is not UNSET and (booking := await self._bookings.get(organizer, found.booking)):
+    async def schedule_check(self, registration: Registration) -> None:
+        """Make the registration's pending booking due now, so that it is confirmed soon if it is fully
+        paid."""
+        organizer = (await self._event_cache.find(registration.event)).event.organizer
+        while registration.booking is not UNSET and (
+            booking := await self._bookings.get(organizer, registration.booking)
+        ):
             now_ms = self._ports.clock.now_ms()
             if not booking.document.due_ms or await self._bookings.change(
                 booking, booking.value, due_ms=now_ms
             ):
                 return
 
-    async def present(self, organizer: str, registration: str) -> Registration | None:
-        """A registration, or the one that somebody took instead."""
-        found = None
-        for _ in range(_FOLLOWED):
-            found = await self._ports.queries.registration(registration)
-            if found is None:
+    async def current_registration(self, organizer: str, registration_id: str) -> Registration | None:
+        """The registration with this id or, if it was rebooked, the one that replaced it."""
+        registration = None
+        for _ in range(_REBOOKINGS_FOLLOWED_MAX):
+            registration = await self._ports.queries.registration(registration_id)
+            if registration is None:
                 return None
-            if DateTogether(found, (await self._event_cache.find(found.event)).event).stands:
-                return found
-            taken = await self._taken.get(organizer, found.id)
-            if taken is None or not taken.value.registration:
-                return found
-            registration = taken.value.registration
-        return found
+            if BookedOccurrence(
+                registration, (await self._event_cache.find(registration.event)).event
+            ).is_active:
+                return registration
+            rebooking = await self._rebookings.get(organizer, registration.id)
+            if rebooking is None or not rebooking.value.registration:
+                return registration
+            registration_id = rebooking.value.registration
+        return registration
 
 
-def was_paid(found: Registration) -> bool:
-    """Whether money came for it, also if that has gone back by now."""
-    return found.payment is not UNSET and bool(found.payment.paid_minor or found.payment.returned)
+def was_paid(registration: Registration) -> bool:
+    """Whether a payment arrived, even if it has been refunded since."""
+    return registration.payment is not UNSET and bool(
+        registration.payment.paid_minor or registration.payment.returned
+    )
 
 
-async def not_called_off(event_cache: EventCache, dates: Sequence[Registration]) -> list[Registration]:
-    """These dates without those that the organizer cancelled."""
+async def without_cancelled_events(
+    event_cache: EventCache, registrations: Sequence[Registration]
+) -> list[Registration]:
+    """These registrations without those whose event the organizer cancelled."""
     return [
-        each
-        for each in dates
-        if (await event_cache.find(each.event)).event.status is not EventStatus.CANCELLED
+        registration
+        for registration in registrations
+        if (await event_cache.find(registration.event)).event.status is not EventStatus.CANCELLED
     ]
 
 
-async def contact_of(vault: Vault, found: Registration) -> Person | None:
-    """The personal data of whoever has a registration; None if they were erased."""
-    (person,) = await decrypt_payloads(vault, found.event, [found.box])
+async def decrypt_contact(vault: Vault, registration: Registration) -> Person | None:
+    """The personal data of the registration's holder; None if it was erased."""
+    (person,) = await decrypt_payloads(vault, registration.event, [registration.box])
     return person
 
 
-async def is_same_person(vault: Vault, one: Registration, other: Registration) -> bool:
-    """Whether two registrations that were booked together still have the same address, so that the link of
-    one may lead to the other. Addresses are corrected one after the other."""
-    if one.id == other.id or one.holder == other.holder == 1:
+async def is_same_person(vault: Vault, registration: Registration, other: Registration) -> bool:
+    """Whether two registrations of a booking still have the same e-mail address, so that the link of one may
+    lead to the other. An address correction reaches them one at a time."""
+    if registration.id == other.id or registration.holder == other.holder == 1:
         return True
-    first, second = await contact_of(vault, one), await contact_of(vault, other)
-    return first is not None and second is not None and same_email(first.email, second.email)
+    contact, other_contact = await decrypt_contact(vault, registration), await decrypt_contact(vault, other)
+    return (
+        contact is not None and other_contact is not None and same_email(contact.email, other_contact.email)
+    )
 
 
-def may_give_back(date: DateTogether, now_ms: int) -> bool:
-    """Whether whoever has a date can give it back now."""
-    found, event = date.registration, date.event
-    over = event.status in (EventStatus.CANCELLED, EventStatus.ENDED) or event.spec.starts_ms() <= now_ms
-    if over or found.status not in ACTIVE or any(seat.checked_in_ms is not None for seat in found.seats):
+def may_cancel_occurrence(occurrence: BookedOccurrence, now_ms: int) -> bool:
+    """Whether the holder can cancel this occurrence now."""
+    registration, event = occurrence.registration, occurrence.event
+    too_late = event.status in (EventStatus.CANCELLED, EventStatus.ENDED) or event.spec.starts_ms() <= now_ms
+    if (
+        too_late
+        or registration.status not in ACTIVE
+        or any(seat.checked_in_ms is not None for seat in registration.seats)
+    ):
         return False
-    return found.status is not RegistrationStatus.CONFIRMED or may_return(event.spec, found, now_ms)
+    return registration.status is not RegistrationStatus.CONFIRMED or may_return(
+        event.spec, registration, now_ms
+    )
 
 
-def back_together(dates: Sequence[DateTogether], fees: Mapping[str, int], now_ms: int) -> tuple[int, int]:
-    """What comes back if somebody gives these dates back now, and what is kept, as far as that is known.
-    What they paid too much comes with it. `fees`: see `DatesTogether.fees`."""
-    paid, kept = 0, 0
-    for date in dates:
-        found, event = date
-        known = back_minor(event.spec, found, {seat.number for seat in found.active_seats()}, now_ms)
-        if known is not None:
-            paid += sum(known) + refund_together([date]) - undecided_minor(found)
-            kept += min(sum(known), fees.get(found.id, known[1]))
-    return paid - kept, kept
+def refund_and_fee_if_cancelled(
+    occurrences: Sequence[BookedOccurrence], fees: Mapping[str, int], now_ms: int
+) -> tuple[int, int]:
+    """The refund and the cancellation fee if these occurrences are cancelled now, as far as they are known.
+    The refund includes overpayments. `fees`: see `BookingLookup.cancellation_fees`."""
+    paid, fee = 0, 0
+    for occurrence in occurrences:
+        registration, event = occurrence
+        refund_and_fee = back_minor(
+            event.spec, registration, {seat.number for seat in registration.active_seats()}, now_ms
+        )
+        if refund_and_fee is not None:
+            paid += sum(refund_and_fee) + total_refund_due([occurrence]) - undecided_minor(registration)
+            fee += min(sum(refund_and_fee), fees.get(registration.id, refund_and_fee[1]))
+    return paid - fee, fee
 
 
-def refund_together(dates: Sequence[DateTogether]) -> int:
-    """What is owed back for these dates."""
-    return sum(max(0, -each.due_minor) for each in dates)
+def total_refund_due(occurrences: Sequence[BookedOccurrence]) -> int:
+    return sum(max(0, -occurrence.due_minor) for occurrence in occurrences)
 
 
-def keepable_together(dates: Sequence[DateTogether]) -> int:
-    """What of that the organizer can still decide to keep."""
-    return sum(undecided_minor(found) - sure_minor(event.spec, found) for found, event in dates)
+def total_retainable(occurrences: Sequence[BookedOccurrence]) -> int:
+    """The part of the refund due that the organizer can still decide to retain as a fee."""
+    return sum(
+        undecided_minor(registration) - sure_minor(event.spec, registration)
+        for registration, event in occurrences
+    )
 
 
-def owed_together(dates: Sequence[DateTogether]) -> int:
-    """What is still to be paid for all dates that somebody has."""
-    return sum(max(0, each.due_minor) for each in dates if each.stands)
+def total_amount_due(occurrences: Sequence[BookedOccurrence]) -> int:
+    """The amount due for the active occurrences."""
+    return sum(max(0, occurrence.due_minor) for occurrence in occurrences if occurrence.is_active)
 
 
-def cash_to_take_back(dates: Sequence[DateTogether]) -> int:
-    """How much cash for these dates can be taken back as a mistake."""
-    return sum(paid_minor(each, at_door=True) for each in dates)
+def total_reversible_cash(occurrences: Sequence[BookedOccurrence]) -> int:
+    """The cash last recorded for these occurrences, which can be reversed as a mistake."""
+    return sum(paid_minor(occurrence, at_door=True) for occurrence in occurrences)
 
 
-def paid_minor(date: DateTogether, *, at_door: bool) -> int:
-    """What was paid for a date, or the cash that was recorded last."""
-    payment = date.registration.payment
+def paid_minor(occurrence: BookedOccurrence, *, at_door: bool) -> int:
+    """The amount paid for an occurrence; with `at_door`, only the cash that was recorded last."""
+    payment = occurrence.registration.payment
     if payment is UNSET:
         return 0
     return payment.last_cash_minor() if at_door else payment.paid_minor
 
 
-def is_shown(date: DateTogether) -> bool:
-    """Whether somebody has a date, or money of it is not settled."""
-    return date.stands or (date.registration.status is not RegistrationStatus.DELETED and date.due_minor != 0)
+def is_active_or_unsettled(occurrence: BookedOccurrence) -> bool:
+    """Whether the occurrence is active, or has an amount or a refund due."""
+    return occurrence.is_active or (
+        occurrence.registration.status is not RegistrationStatus.DELETED and occurrence.due_minor != 0
+    )

@@ -1,4 +1,4 @@
-"""Applies facts to the caches of events and waitlists, and calls whoever watches an event."""
+"""Applies facts to the caches of events and waitlists, and calls the event's watcher."""
 
 from __future__ import annotations
 
@@ -29,8 +29,8 @@ class CacheUpdates:
 
     def forget(self, partition: int) -> None:
         """Discard what is cached of a partition, because facts were lost."""
-        self._event_cache.forget(partition)
-        self._waitlists.forget(partition)
+        self._event_cache.mark_stale(partition)
+        self._waitlists.drop_partition(partition)
 
     def watch(self, event: str, on_fact: Callable[[], None]) -> None:
         """Call `on_fact` after each fact about the event. An event has at most one watcher."""

@@ -1,4 +1,5 @@
-"""Finds the codes that people type, and limits how many wrong ones they may try."""
+"""Looks up the access codes that registrants enter, and throttles wrong guesses. An access code unlocks
+categories or gives a discount; it is either chosen by the organizer or a generated single-use code."""
 
 from __future__ import annotations
 
@@ -7,34 +8,34 @@ from veltrix.commands.single_use_codes import find_code as find_single_use
 from veltrix.domain.codes import find_code
 from veltrix.domain.event import AccessCode
 from veltrix.web.problems import Problem
-from veltrix.web.rate_limits import RateLimits
-from veltrix.web.requests import Call
+from veltrix.web.rate_limits import RateLimiter
+from veltrix.web.requests import HttpRequest
 
 
-def named_code(entry: CachedEvent, text: str) -> str:
-    """The name of the event's code that somebody typed: its hash, or batch and number. For an unknown one it
-    is the likeliest hash, which the decider refuses."""
+def resolve_code_name(entry: CachedEvent, text: str) -> str:
+    """The name by which commands refer to an entered code: its hash, or `BATCH/NUMBER` for a single-use code.
+    For an unknown code it is the likeliest hash, which the decider refuses."""
     spec, hashes = entry.event.spec, entry.hashes.access_codes(text)
-    for each in hashes:
-        if spec.access_code(each) is not None:
-            return each
-    found = find_single_use(entry.hashes, spec.code_batches, text) if spec.code_batches else None
-    return found or hashes[0]
+    for code_hash in hashes:
+        if spec.access_code(code_hash) is not None:
+            return code_hash
+    single_use_name = find_single_use(entry.hashes, spec.code_batches, text) if spec.code_batches else None
+    return single_use_name or hashes[0]
 
 
-class TypedCodes:
-    """Finds typed codes. Wrong ones are counted for each event and client address.
+class AccessCodeLookup:
+    """Looks up entered codes, and counts wrong guesses for each event and client address.
 
-    After too many, the codes that organizers chose have to wait too: otherwise guessing would go on.
-    Single-use codes are too long to guess, so they never wait for the mistakes of others behind the address.
+    After too many, even correct organizer-chosen codes are throttled; otherwise guessing could continue.
+    Single-use codes are too long to guess, so the mistakes of others at the same address never block them.
     """
 
-    def __init__(self, guesses: RateLimits) -> None:
+    def __init__(self, guesses: RateLimiter) -> None:
         self._guesses = guesses
 
-    def find(self, call: Call, entry: CachedEvent, text: str) -> AccessCode | None:
-        """The event's code that somebody typed, if it has it. Raises `Problem` too_many_codes."""
-        name = named_code(entry, text)
+    def find(self, call: HttpRequest, entry: CachedEvent, text: str) -> AccessCode | None:
+        """The event's access code for this text, or None. Raises `Problem` too_many_codes."""
+        name = resolve_code_name(entry, text)
         code = find_code(entry.event.spec, name)
         if code is not None and entry.event.spec.access_code(name) is None:
             return code

@@ -1,7 +1,7 @@
-"""Re-reads from the ledger's primary before answering 404.
+"""Repeats a ledger read that found nothing after a read barrier, so that a 404 is never caused by stale data.
 
-An old primary that was cut off may answer reads for a moment, without the newest commits. Anybody can ask for
-unknown ids, so all requests that wait share one barrier at a time.
+A former primary that was cut off may serve reads for a moment without the newest commits. Anybody can request
+unknown ids, so all waiting requests share one barrier at a time.
 """
 
 from __future__ import annotations
@@ -17,31 +17,30 @@ T = TypeVar("T")
 
 
 class ConsistentReads:
-    """Repeats reads that found nothing, after a barrier."""
-
     def __init__(self, queries: Queries) -> None:
         self._queries = queries
-        self._under_way: asyncio.Task[None] | None = None
+        self._running: asyncio.Task[None] | None = None
         self._next: asyncio.Task[None] | None = None
 
-    async def find(self, look: Callable[[], Awaitable[T | None]]) -> T | None:
-        """What `look` finds, at once or after a barrier. None means that it does not exist."""
-        found = await look()
-        if found is None:
-            await self._pass()
-            found = await look()
-        return found
+    async def find(self, read: Callable[[], Awaitable[T | None]]) -> T | None:
+        """The result of `read`, retried after a barrier if it is None. None then means that the item does not
+        exist."""
+        result = await read()
+        if result is None:
+            await self._wait_for_barrier()
+            result = await read()
+        return result
 
-    async def _pass(self) -> None:
+    async def _wait_for_barrier(self) -> None:
         """Wait for the next barrier. One that has already begun may be too early."""
         if self._next is None:
-            self._next = asyncio.create_task(self._begin(self._under_way), name="registration/barrier")
+            self._next = asyncio.create_task(self._run_barrier(self._running), name="registration/barrier")
         await asyncio.shield(self._next)
 
-    async def _begin(self, before: asyncio.Task[None] | None) -> None:
-        if before is not None:
-            await asyncio.wait([before])
-        self._under_way, self._next = self._next, None
+    async def _run_barrier(self, previous: asyncio.Task[None] | None) -> None:
+        if previous is not None:
+            await asyncio.wait([previous])
+        self._running, self._next = self._next, None
         await self._queries.barrier()
 
 

@@ -1,4 +1,5 @@
-"""Makes the responses to accepted commands."""
+"""Builds the HTTP response to an accepted command from its decision, depending on the kind of command. A
+retried request gets the same response. `generated_key` is the Idempotency-Key if the server generated it."""
 
 from __future__ import annotations
 
@@ -6,7 +7,7 @@ from collections.abc import Awaitable, Callable
 
 from msgspec import UNSET
 
-from veltrix.commands.gateway import Settled
+from veltrix.commands.gateway import DecidedCommand
 from veltrix.commands.waitlist_positions import WaitlistPositions
 from veltrix.domain.credentials import Signer
 from veltrix.domain.registration import RegistrationStatus
@@ -19,19 +20,19 @@ from veltrix.schemas.registration_responses import (
     CheckedIn,
     Erased,
     Registered,
+    add_addon_positions,
     add_details,
-    add_places,
-    attendee_of,
-    balance,
+    attendee_out,
+    balance_out,
     check_ins_out,
     decision_ref,
+    format_timestamp,
     registration_out,
-    time_of,
 )
 from veltrix.web.headers import etag
 from veltrix.web.links import Links
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, json_answer
+from veltrix.web.requests import HttpResponse, json_response
 
 EVENT_KINDS = ("create_event", "change_event", "open_event", "close_event", "cancel_event", "end_event")
 REGISTRATION_KINDS = (
@@ -42,8 +43,6 @@ REGISTRATION_KINDS = (
 
 
 class DecisionResponses:
-    """Makes the response to a decision; repeated requests get the same one."""
-
     def __init__(
         self, queries: Queries, vault: Vault, signer: Signer, links: Links, waitlists: WaitlistPositions
     ) -> None:
@@ -52,7 +51,7 @@ class DecisionResponses:
         self._signer = signer
         self._links = links
         self._waitlists = waitlists
-        self._by_kind: dict[str, Callable[[Settled, str | None], Awaitable[Answer]]] = {
+        self._by_kind: dict[str, Callable[[DecidedCommand, str | None], Awaitable[HttpResponse]]] = {
             "register": self._registered,
             "check_in": self._checked_in,
             "erase_person": self._erased,
@@ -61,38 +60,38 @@ class DecisionResponses:
             **dict.fromkeys(REGISTRATION_KINDS, self._changed),
         }
 
-    async def make(self, settled: Settled, made_key: str | None) -> Answer:
-        """The response to an accepted command. `made_key`: the Idempotency-Key that the server generated, if
-        any."""
-        return await self._by_kind[settled.decision.kind](settled, made_key)
+    async def build(self, settled: DecidedCommand, generated_key: str | None) -> HttpResponse:
+        return await self._by_kind[settled.decision.kind](settled, generated_key)
 
-    async def _registered(self, settled: Settled, made_key: str | None) -> Answer:
+    async def _registered(self, settled: DecidedCommand, generated_key: str | None) -> HttpResponse:
         """A new registration with its link."""
-        own = settled.own
-        assert own is not None, "a registration has its fact"
-        registration = own.fact.registration
+        own_fact = settled.own
+        assert own_fact is not None, "a registration has its fact"
+        registration = own_fact.fact.registration
         assert registration is not None, "a registration has its fact"
         ahead = None
         if registration.status is RegistrationStatus.WAITLISTED:
-            ahead = await self._waitlists.ahead(registration, own.partition)
+            ahead = await self._waitlists.ahead(registration, own_fact.partition)
         link = self._signer.link(registration.id, registration.holder)
-        made = registration_out(registration, self._signer, ahead)
+        registration_body = registration_out(registration, self._signer, ahead)
         if len(registration.seats) > 1:  # an add-on is not the only seat
-            add_places(made, await self._waitlists.addons_ahead(registration, own.partition))
+            add_addon_positions(
+                registration_body, await self._waitlists.addons_ahead(registration, own_fact.partition)
+            )
         body = Registered(
-            made,
+            registration_body,
             link,
             self._links.page(link),
             decision_ref(settled.decision),
         )
-        if made_key is not None:
-            body.idempotency_key = made_key
-        return json_answer(body, 201, [(b"location", f"/v1/registrations/{link}".encode())])
+        if generated_key is not None:
+            body.idempotency_key = generated_key
+        return json_response(body, 201, [(b"location", f"/v1/registrations/{link}".encode())])
 
-    async def _event(self, settled: Settled, made_key: str | None) -> Answer:
+    async def _event(self, settled: DecidedCommand, generated_key: str | None) -> HttpResponse:
         """An event that was created or changed."""
-        own, decision = settled.own, settled.decision
-        event = own.fact.event_after if own is not None else None
+        own_fact, decision = settled.own, settled.decision
+        event = own_fact.fact.event_after if own_fact is not None else None
         if event is None:  # the command changed nothing
             view = await self._queries.event(decision.event)
             if view is None:
@@ -102,58 +101,58 @@ class DecisionResponses:
         headers = [(b"etag", etag(event.version))]
         if created:
             headers.append((b"location", f"/v1/events/{event.id}".encode()))
-        if made_key is not None:
-            headers.append((b"idempotency-key", f'"{made_key}"'.encode()))
-        out = event_out(event, self._links.event_page(event.id), full=True)
-        return json_answer(out, 201 if created else 200, headers)
+        if generated_key is not None:
+            headers.append((b"idempotency-key", f'"{generated_key}"'.encode()))
+        body = event_out(event, self._links.event_page(event.id), full=True)
+        return json_response(body, 201 if created else 200, headers)
 
-    async def _deleted(self, settled: Settled, made_key: str | None) -> Answer:
-        return Answer(204)
+    async def _deleted(self, settled: DecidedCommand, generated_key: str | None) -> HttpResponse:
+        return HttpResponse(204)
 
-    async def _changed(self, settled: Settled, made_key: str | None) -> Answer:
-        """A registration that was changed.
+    async def _changed(self, settled: DecidedCommand, generated_key: str | None) -> HttpResponse:
+        """A changed registration.
 
-        It has ticket codes, with two exceptions. The response to a transfer goes to the former holder. And if
-        the command changed nothing, the present registration is read, which may belong to somebody else by
-        now.
+        It includes ticket codes, with two exceptions. The response to a ticket transfer goes to the previous
+        holder. And if the command changed nothing, the current registration is read, which may have a new
+        holder by now.
         """
-        own, decision = settled.own, settled.decision
-        registration = own.fact.registration if own is not None else None
-        tickets = None if registration is None or decision.kind == "transfer" else self._signer
+        own_fact, decision = settled.own, settled.decision
+        registration = own_fact.fact.registration if own_fact is not None else None
+        ticket_signer = None if registration is None or decision.kind == "transfer" else self._signer
         if registration is None:
             registration = await self._queries.registration(decision.subject)
             if registration is None:
                 raise Problem("unknown_registration")
-        out = add_details(registration_out(registration, tickets), registration)
-        body = Changed(out, decision_ref(decision))
-        if made_key is not None:
-            body.idempotency_key = made_key
-        return json_answer(body, 200, [(b"etag", etag(registration.version))])
+        registration_body = add_details(registration_out(registration, ticket_signer), registration)
+        body = Changed(registration_body, decision_ref(decision))
+        if generated_key is not None:
+            body.idempotency_key = generated_key
+        return json_response(body, 200, [(b"etag", etag(registration.version))])
 
-    async def _checked_in(self, settled: Settled, made_key: str | None) -> Answer:
-        own = settled.own
-        assert own is not None and own.fact.registration is not None, "a check-in has its fact"
-        registration, number = own.fact.registration, own.fact.seat
+    async def _checked_in(self, settled: DecidedCommand, generated_key: str | None) -> HttpResponse:
+        own_fact = settled.own
+        assert own_fact is not None and own_fact.fact.registration is not None, "a check-in has its fact"
+        registration, number = own_fact.fact.registration, own_fact.fact.seat
         index, seat = next(
             (index, seat) for index, seat in enumerate(registration.seats) if seat.number == number
         )
-        (opened,) = await decrypt_registrations(self._vault, [registration])
-        at = None if seat.checked_in_ms is None else time_of(seat.checked_in_ms)
+        (personal_data,) = await decrypt_registrations(self._vault, [registration])
+        checked_in_at = None if seat.checked_in_ms is None else format_timestamp(seat.checked_in_ms)
         body = CheckedIn(
             registration.id,
             seat.number,
             seat.category,
-            at,
-            attendee_of(registration, index, opened),
+            checked_in_at,
+            attendee_out(registration, index, personal_data),
             decision_ref(settled.decision),
             [key for key in registration.admitted_to(seat.number) if key != seat.category] or UNSET,
-            balance(registration),
+            balance_out(registration),
             check_ins_out(seat),
         )
-        return json_answer(body)
+        return json_response(body)
 
-    async def _erased(self, settled: Settled, made_key: str | None) -> Answer:
+    async def _erased(self, settled: DecidedCommand, generated_key: str | None) -> HttpResponse:
         body = Erased(True, settled.decision.event, decision_ref(settled.decision))
-        if made_key is not None:
-            body.idempotency_key = made_key
-        return json_answer(body)
+        if generated_key is not None:
+            body.idempotency_key = generated_key
+        return json_response(body)

@@ -1,9 +1,10 @@
-"""Reads the decision of a command by its receipt."""
+"""`GET /v1/decisions/{token}`: a client whose request got 202 polls here for the decision. The token is a
+receipt, which names the command and its position in the log."""
 
 from __future__ import annotations
 
 from veltrix.commands.consistent_reads import wait_for_consistency
-from veltrix.commands.gateway import Queued, Settled
+from veltrix.commands.gateway import DecidedCommand, QueuedCommand
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
@@ -15,17 +16,15 @@ from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 from veltrix.schemas.events import EventOut
 from veltrix.schemas.registration_responses import Changed, CheckedIn, Erased, Registered
-from veltrix.web.authorization import Who
-from veltrix.web.headers import preference
+from veltrix.web.authorization import Audience
+from veltrix.web.headers import parse_prefer
 from veltrix.web.links import OFFSET_UNKNOWN, Links
-from veltrix.web.operations import PUBLIC, STRONG, Operation, Shape
+from veltrix.web.operations import PUBLIC, STRONG, BodySchema, Operation
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, Call
+from veltrix.web.requests import HttpRequest, HttpResponse
 
 
-class Decisions:
-    """Handlers of decisions."""
-
+class DecisionOperations:
     def __init__(
         self,
         queries: Queries,
@@ -47,40 +46,42 @@ class Decisions:
         "Read a decision",
         PUBLIC,
         "The response that the original request would have had, with status 200 if it was accepted.",
-        open_to=Who.SENDER,
+        open_to=Audience.SENDER,
         waits=True,
         query=(STRONG,),
         problems=("unknown_decision", "key_reused", *Refusal),
-        answers={200: Shape((Registered, Changed, EventOut, CheckedIn, Erased), meaning="The decision")},
+        answers={200: BodySchema((Registered, Changed, EventOut, CheckedIn, Erased), meaning="The decision")},
     )
-    async def read(self, call: Call) -> Answer:
-        """The decision; or 202 with the place in line if there is none when the wait is over."""
+    async def read(self, call: HttpRequest) -> HttpResponse:
+        """The decision, or 202 with the queue position if there is none when the wait times out."""
         receipt, fingerprint = self.receipt(call)
         await wait_for_consistency(self._queries, call.query("consistency"))
-        preferred = preference(call.headers.get(b"prefer"))
+        preferred = parse_prefer(call.headers.get(b"prefer"))
         wait_s = self._submitter.gateway.wait_default_s if preferred.wait_s is None else preferred.wait_s
-        settled = await self.settled(receipt, fingerprint, wait_s)
+        settled = await self.wait_for_decision(receipt, fingerprint, wait_s)
         if settled is None:
             progress = self._submitter.gateway.progress[receipt.partition]
-            queued = Queued(receipt.partition, receipt.offset, progress.place(receipt.offset))
-            answer = self._submitter.undecided(queued, receipt.command, fingerprint)
+            queued = QueuedCommand(receipt.partition, receipt.offset, progress.queue_position(receipt.offset))
+            response = self._submitter.undecided(queued, receipt.command, fingerprint)
         else:
-            answer = await self._submitter.decided(call, settled)
-            answer.status = 200
+            response = await self._submitter.decided(call, settled)
+            response.status = 200
         if preferred.applied:
-            answer.headers.append((b"preference-applied", preferred.applied))
-        return answer
+            response.headers.append((b"preference-applied", preferred.applied))
+        return response
 
-    def receipt(self, call: Call) -> tuple[Receipt, str]:
-        """The receipt in the path, and the beginning of the request's fingerprint. Raises `Problem`
+    def receipt(self, call: HttpRequest) -> tuple[Receipt, str]:
+        """The receipt in the path, and the prefix of the request's fingerprint. Raises `Problem`
         unknown_decision."""
-        found = self._links.read_receipt(call.params["token"])
-        if found is None or found[0].partition >= len(self._submitter.gateway.progress):
+        parsed = self._links.read_receipt(call.params["token"])
+        if parsed is None or parsed[0].partition >= len(self._submitter.gateway.progress):
             raise Problem("unknown_decision")
-        return found
+        return parsed
 
-    async def settled(self, receipt: Receipt, fingerprint: str, wait_s: float) -> Settled | None:
-        """Wait for the decision; None when the wait is over. Raises `Problem`."""
+    async def wait_for_decision(
+        self, receipt: Receipt, fingerprint: str, wait_s: float
+    ) -> DecidedCommand | None:
+        """Wait for the decision; None on timeout. Raises `Problem`."""
         reply = self._submitter.gateway.watch(receipt.command)
         try:
             settled = await self._read(receipt, fingerprint)
@@ -101,7 +102,7 @@ class Decisions:
         finally:
             self._submitter.gateway.unwatch(receipt.command, reply)
 
-    async def _read(self, receipt: Receipt, fingerprint: str) -> Settled | None:
+    async def _read(self, receipt: Receipt, fingerprint: str) -> DecidedCommand | None:
         """Read the ledger. If the partition has passed the command without a decision, it was never
         appended."""
         settled = await self._submitter.gateway.first_decision(receipt.command, fingerprint)
@@ -118,8 +119,8 @@ class Decisions:
         return settled
 
     async def _check_holder(self, decision: Decision) -> None:
-        """A command that changed nothing is answered with the present registration. Raises `Problem`
-        link_replaced if it was transferred since: the former holder must not see it."""
+        """The response to a command that changed nothing has the current registration. Raises `Problem`
+        link_replaced if it was transferred since: the previous holder must not see it."""
         if not decision.subject.startswith(REGISTRATION):
             return
         registration = await self._queries.registration(decision.subject)
@@ -131,16 +132,18 @@ class Decisions:
             raise Problem("link_replaced")
 
     async def _had_same_holder(self, registration: Registration, decision: Decision) -> bool:
-        """Whether the ledger shows that the present holder already had the registration at this decision.
+        """Whether the ledger shows that the current holder already had the registration at this decision.
         Compares offsets, because several decisions can have the same timestamp."""
-        queries, after = self._queries, -1
-        while after < decision.offset:
-            page = await queries.history(registration.event, registration.person, after, limits.PAGE_MAX_ROWS)
+        queries, after_offset = self._queries, -1
+        while after_offset < decision.offset:
+            page = await queries.history(
+                registration.event, registration.person, after_offset, limits.PAGE_MAX_ROWS
+            )
             if not page:
                 break
-            for earlier, answer in page:
-                state = answer.fact.registration if answer and earlier.offset < decision.offset else None
+            for earlier, own_fact in page:
+                state = own_fact.fact.registration if own_fact and earlier.offset < decision.offset else None
                 if state is not None and (state.id, state.holder) == (registration.id, registration.holder):
                     return True
-            after = page[-1][0].offset
+            after_offset = page[-1][0].offset
         return False

@@ -1,8 +1,8 @@
-"""A bounded cache of events, so that registrations do not wait for the ledger.
+"""An LRU cache of events, so that registrations do not wait for the ledger (the authoritative store).
 
-Facts from the feed and from replies keep it current. After a gap, entries are read again in the
-background: while the ledger is unavailable, cached events still take registrations. The decider uses the
-ledger, not this cache.
+Facts from the feed and from replies keep it current. After a gap in the facts, entries are reloaded in the
+background, so cached events still take registrations while the ledger is unavailable. The decider never uses
+this cache.
 """
 
 from __future__ import annotations
@@ -26,16 +26,17 @@ from veltrix.web.problems import Problem
 
 REGISTER: Final = "POST /v1/events/{event}/registrations"
 PUBLIC: Final = "public"
-_READS_AT_ONCE: Final = 32
-_AGAIN_S: Final = 1.0
+_CONCURRENT_READS_MAX: Final = 32
+_RETRY_S: Final = 1.0
 
 _log = get_logger("registration")
 
 
 class CachedEvent:
-    """An event, its keyed hashes, and the ids for public registrations.
+    """An event with what commands about it need: its partition, its keyed hashes, and the generator of
+    command ids for public registrations.
 
-    `stale`: facts may have been missed, so the entry is to be read again.
+    `stale`: facts may have been missed, so the entry must be reloaded.
     """
 
     __slots__ = ("event", "hashes", "partition", "public_ids", "stale")
@@ -55,20 +56,21 @@ class EventCache:
         self, queries: Queries, vault: Vault, fresh: ConsistentReads, most: int = limits.EVENTS_CACHED
     ) -> None:
         self._queries = queries
-        self._fresh = fresh
+        self._consistent_reads = fresh
         self._vault = vault
-        self._most = most
+        self._max_entries = most
         self._entries: OrderedDict[str, CachedEvent] = OrderedDict()
         self._loading: dict[str, asyncio.Future[CachedEvent | None]] = {}
         self._updated_while_loading: dict[str, Event] = {}
-        self._reads = asyncio.Semaphore(_READS_AT_ONCE)
+        self._read_slots = asyncio.Semaphore(_CONCURRENT_READS_MAX)
         self._refreshing: set[asyncio.Task[None]] = set()
 
     def __len__(self) -> int:
         return len(self._entries)
 
-    def known(self, event: str) -> CachedEvent | None:
-        """The cached entry, or None. Deleted ones stay for a while: no late read may bring them back."""
+    def get_cached(self, event: str) -> CachedEvent | None:
+        """The cached entry, or None. Deleted events stay cached for a while, so that a late read cannot
+        restore them."""
         entry = self._entries.get(event)
         if entry is not None and entry.event.status is EventStatus.DELETED:
             return None
@@ -80,7 +82,7 @@ class EventCache:
 
     async def find(self, event: str) -> CachedEvent:
         """The entry, read from the ledger if it is not cached. Raises `Problem` unknown_event."""
-        entry = self.known(event)
+        entry = self.get_cached(event)
         if entry is not None:
             return entry
         if not is_id(EVENT, event):
@@ -93,7 +95,8 @@ class EventCache:
     async def latest(self, event: str) -> CachedEvent:
         """The entry as the ledger has it now. Raises `Problem` unknown_event.
 
-        Facts update the entry within milliseconds, but another process may have answered a change before.
+        Facts update the cache within milliseconds, but another process may already have acknowledged a
+        change.
         """
         entry = await self.find(event)
         view = await self._queries.event(event)
@@ -103,18 +106,18 @@ class EventCache:
 
     def apply(self, fact: NumberedFact) -> None:
         """Update the entry from a fact."""
-        after = fact.fact.event_after
-        if after is None:
+        event = fact.fact.event_after
+        if event is None:
             return
-        entry = self._entries.get(after.id)
-        if entry is not None and after.version > entry.event.version:
-            entry.event = after
-        elif after.id in self._loading:
-            before = self._updated_while_loading.get(after.id)
-            if before is None or after.version > before.version:
-                self._updated_while_loading[after.id] = after
+        entry = self._entries.get(event.id)
+        if entry is not None and event.version > entry.event.version:
+            entry.event = event
+        elif event.id in self._loading:
+            pending = self._updated_while_loading.get(event.id)
+            if pending is None or event.version > pending.version:
+                self._updated_while_loading[event.id] = event
 
-    def forget(self, partition: int) -> None:
+    def mark_stale(self, partition: int) -> None:
         """Mark the partition's entries as stale, because facts were lost."""
         for entry in self._entries.values():
             if entry.partition == partition:
@@ -139,7 +142,7 @@ class EventCache:
                 self._entries.pop(event, None)
         except PortError as error:
             _log.warning("event_not_read", event=event, error=str(error))
-            await asyncio.sleep(_AGAIN_S)  # until then nobody else tries, and the stale entry is used
+            await asyncio.sleep(_RETRY_S)  # delays the next attempt; the stale entry is used
 
     async def _load(self, event: str) -> CachedEvent | None:
         """Read an event; concurrent callers share one read."""
@@ -152,8 +155,8 @@ class EventCache:
 
     async def _read(self, event: str) -> CachedEvent | None:
         try:
-            async with self._reads:
-                view = await self._fresh.find(lambda: self._queries.event(event))
+            async with self._read_slots:
+                view = await self._consistent_reads.find(lambda: self._queries.event(event))
                 if view is None:
                     return None
                 hash_key = view.event.hash_key
@@ -169,7 +172,7 @@ class EventCache:
                 newest = cached.event
             entry = CachedEvent(newest, KeyedHashes(key))
             self._entries[event] = entry
-            if len(self._entries) > self._most:
+            if len(self._entries) > self._max_entries:
                 self._entries.popitem(last=False)
             return entry
         finally:

@@ -11,20 +11,20 @@ from veltrix.domain.event import Event
 class SeriesReader(Protocol):
     """Implemented by `series.records.SeriesStore`. A course is a series that is sold only as a whole."""
 
-    async def has(self, organizer: str, series: str) -> bool:
+    async def exists(self, organizer: str, series: str) -> bool:
         """Whether the series exists. Events still name a series that was dissolved."""
 
-    async def dates(self, organizer: str) -> dict[str, str]:
+    async def series_ids_by_event(self, organizer: str) -> dict[str, str]:
         """The series of each of the organizer's events that belongs to one, by event id."""
 
-    async def sold_together(self, event: Event, *, most: int = 0) -> Mapping[str, Event]:
+    async def course_events(self, event: Event, *, most: int = 0) -> Mapping[str, Event]:
         """The occurrences of the event's course by id, or the `most` earliest; empty without a course."""
 
     async def first_of_course(self, event: Event) -> Event | None:
-        """The first occurrence of the event's course; None if the event is sold alone."""
+        """The first occurrence of the event's course; None if the event is sold individually."""
 
-    async def is_alone(self, event: Event) -> bool:
-        """Whether the public can book or cancel the event alone."""
+    async def is_sold_individually(self, event: Event) -> bool:
+        """Whether the public can book or cancel the event individually, not only with its course."""
 
 
 class OnlineSales(Protocol):
@@ -33,5 +33,5 @@ class OnlineSales(Protocol):
     async def sells_online(self, organizer: str) -> bool:
         """Whether the organizer has an account for online payments, even if only in practice mode."""
 
-    async def takes_money(self, event: Event) -> bool:
+    async def accepts_real_payments(self, event: Event) -> bool:
         """Whether buyers can pay for the event online with real money."""

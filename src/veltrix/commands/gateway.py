@@ -1,6 +1,8 @@
 """The command gateway: appends commands to the log and passes each decision to the request that waits for it.
 
-It also enforces the two overload limits: open requests, and undecided commands of a partition.
+Decisions arrive as best-effort replies from the processing service; if a reply is lost, the decision is read
+from the ledger. The gateway also enforces the two overload limits: waiting requests, and undecided commands
+of a partition.
 """
 
 from __future__ import annotations
@@ -12,8 +14,8 @@ from heapq import heapify, heappop, heappush
 from typing import Final
 
 from veltrix.commands.append_health import AppendHealth
-from veltrix.commands.intake import Intake, Standing
-from veltrix.commands.progress import Progress
+from veltrix.commands.intake import Intake, QueueEntry
+from veltrix.commands.progress import PartitionProgress
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.commands import Envelope, Register
@@ -35,16 +37,17 @@ from veltrix.web.problems import Problem
 _log = get_logger("registration")
 
 SWEEP_S: Final = 0.5
-_READ_BACK_AT_ONCE: Final = 64
+_CONCURRENT_READ_BACKS_MAX: Final = 64
 _RETRY_AFTER_HALT_S: Final = 30
 _RETRY_AFTER_MAX_S: Final = 30
-_NOBODY: Final[Due] = {}
+_NO_WAITERS: Final[DeadlineGroup] = {}
 _DECIDED_BEFORE: Final = frozenset({Outcome.DUPLICATE, Outcome.KEY_REUSED})
 
 
 @dataclass(slots=True)
-class Settled:
-    """A decision with the fact that answers the command. `replayed`: it was made for an earlier request."""
+class DecidedCommand:
+    """A command's decision. `own` is the fact that the response is built from, if there is one. `replayed`:
+    the decision was made for an earlier request."""
 
     decision: Decision
     own: NumberedFact | None
@@ -52,7 +55,7 @@ class Settled:
 
 
 @dataclass(slots=True)
-class Queued:
+class QueuedCommand:
     """A command that is durable in the log but was not decided in time."""
 
     partition: int
@@ -71,7 +74,7 @@ class CommandGateway:
         meters: Meters,
         tracer: Tracer,
         on_fact: Callable[[NumberedFact], None],
-        on_progress: Callable[[Progress], None],
+        on_progress: Callable[[PartitionProgress], None],
         on_sweep: Callable[[], None],
     ) -> None:
         """`on_fact` is called with the fact of each reply, `on_progress` when more commands of a partition
@@ -86,38 +89,38 @@ class CommandGateway:
         self._meters = meters
         self._tracer = tracer
         self.appends = AppendHealth(clock, log.identity.partitions)
-        self._waiters: dict[str, list[Awaited]] = {}
+        self._waiters: dict[str, list[ReplyFuture]] = {}
         self._deadlines = Deadlines()
-        self._watchers: dict[str, list[Awaited]] = {}
-        self._reading_back = asyncio.Semaphore(_READ_BACK_AT_ONCE)
+        self._watchers: dict[str, list[ReplyFuture]] = {}
+        self._read_back_slots = asyncio.Semaphore(_CONCURRENT_READ_BACKS_MAX)
         self.held = 0
         self.intake = Intake()
-        self.progress = [Progress(partition) for partition in range(log.identity.partitions)]
-        self._decided_before = [0 for _ in self.progress]
-        self._elsewhere = [OffsetWaiters() for _ in self.progress]
+        self.progress = [PartitionProgress(partition) for partition in range(log.identity.partitions)]
+        self._offsets_at_last_sweep = [0 for _ in self.progress]
+        self._offset_waiters = [OffsetWaiters() for _ in self.progress]
         self._on_fact = on_fact
         self._on_sweep = on_sweep
         self._on_progress = on_progress
         """Called when a partition's position moves."""
 
     async def start(self) -> None:
-        """Read each partition's position, and begin to take replies.
+        """Read each partition's offsets, and start listening for replies.
 
-        Failed reads are repeated for a while: a leader may just be being elected.
+        Failed reads are retried for a while, because a leader election may be in progress.
         """
         self._replies.listen(self._receive)
         deadline_s = self._clock.monotonic_s() + limits.DRAIN_MAX_S
         for progress in self.progress:
             while True:
                 try:
-                    await self._learn(progress)
+                    await self._load_offsets(progress)
                     break
                 except Unavailable:
                     if self._clock.monotonic_s() > deadline_s:
                         raise
                     await asyncio.sleep(limits.BACKOFF_MIN_S)
 
-    async def _learn(self, progress: Progress) -> None:
+    async def _load_offsets(self, progress: PartitionProgress) -> None:
         _, end_offset = await self._log.bounds(progress.partition)
         head = await self._queries.head(progress.partition)
         progress.end_offset = max(progress.end_offset, end_offset)
@@ -129,9 +132,9 @@ class CommandGateway:
         partition: int,
         wait_s: float,
         trace: str,
-        standing: Standing | None = None,
-    ) -> Settled | Queued:
-        """Append a command and wait up to `wait_s` for its decision. `standing` is told its offset.
+        standing: QueueEntry | None = None,
+    ) -> DecidedCommand | QueuedCommand:
+        """Append a command and wait up to `wait_s` for its decision. Sets the offset of `standing`.
 
         Raises `Problem`: overloaded or event_busy (nothing was appended), outcome_unknown, key_reused,
         unavailable.
@@ -143,93 +146,100 @@ class CommandGateway:
             raise Problem("body_too_large", params={"most_bytes": limits.BODY_MAX_BYTES})
         began_s = self._clock.monotonic_s()
         key = envelope.id + envelope.fingerprint
-        awaited, due = None, _NOBODY
+        reply_future, deadline_group = None, _NO_WAITERS
         if wait_s > 0 and self.held < self._settings.current.held_requests_max:
-            awaited = self._expect(key)
-            due = self._deadlines.at(began_s, TICK_S if buggify("desk.give_up") else wait_s)
-            due[awaited] = None
+            reply_future = self._add_waiter(key)
+            deadline_group = self._deadlines.at(began_s, TICK_S if buggify("desk.give_up") else wait_s)
+            deadline_group[reply_future] = None
         progress.appending += 1
         try:
             try:
                 appended: Appended | Problem = await self._log.append(partition, record)
             except PortError as error:
-                appended = self._not_appended(envelope, progress, error)
+                appended = self._append_problem(envelope, progress, error)
             finally:
                 progress.appending -= 1
             if isinstance(appended, Problem):
-                offset = await _offset_of_reply(appended, awaited)
+                offset = await _offset_of_reply(appended, reply_future)
             else:
                 offset = appended.offset
-                self._appended(envelope, progress, offset, trace, began_s)
+                self._record_append(envelope, progress, offset, trace, began_s)
                 if standing is not None:
                     standing.offset = offset
-            if awaited is None:
-                return Queued(partition, offset, progress.place(offset))
-            due[awaited] = partition, offset
-            reply = await awaited
+            if reply_future is None:
+                return QueuedCommand(partition, offset, progress.queue_position(offset))
+            deadline_group[reply_future] = partition, offset
+            reply = await reply_future
         finally:
-            if awaited is not None:
-                due.pop(awaited, None)
-                self._leave(key, awaited)
+            if reply_future is not None:
+                deadline_group.pop(reply_future, None)
+                self._remove_waiter(key, reply_future)
         ended_s = self._clock.monotonic_s()
         self._meters.waited("timed_out" if reply is None else "decided", ended_s - began_s)
-        if self._tracer.enabled and (place := self._tracer.place(trace)) is not None:
-            came = {"veltrix.decided": reply is not None}
-            self._tracer.span("wait for the decision", SpanKind.INTERNAL, place, began_s, ended_s, came)
+        if self._tracer.enabled:
+            self._trace_wait(trace, began_s, ended_s, decided=reply is not None)
         if reply is None:
             return await self._after_timeout(envelope, progress, offset)
         decision = reply.decision
         if decision.outcome in _DECIDED_BEFORE:
-            return await self._repeated(envelope, decision, progress, offset)
-        return Settled(decision, reply.own, decision.offset != offset)
+            return await self._resolve_duplicate(envelope, decision, progress, offset)
+        return DecidedCommand(decision, reply.own, decision.offset != offset)
+
+    def _trace_wait(self, trace: str, began_s: float, ended_s: float, *, decided: bool) -> None:
+        if (span_parent := self._tracer.place(trace)) is not None:
+            attributes = {"veltrix.decided": decided}
+            self._tracer.span(
+                "wait for the decision", SpanKind.INTERNAL, span_parent, began_s, ended_s, attributes
+            )
 
     def admit(self, partition: int, event: str, newcomer: bool) -> None:
         """Raise `Problem` when too many commands are undecided, or when the partition is halted.
 
-        New registrations get a share of the limit. The rest is kept for commands that are rarer and matter
-        more: confirm, cancel, expire, and changes of events.
+        New registrations (`newcomer`) get only a share of the limit. The rest is reserved for commands that
+        are rarer and matter more: confirm, cancel, expire, and changes of events.
         """
         settings, progress = self._settings.current, self.progress[partition]
         if partition in settings.halted:
             raise Problem("unavailable").retry_after(_RETRY_AFTER_HALT_S)
         undecided = progress.end_offset - progress.next_offset + progress.appending
-        of_one_event = settings.undecided_max * limits.UNDECIDED_SHARE_ONE_EVENT
-        if undecided < of_one_event:
+        per_event_limit = settings.undecided_max * limits.UNDECIDED_SHARE_ONE_EVENT
+        if undecided < per_event_limit:
             return
-        if newcomer and progress.undecided_of(event) >= of_one_event:
-            raise self._turned_away("event_busy", progress)
+        if newcomer and progress.undecided_of(event) >= per_event_limit:
+            raise self._overload_problem("event_busy", progress)
         share = limits.UNDECIDED_SHARE_REGISTRATIONS if newcomer else 1.0
         if undecided >= settings.undecided_max * share:
-            raise self._turned_away("overloaded", progress)
+            raise self._overload_problem("overloaded", progress)
 
-    def watch(self, command: str) -> Awaited:
-        """The next reply about a command. Call `unwatch` afterwards."""
-        awaited: Awaited = asyncio.get_running_loop().create_future()
-        self._watchers.setdefault(command, []).append(awaited)
-        return awaited
+    def watch(self, command: str) -> ReplyFuture:
+        """A future for the next reply about a command. Call `unwatch` afterwards."""
+        reply_future: ReplyFuture = asyncio.get_running_loop().create_future()
+        self._watchers.setdefault(command, []).append(reply_future)
+        return reply_future
 
-    def unwatch(self, command: str, awaited: Awaited) -> None:
-        """Stop waiting for it."""
-        awaited.cancel()
+    def unwatch(self, command: str, reply_future: ReplyFuture) -> None:
+        reply_future.cancel()
         watchers = self._watchers.get(command)
-        if watchers is not None and awaited in watchers:
-            watchers.remove(awaited)
+        if watchers is not None and reply_future in watchers:
+            watchers.remove(reply_future)
             if not watchers:
                 del self._watchers[command]
 
-    async def wait_until_passed(self, partition: int, offset: int, awaited: Awaited, wait_s: float) -> None:
+    async def wait_until_passed(
+        self, partition: int, offset: int, reply_future: ReplyFuture, wait_s: float
+    ) -> None:
         """Return when the reply from `watch` has come, the partition has passed `offset`, or time is up.
 
         The reply may go to another process. Then only the partition's position shows the decision."""
         if offset < self.progress[partition].next_offset:
             return
-        due = self._deadlines.at(self._clock.monotonic_s(), wait_s)
-        due[awaited] = None
-        self._elsewhere[partition].add(offset, awaited)
+        deadline_group = self._deadlines.at(self._clock.monotonic_s(), wait_s)
+        deadline_group[reply_future] = None
+        self._offset_waiters[partition].add(offset, reply_future)
         try:
-            await awaited
+            await reply_future
         finally:
-            due.pop(awaited, None)
+            deadline_group.pop(reply_future, None)
 
     @property
     def wait_default_s(self) -> float:
@@ -242,34 +252,35 @@ class CommandGateway:
         return bool(self._watchers)
 
     def advanced(self, partition: int, next_offset: int) -> None:
-        """All commands of a partition before `next_offset` are decided."""
+        """Record that all commands of a partition before `next_offset` are decided."""
         progress = self.progress[partition]
         if progress.decided(next_offset):
-            self._elsewhere[partition].passed(next_offset)
+            self._offset_waiters[partition].passed(next_offset)
             self._on_progress(progress)
 
     async def sweep(self) -> None:
-        """Every 0.5 s: measure, and read back decisions whose replies were lost."""
+        """Every 0.5 s: update metrics, and wake requests whose replies were lost so that they read the
+        ledger."""
         while True:
             await asyncio.sleep(SWEEP_S)
             now_s = self._clock.monotonic_s()
             self._meters.gauge("held_requests", self.held)
-            self.appends.checked(self._settings.current.log_problem())
+            self.appends.record_check(self._settings.current.log_problem())
             for progress in self.progress:
-                progress.tidy(now_s, crowded=self.intake.waiting)
+                progress.update_statistics(now_s, crowded=self.intake.waiting)
                 self._meters.line(progress.partition, progress.undecided, progress.oldest_s)
-                self._elsewhere[progress.partition].sweep(progress.next_offset)
-            self._deadlines.wake_passed(self._decided_before)
-            self._decided_before = [progress.next_offset for progress in self.progress]
+                self._offset_waiters[progress.partition].sweep(progress.next_offset)
+            self._deadlines.wake_passed(self._offsets_at_last_sweep)
+            self._offsets_at_last_sweep = [progress.next_offset for progress in self.progress]
             self._on_sweep()
 
-    def give_up(self) -> None:
-        """End all waiting: undecided requests are answered 202 with their receipt."""
+    def release_waiters(self) -> None:
+        """Stop all waiting: undecided requests get 202 with their receipt."""
         for waiters in list(self._waiters.values()):
-            for awaited in waiters:
-                settle(awaited)
+            for reply_future in waiters:
+                wake_waiter(reply_future)
 
-    def _turned_away(self, code: str, progress: Progress) -> Problem:
+    def _overload_problem(self, code: str, progress: PartitionProgress) -> Problem:
         self._meters.turned_away(code)
         _log.debug("turned_away", reason=code, partition=progress.partition)
         wait_s = progress.estimated_wait_s(progress.end_offset)
@@ -277,41 +288,40 @@ class CommandGateway:
             wait_s = _RETRY_AFTER_MAX_S if progress.rate_per_s else 1.0
         return Problem(code).retry_after(max(1, min(_RETRY_AFTER_MAX_S, round(wait_s / 2))))
 
-    def _expect(self, key: str) -> Awaited:
-        """The reply to a command. Call `_leave` afterwards."""
-        awaited: Awaited = asyncio.Future()
-        self._waiters.setdefault(key, []).append(awaited)
+    def _add_waiter(self, key: str) -> ReplyFuture:
+        """A future for the reply to a command. Call `_remove_waiter` afterwards."""
+        reply_future: ReplyFuture = asyncio.Future()
+        self._waiters.setdefault(key, []).append(reply_future)
         self.held += 1
-        return awaited
+        return reply_future
 
-    def _leave(self, key: str, awaited: Awaited) -> None:
+    def _remove_waiter(self, key: str, reply_future: ReplyFuture) -> None:
         self.held -= 1
         waiters = self._waiters.get(key)
-        if waiters is not None and awaited in waiters:
-            waiters.remove(awaited)
+        if waiters is not None and reply_future in waiters:
+            waiters.remove(reply_future)
             if not waiters:
                 del self._waiters[key]
 
-    def _appended(
-        self, envelope: Envelope, progress: Progress, offset: int, trace: str, began_s: float
+    def _record_append(
+        self, envelope: Envelope, progress: PartitionProgress, offset: int, trace: str, began_s: float
     ) -> None:
-        """Record that a command is in the log."""
-        if self.appends.succeeded(progress.partition):
+        if self.appends.record_success(progress.partition):
             _log.info("appends_succeed_again", partition=progress.partition)
         progress.appended(offset, envelope.event if type(envelope.body) is Register else "")
         ended_s = self._clock.monotonic_s()
         self._meters.appended(envelope.kind, ended_s - began_s, envelope.event)
-        if self._tracer.enabled and (place := self._tracer.place(trace)) is not None:
-            told: dict[str, str | int] = {
+        if self._tracer.enabled and (span_parent := self._tracer.place(trace)) is not None:
+            attributes: dict[str, str | int] = {
                 "veltrix.command": envelope.id,
                 "veltrix.kind": envelope.kind,
                 "veltrix.partition": progress.partition,
                 "veltrix.offset": offset,
             }
-            self._tracer.span("append", SpanKind.PRODUCER, place, began_s, ended_s, told)
+            self._tracer.span("append", SpanKind.PRODUCER, span_parent, began_s, ended_s, attributes)
 
-    def _not_appended(self, envelope: Envelope, progress: Progress, error: PortError) -> Problem:
-        """The response to a failed append."""
+    def _append_problem(self, envelope: Envelope, progress: PartitionProgress, error: PortError) -> Problem:
+        """The problem to raise for a failed append."""
         if isinstance(error, OutcomeUnknown):
             self._append_failed("unknown", progress.partition, error)
             path = self._links.decision_path(
@@ -326,36 +336,37 @@ class CommandGateway:
         self._append_failed("unavailable", progress.partition, error)
         return Problem("unavailable").retry_after(1)
 
-    def _append_failed(self, why: str, partition: int, error: PortError) -> None:
-        """Count it. Logged once a partition until an append succeeds there: thousands may fail a second."""
-        self._meters.append_failed(why)
-        if self.appends.failed(partition, str(error)):
-            _log.warning("appends_fail", partition=partition, reason=why, error=str(error))
+    def _append_failed(self, reason: str, partition: int, error: PortError) -> None:
+        """Count the failure. Only a partition's first one is logged, because thousands may fail each
+        second."""
+        self._meters.append_failed(reason)
+        if self.appends.record_failure(partition, str(error)):
+            _log.warning("appends_fail", partition=partition, reason=reason, error=str(error))
 
     def _receive(self, replies: Sequence[Reply]) -> None:
         """Pass replies to the waiting requests. Called by the adapter, must not block."""
         waiters, watchers = self._waiters, self._watchers
-        moved: dict[int, int] = {}
+        next_offsets: dict[int, int] = {}
         for reply in replies:
             decision = reply.decision
-            moved[decision.partition] = decision.offset + 1
+            next_offsets[decision.partition] = decision.offset + 1
             if reply.own is not None:
                 self._on_fact(reply.own)
             if buggify("desk.no_reply"):
                 continue
-            found = waiters.pop(decision.command + decision.fingerprint, None)
-            if found is not None:
-                for awaited in found:
-                    settle(awaited, reply)
+            waiting = waiters.pop(decision.command + decision.fingerprint, None)
+            if waiting is not None:
+                for reply_future in waiting:
+                    wake_waiter(reply_future, reply)
             if watchers and (watching := watchers.pop(decision.command, None)) is not None:
-                for awaited in watching:
-                    settle(awaited, reply)
-        for partition, next_offset in moved.items():
+                for reply_future in watching:
+                    wake_waiter(reply_future, reply)
+        for partition, next_offset in next_offsets.items():
             self.advanced(partition, next_offset)
 
-    async def _repeated(
-        self, envelope: Envelope, decision: Decision, progress: Progress, offset: int
-    ) -> Settled | Queued:
+    async def _resolve_duplicate(
+        self, envelope: Envelope, decision: Decision, progress: PartitionProgress, offset: int
+    ) -> DecidedCommand | QueuedCommand:
         """The command's id was decided before: for the same request, or for another one with the same key."""
         if decision.outcome is Outcome.KEY_REUSED:
             sometimes("desk.key_reused")
@@ -365,40 +376,42 @@ class CommandGateway:
         except PortError:  # the command is in the log, so this is no failure: its decision is not known yet
             original = None
         if original is None:
-            return Queued(progress.partition, offset, progress.place(offset))
+            return QueuedCommand(progress.partition, offset, progress.queue_position(offset))
         return original
 
-    async def first_decision(self, command: str, fingerprint: str) -> Settled | None:
+    async def first_decision(self, command: str, fingerprint: str) -> DecidedCommand | None:
         """The first decision of a command from the ledger. Raises `Problem` key_reused."""
-        found = await self._queries.decision(command)
-        if found is None:
+        stored = await self._queries.decision(command)
+        if stored is None:
             return None
-        decision, own = found
+        decision, own_fact = stored
         if not decision.fingerprint.startswith(fingerprint):
             raise Problem("key_reused")
-        return Settled(decision, own, replayed=True)
+        return DecidedCommand(decision, own_fact, replayed=True)
 
-    async def _after_timeout(self, envelope: Envelope, progress: Progress, offset: int) -> Settled | Queued:
+    async def _after_timeout(
+        self, envelope: Envelope, progress: PartitionProgress, offset: int
+    ) -> DecidedCommand | QueuedCommand:
         """Waiting timed out. If the partition has passed the command, only the reply is missing: read it
         back."""
         if offset < progress.next_offset:
             try:
-                async with self._reading_back:
-                    found = await self.first_decision(envelope.id, envelope.fingerprint)
+                async with self._read_back_slots:
+                    settled = await self.first_decision(envelope.id, envelope.fingerprint)
             except PortError:
-                found = None
-            if found is not None:
+                settled = None
+            if settled is not None:
                 sometimes("desk.read_back")
                 self._meters.waited("read_back", 0.0)
-                found.replayed = found.decision.offset != offset
-                return found
-        return Queued(progress.partition, offset, progress.place(offset))
+                settled.replayed = settled.decision.offset != offset
+                return settled
+        return QueuedCommand(progress.partition, offset, progress.queue_position(offset))
 
 
-async def _offset_of_reply(problem: Problem, awaited: Awaited | None) -> int:
+async def _offset_of_reply(problem: Problem, reply_future: ReplyFuture | None) -> int:
     """The offset from the reply to a command whose append failed with an unknown outcome. Without a reply,
     raises the problem."""
-    reply = await awaited if awaited is not None and problem.code == "outcome_unknown" else None
+    reply = await reply_future if reply_future is not None and problem.code == "outcome_unknown" else None
     if reply is None:
         raise problem
     sometimes("desk.outcome_told")
@@ -407,17 +420,16 @@ async def _offset_of_reply(problem: Problem, awaited: Awaited | None) -> int:
 
 TICK_S: Final = 0.05
 
-Awaited = asyncio.Future[Reply | None]
+ReplyFuture = asyncio.Future[Reply | None]
 """The reply, or None when waiting ends without one."""
 
-Due = dict[Awaited, tuple[int, int] | None]
+DeadlineGroup = dict[ReplyFuture, tuple[int, int] | None]
 """Requests with the same deadline, and the partition and offset of their commands once these are known."""
 
 
-def settle(awaited: Awaited, reply: Reply | None = None) -> None:
-    """Wake the waiting request."""
-    if not awaited.done():
-        awaited.set_result(reply)
+def wake_waiter(reply_future: ReplyFuture, reply: Reply | None = None) -> None:
+    if not reply_future.done():
+        reply_future.set_result(reply)
 
 
 class Deadlines:
@@ -428,28 +440,28 @@ class Deadlines:
     """
 
     def __init__(self) -> None:
-        self._due: dict[int, Due] = {}
+        self._due: dict[int, DeadlineGroup] = {}
 
-    def at(self, now_s: float, wait_s: float) -> Due:
-        """The requests with this deadline, `wait_s` from now. Add yours, and remove it when it is
-        answered."""
+    def at(self, now_s: float, wait_s: float) -> DeadlineGroup:
+        """The group of requests whose deadline is `wait_s` from now. The caller adds its future, and removes
+        it afterwards."""
         tick = int((now_s + wait_s) / TICK_S) + 1
-        due = self._due.get(tick)
-        if due is None:
-            due = self._due[tick] = {}
+        group = self._due.get(tick)
+        if group is None:
+            group = self._due[tick] = {}
             asyncio.get_running_loop().call_later(tick * TICK_S - now_s, self._expire, tick)
-        return due
+        return group
 
     def wake_passed(self, next_offsets: Sequence[int]) -> None:
         """Wake the requests whose commands are before these offsets, by partition: their replies are lost."""
-        for due in self._due.values():
-            for awaited, place in due.items():
-                if place is not None and place[1] < next_offsets[place[0]]:
-                    settle(awaited)
+        for group in self._due.values():
+            for reply_future, position in group.items():
+                if position is not None and position[1] < next_offsets[position[0]]:
+                    wake_waiter(reply_future)
 
     def _expire(self, tick: int) -> None:
-        for awaited in self._due.pop(tick):
-            settle(awaited)
+        for reply_future in self._due.pop(tick):
+            wake_waiter(reply_future)
 
 
 class OffsetWaiters:
@@ -460,24 +472,25 @@ class OffsetWaiters:
     """
 
     def __init__(self) -> None:
-        self._line: list[tuple[int, int, Awaited]] = []
+        self._heap: list[tuple[int, int, ReplyFuture]] = []
         self._number = 0
         self._passed_before = 0
 
-    def add(self, offset: int, awaited: Awaited) -> None:
+    def add(self, offset: int, reply_future: ReplyFuture) -> None:
         """Wake this request when `offset` is passed, unless something else does first."""
         self._number += 1
-        heappush(self._line, (offset, self._number, awaited))
+        heappush(self._heap, (offset, self._number, reply_future))
 
     def passed(self, next_offset: int) -> None:
         """Wake the requests that wait for an offset below `next_offset`."""
-        while self._line and self._line[0][0] < next_offset:
-            settle(heappop(self._line)[2])
+        while self._heap and self._heap[0][0] < next_offset:
+            wake_waiter(heappop(self._heap)[2])
 
     def sweep(self, next_offset: int) -> None:
-        """Wake the requests that the last sweep found passed, and remove the answered ones."""
-        if self._line:
+        """Wake the requests whose offset was already passed at the last sweep, and remove the finished
+        ones."""
+        if self._heap:
             self.passed(self._passed_before)
-            self._line = [each for each in self._line if not each[2].done()]
-            heapify(self._line)
+            self._heap = [waiter for waiter in self._heap if not waiter[2].done()]
+            heapify(self._heap)
         self._passed_before = next_offset

@@ -1,4 +1,5 @@
-"""Encryption keys that are reserved in advance, so that registrations do not wait for the key store."""
+"""A pool of encryption keys that are stored in advance. The personal data of each command is encrypted with a
+key of its own, and registrations should not wait for the key store (the vault)."""
 
 from __future__ import annotations
 
@@ -21,7 +22,7 @@ _RETRY_MAX_S: Final = 5.0
 
 
 class KeyReserve:
-    """Keys that are durable in the key store and not used yet. Refilled in the background."""
+    """Unused keys, as (id, key). Refilled in the background by `block` keys when `low` or fewer are left."""
 
     def __init__(self, vault: Vault, block: int, low: int) -> None:
         self._vault = vault
@@ -40,7 +41,7 @@ class KeyReserve:
         return bool(self._keys)
 
     async def start(self) -> None:
-        """Fetch the first block, then go on in the background."""
+        """Fetch the first block, then keep refilling in the background."""
         self._keys.extend(await self._vault.reserve(self._block))
         self._refill()
 
@@ -66,9 +67,9 @@ class KeyReserve:
         with suppress(TimeoutError):
             async with asyncio.timeout(_WAIT_MAX_S):
                 while True:
-                    found = self.take_now()
-                    if found is not None:
-                        return found
+                    key = self.take_now()
+                    if key is not None:
+                        return key
                     self._filled.clear()
                     await self._filled.wait()
         raise Problem("unavailable").retry_after(1)

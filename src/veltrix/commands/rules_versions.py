@@ -1,7 +1,7 @@
-"""Knows which rules version each partition has adopted.
+"""Tracks which version of the business rules each log partition has adopted.
 
-During an upgrade older processes still run, and could not read what newer rules allow. So nothing of that
-kind is appended before the partition has adopted them.
+During a rolling upgrade older processes still run, and cannot decode commands that use newer features. So
+handlers check here before they submit such a command.
 """
 
 from __future__ import annotations
@@ -17,11 +17,12 @@ from veltrix.web.problems import Problem
 _POLL_S: Final = 0.1
 _FIRST_START_S: Final = 5.0
 """A new partition adopts the newest rules within a moment. Requests wait for that, but not for an upgrade."""
-_AGAIN_S: Final = 1.0
+_CACHE_S: Final = 1.0
 
 
-class RulesInForce:
-    """The rules version of each partition. It only rises, so it is read until it is high enough."""
+class RulesVersions:
+    """Caches the rules version of each partition. It only rises, so it is re-read only while it is too
+    low."""
 
     def __init__(self, queries: Queries, clock: Clock) -> None:
         self._queries = queries
@@ -30,15 +31,15 @@ class RulesInForce:
         self._read_s: dict[int, float] = {}
 
     async def ticketing(self, partition: int) -> bool:
-        """Whether the partition has add-ons, payments and guests, by what was read at most a second ago."""
+        """Whether the partition's rules support add-ons, payments and guests; cached for up to a second."""
         return await self.adopted(partition, TICKETING)
 
     async def adopted(self, partition: int, version: int) -> bool:
-        """Whether the partition has adopted this version, by what was read at most a second ago."""
+        """Whether the partition has adopted at least this version; cached for up to a second."""
         if self._versions.get(partition, 0) >= version:
             return True
         now_s = self._clock.monotonic_s()
-        if now_s - self._read_s.get(partition, -_AGAIN_S) >= _AGAIN_S:
+        if now_s - self._read_s.get(partition, -_CACHE_S) >= _CACHE_S:
             self._read_s[partition] = now_s
             await self._read(partition)
         return self._versions.get(partition, 0) >= version

@@ -1,4 +1,5 @@
-"""Settings of the registration service."""
+"""The settings of one registration process (the HTTP service), and the hooks that the surrounding application
+provides."""
 
 from __future__ import annotations
 
@@ -8,35 +9,35 @@ from dataclasses import dataclass, field
 from veltrix.domain import limits
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.ports.wallets import PassObjects, PassPushes
-from veltrix.wallets.pass_content import PassFiles, PassLinks
-from veltrix.web.rate_limits import Times
+from veltrix.wallets.pass_content import WalletPassFiles, WalletPassLinks
+from veltrix.web.rate_limits import BucketStore
 
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """Settings of one registration process. `base_url` has no trailing slash."""
+    """`base_url` has no trailing slash."""
 
     base_url: str = "http://127.0.0.1:8080"
     version: str = "0"
     start_page: str | None = None
-    """Where `/` leads instead of the start page."""
+    """Where `/` redirects to instead of showing the start page."""
     trusted_proxies: tuple[str, ...] = ()
     private_domains: tuple[str, ...] = ()
-    """E-mail domains of a private network that are accepted: see `addresses.accepted_email`."""
+    """Accepted e-mail domains of a private network: see `email_addresses.accepted_email`."""
     body_max_bytes: int = limits.BODY_MAX_BYTES
     mail_leaves: bool = True
     """Whether mails are sent, and not only written to files."""
     processes: int = 1
-    """How many like this one take registrations of this machine."""
+    """The number of registration processes on this machine."""
     line_shown_after_s: float = 1.0
-    """After this time, people who register on a page see their place in line."""
+    """After this wait, the registration page shows the queue position."""
     wait_default_s: float = limits.WAIT_DEFAULT_S
     held_requests_max: int = limits.HELD_REQUESTS_MAX
     undecided_max: int = limits.UNDECIDED_MAX
     rate_per_address_per_s: float = limits.RATE_PER_ADDRESS_PER_S
     rate_burst_per_address: float = limits.RATE_BURST_PER_ADDRESS
-    rate_times: Times | None = None
-    """What rate limits remember, if several processes share it."""
+    rate_times: BucketStore | None = None
+    """The store of rate limit buckets, if several processes share it."""
     stream_clients_max: int = limits.STREAM_CLIENTS_MAX
     stream_heartbeat_s: float = limits.STREAM_HEARTBEAT_S
     stream_coalesce_s: float = limits.STREAM_COALESCE_S
@@ -47,10 +48,10 @@ class Settings:
     key_block: int = limits.KEY_BLOCK
     keys_reserved_low: int = limits.KEYS_RESERVED_LOW
     stop_timeout_s: float = 15.0
-    apple_passes: PassFiles | None = None
-    google_passes: PassLinks | None = None
+    apple_passes: WalletPassFiles | None = None
+    google_passes: WalletPassLinks | None = None
     pass_pushes: PassPushes | None = None
-    """With it, passes in Apple's wallet change later; with `pass_objects`, those in Google's."""
+    """Updates issued Apple Wallet passes; `pass_objects` updates those in Google Wallet."""
     pass_objects: PassObjects | None = None
     invoice_years: int = limits.INVOICE_YEARS
     """How long invoices are kept, from the end of their year."""
@@ -62,17 +63,17 @@ class Settings:
     log_problem: Callable[[], str] = str
     """Why the log cannot be used, according to its latest check; empty if it can."""
     diagnose: Callable[[], Iterable[Diagnosis]] = tuple
-    """What else is wrong with this process and its engines."""
+    """Reports further problems of this process and its engines."""
     hot_events: Callable[[], Awaitable[Mapping[str, object]]] | None = None
-    """The content of `/hot-events`; without it, that answers 404."""
+    """The content of `/hot-events`; without it, that path returns 404."""
     metrics_page: Callable[[str], Awaitable[tuple[bytes, str]]] | None = None
-    """Body and content type of `/metrics` for an Accept header; without it, that answers 404."""
+    """Body and content type of `/metrics` for an Accept header; without it, that path returns 404."""
 
     @property
     def wallets(self) -> list[str]:
-        """The wallets of phones for which there are tickets."""
-        known = {"apple": self.apple_passes, "google": self.google_passes}
-        return [name for name, passes in known.items() if passes is not None]
+        """The names of the wallets for which wallet passes are configured."""
+        issuers = {"apple": self.apple_passes, "google": self.google_passes}
+        return [name for name, issuer in issuers.items() if issuer is not None]
 
 
 @dataclass(slots=True)

@@ -1,7 +1,7 @@
-"""Computes single-use codes from the event's key, and recognizes them. They are stored nowhere.
+"""Derives single-use access codes from the event's key, and recognizes them. They are never stored.
 
 A code has 12 characters in three groups, such as `K7QM-3F9T-XA2B`: 45 bits of a keyed hash of batch and
-number, and the number in 15 bits, hidden by another hash.
+number, and the number in 15 bits, masked by another hash.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ _TAG_BITS: Final = 45
 NUMBERS_MAX: Final = 1 << _NUMBER_BITS
 
 
-def code_of(hashes: KeyedHashes, batch: str, number: int) -> str:
+def derive_code(hashes: KeyedHashes, batch: str, number: int) -> str:
     """The code with this number in the batch."""
     tag = _tag(hashes, batch, number)
     value = tag << _NUMBER_BITS | (number ^ _mask(hashes, tag))
@@ -29,13 +29,13 @@ def code_of(hashes: KeyedHashes, batch: str, number: int) -> str:
 
 
 def find_code(hashes: KeyedHashes, batches: tuple[CodeBatch, ...], text: str) -> str | None:
-    """The name (`BATCH/NUMBER`) of the code that somebody typed; None if it is in no batch."""
-    plain = text.upper().translate(_LOOKALIKES)
-    if len(plain) != _CHARS or any(each not in _ALPHABET for each in plain):
+    """The name (`BATCH/NUMBER`) of an entered code; None if it is in no batch."""
+    normalized = text.upper().translate(_LOOKALIKES)
+    if len(normalized) != _CHARS or any(char not in _ALPHABET for char in normalized):
         return None
     value = 0
-    for each in plain:
-        value = value << 5 | _ALPHABET.index(each)
+    for char in normalized:
+        value = value << 5 | _ALPHABET.index(char)
     tag = value >> _NUMBER_BITS
     number = (value & NUMBERS_MAX - 1) ^ _mask(hashes, tag)
     for batch in batches:
@@ -44,9 +44,9 @@ def find_code(hashes: KeyedHashes, batches: tuple[CodeBatch, ...], text: str) ->
     return None
 
 
-def codes_of(hashes: KeyedHashes, batch: CodeBatch) -> Iterator[str]:
+def derive_batch_codes(hashes: KeyedHashes, batch: CodeBatch) -> Iterator[str]:
     """All codes of a batch, by number."""
-    return (code_of(hashes, batch.batch, number) for number in range(batch.count))
+    return (derive_code(hashes, batch.batch, number) for number in range(batch.count))
 
 
 def _tag(hashes: KeyedHashes, batch: str, number: int) -> int:

@@ -1,5 +1,5 @@
-"""The way from a request to its response: identify the request, wrap its command in an envelope, append it to
-the log, and turn the decision into a response."""
+"""Submits commands for HTTP requests: identifies the request, wraps its command in an envelope, appends
+it to the log, and turns the decision into a response."""
 
 from __future__ import annotations
 
@@ -12,10 +12,10 @@ import msgspec
 from veltrix.commands.announcer import Announcer
 from veltrix.commands.decision_responses import DecisionResponses
 from veltrix.commands.event_cache import PUBLIC, REGISTER, CachedEvent
-from veltrix.commands.gateway import CommandGateway, Queued, Settled
-from veltrix.commands.intake import Standing
+from veltrix.commands.gateway import CommandGateway, DecidedCommand, QueuedCommand
+from veltrix.commands.intake import QueueEntry
 from veltrix.commands.key_reserve import KeyReserve
-from veltrix.commands.rules_versions import RulesInForce
+from veltrix.commands.rules_versions import RulesVersions
 from veltrix.domain.commands import (
     Actor,
     Command,
@@ -25,57 +25,57 @@ from veltrix.domain.identifiers import command_id
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.ports.system import Clock, Entropy
 from veltrix.schemas.registration_responses import Place, Undecided, decision_ref
-from veltrix.web.headers import is_strong, preference
+from veltrix.web.headers import is_strong_key, parse_prefer
 from veltrix.web.links import Links
 from veltrix.web.problem_codes import STATUS
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 _REPLAYED = (b"idempotent-replayed", b"true")
-_CHANCE_BLOCK_BYTES = 4096
-canonical = msgspec.json.Encoder(order="deterministic").encode
+_RANDOM_BLOCK_BYTES = 4096
+canonical_json = msgspec.json.Encoder(order="deterministic").encode
 """Encodes a request body in canonical form: without white space, keys sorted."""
 
 
 @dataclass(slots=True)
-class Request:
-    """What a command's id is computed from. `made_key`: the server generated the Idempotency-Key."""
+class RequestIdentity:
+    """What a command's id is computed from, so that a retried request gets the same id. `key` is the
+    Idempotency-Key; `generated_key` says that the server generated it."""
 
     route: str
     credential: str
     key: str
-    made_key: bool
+    generated_key: bool
     actor: Actor
 
 
 class RandomBytes:
     """Random bytes, read in blocks because single reads are slow. Each byte is used once."""
 
-    __slots__ = ("_at", "_block", "_entropy")
+    __slots__ = ("_block", "_entropy", "_offset")
 
     def __init__(self, entropy: Entropy) -> None:
         self._entropy = entropy
         self._block = b""
-        self._at = 0
+        self._offset = 0
 
     def token(self, size: int) -> bytes:
-        """`size` random bytes."""
-        at = self._at
-        if at + size > len(self._block):
-            self._block, at = self._entropy.token(_CHANCE_BLOCK_BYTES), 0
-        self._at = at + size
-        return self._block[at : at + size]
+        start = self._offset
+        if start + size > len(self._block):
+            self._block, start = self._entropy.token(_RANDOM_BLOCK_BYTES), 0
+        self._offset = start + size
+        return self._block[start : start + size]
 
 
 class CommandSubmitter:
-    """Submits commands. Its public attributes are what making a command needs: `rules` says whether a
-    partition knows the command, and `reserve` and `random_bytes` give the key and nonce for personal data.
-    `gateway` appends a command without making a response."""
+    """Submits commands. Callers use the public attributes to build one: `rules` says whether a partition
+    supports the command, and `reserve` and `random_bytes` provide the key and nonce for personal data.
+    `gateway` appends a command without building a response."""
 
     def __init__(
         self,
         gateway: CommandGateway,
-        rules: RulesInForce,
+        rules: RulesVersions,
         reserve: KeyReserve,
         random_bytes: RandomBytes,
         announcer: Announcer,
@@ -92,80 +92,97 @@ class CommandSubmitter:
         self._links = links
         self._clock = clock
 
-    def request(self, call: Call, route: str, link: str | None = None) -> Request:
+    def request(self, call: HttpRequest, route: str, link: str | None = None) -> RequestIdentity:
         """The request's identity. Without an Idempotency-Key one is generated, and returned in the
         response."""
         key, made = call.idempotency_key(), False
         if key is None:
             key, made = base64.urlsafe_b64encode(self.random_bytes.token(18)).decode(), True
         if call.key is not None:
-            return Request(route, call.key.id, key, made, Actor.ORGANIZER)
-        if not made and not is_strong(key):
+            return RequestIdentity(route, call.key.id, key, made, Actor.ORGANIZER)
+        if not made and not is_strong_key(key):
             raise Problem("weak_key")
-        return Request(route, link or PUBLIC, key, made, Actor.REGISTRANT)
+        return RequestIdentity(route, link or PUBLIC, key, made, Actor.REGISTRANT)
 
     def envelope(
-        self, request: Request, entry: CachedEvent, body: Command, content: bytes, command: str = ""
+        self,
+        request: RequestIdentity,
+        cached_event: CachedEvent,
+        body: Command,
+        content: bytes,
+        command: str = "",
     ) -> Envelope:
-        """A command about an existing event. Its fingerprint is made of `content`."""
-        organizer, event = entry.event.organizer, entry.event.id
+        """Wrap a command about an existing event. Its fingerprint is computed from `content`."""
+        organizer, event = cached_event.event.organizer, cached_event.event.id
         return Envelope(
-            id=command or self.command_id(request, entry),
+            id=command or self.command_id(request, cached_event),
             organizer=organizer,
             event=event,
             body=body,
             actor=request.actor,
             stamp_ms=self._clock.now_ms(),
-            fingerprint=entry.hashes.request(content),
+            fingerprint=cached_event.hashes.request(content),
         )
 
-    def command_id(self, request: Request, entry: CachedEvent) -> str:
+    def command_id(self, request: RequestIdentity, cached_event: CachedEvent) -> str:
         """The id of a command about an existing event."""
         if request.credential == PUBLIC and request.route == REGISTER:
-            return entry.public_ids.of(request.key)
+            return cached_event.public_ids.of(request.key)
         return command_id(
-            (entry.event.organizer, request.route, entry.event.id, request.credential, request.key)
+            (
+                cached_event.event.organizer,
+                request.route,
+                cached_event.event.id,
+                request.credential,
+                request.key,
+            )
         )
 
     async def submit(
         self,
-        call: Call,
-        request: Request,
+        call: HttpRequest,
+        request: RequestIdentity,
         envelope: Envelope,
         partition: int,
         location: str = "",
-        standing: Standing | None = None,
-    ) -> Answer:
-        """Append a command, wait for the decision as long as `Prefer` says, and make the response.
+        standing: QueueEntry | None = None,
+    ) -> HttpResponse:
+        """Append a command, wait for the decision as long as `Prefer` says, and build the response.
 
-        `location`: where somebody looks who may not see the decision, which shows a whole registration.
-        `standing` is told where the command is in the log.
+        `location`: the URL to poll for a client that may not see the decision, which shows a whole
+        registration. `standing` receives the position of the command in the log.
         """
-        preferred = preference(call.headers.get(b"prefer"))
+        preferred = parse_prefer(call.headers.get(b"prefer"))
         wait_s = self.gateway.wait_default_s if preferred.wait_s is None else preferred.wait_s
-        made_key = request.key if request.made_key else None
+        generated_key = request.key if request.generated_key else None
         try:
             outcome = await self.gateway.append_and_wait(envelope, partition, wait_s, call.trace, standing)
         except Problem as problem:
-            if problem.code == "outcome_unknown" and made_key is not None:
-                problem.members["idempotency_key"] = made_key
+            if problem.code == "outcome_unknown" and generated_key is not None:
+                problem.members["idempotency_key"] = generated_key
             if problem.code == "outcome_unknown" and location:
                 problem.members["location"] = location
-                problem.headers = [each for each in problem.headers if each[0] != b"location"]
+                problem.headers = [header for header in problem.headers if header[0] != b"location"]
                 problem.headers.append((b"location", location.encode()))
             raise
-        if isinstance(outcome, Queued):
-            answer = self.undecided(outcome, envelope.id, envelope.fingerprint, made_key, location)
+        if isinstance(outcome, QueuedCommand):
+            response = self.undecided(outcome, envelope.id, envelope.fingerprint, generated_key, location)
         else:
-            answer = await self.decided(call, outcome, made_key)
+            response = await self.decided(call, outcome, generated_key)
         if preferred.applied:
-            answer.headers.append((b"preference-applied", preferred.applied))
-        return answer
+            response.headers.append((b"preference-applied", preferred.applied))
+        return response
 
     def undecided(
-        self, queued: Queued, command: str, fingerprint: str, made_key: str | None = None, location: str = ""
-    ) -> Answer:
-        """202: the command is durable. Has its place in line and the URL of the decision, or `location`."""
+        self,
+        queued: QueuedCommand,
+        command: str,
+        fingerprint: str,
+        generated_key: str | None = None,
+        location: str = "",
+    ) -> HttpResponse:
+        """The 202 response: the command is stored but undecided. Contains the queue position, and the URL of
+        the decision or `location`."""
         path = location or self._links.decision_path(command, queued.partition, queued.offset, fingerprint)
         body = Undecided(
             "undecided",
@@ -174,37 +191,41 @@ class CommandSubmitter:
             path,
             self.gateway.progress[queued.partition].estimated_wait_s(queued.offset),
         )
-        if made_key is not None:
-            body.idempotency_key = made_key
-        return json_answer(body, 202, [(b"location", path.encode()), (b"retry-after", b"1")])
+        if generated_key is not None:
+            body.idempotency_key = generated_key
+        return json_response(body, 202, [(b"location", path.encode()), (b"retry-after", b"1")])
 
-    async def decided(self, call: Call, settled: Settled, made_key: str | None = None) -> Answer:
+    async def decided(
+        self, call: HttpRequest, decided_command: DecidedCommand, generated_key: str | None = None
+    ) -> HttpResponse:
         """The response to a decision; always the same for the same decision. Raises `Problem` for a
         refusal."""
-        decision = settled.decision
+        decision = decided_command.decision
         if decision.outcome is not Outcome.ACCEPTED:
-            raise self.refused(call, settled, made_key)
-        answer = await self._responses.make(settled, made_key)
-        if settled.replayed:
-            answer.headers.append(_REPLAYED)
-        return answer
+            raise self.refused(call, decided_command, generated_key)
+        response = await self._responses.build(decided_command, generated_key)
+        if decided_command.replayed:
+            response.headers.append(_REPLAYED)
+        return response
 
-    def refused(self, call: Call, settled: Settled, made_key: str | None = None) -> Problem:
+    def refused(
+        self, call: HttpRequest, decided_command: DecidedCommand, generated_key: str | None = None
+    ) -> Problem:
         """The problem for a refusal."""
-        decision = settled.decision
+        decision = decided_command.decision
         refusal = decision.refusal or Refusal.QUARANTINED
         members: dict[str, object] = {"refusal": refusal.value, "decision": decision_ref(decision)}
         if call.key is not None and decision.detail:
             members["explanation"] = decision.detail
-        if made_key is not None:
-            members["idempotency_key"] = made_key
-        headers = [_REPLAYED] if settled.replayed else []
+        if generated_key is not None:
+            members["idempotency_key"] = generated_key
+        headers = [_REPLAYED] if decided_command.replayed else []
         status = STATUS[refusal]
         if refusal is Refusal.VERSION_CONFLICT and b"if-match" not in call.headers:
             status = 409
         return Problem(refusal.value, status=status, headers=headers, members=members)
 
 
-def content_of(parts: Sequence[str], body: object = None) -> bytes:
-    """The content of a fingerprint: route and ids in `parts`, and the body."""
-    return "\0".join(parts).encode() + b"\0" + canonical(body)
+def fingerprint_content(parts: Sequence[str], body: object = None) -> bytes:
+    """The bytes that a request's fingerprint is computed from: route and ids in `parts`, and the body."""
+    return "\0".join(parts).encode() + b"\0" + canonical_json(body)

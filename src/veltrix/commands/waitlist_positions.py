@@ -1,7 +1,7 @@
-"""Positions on the waitlist: of new registrations, and of add-ons whose ticket has a seat.
+"""Waitlist positions of registrations, and of waiting add-ons whose ticket has a seat.
 
-The waitlists of recently used events are kept in memory and updated by facts, so that the answer needs no
-read of the ledger.
+The waitlists of up to 100 events are cached in memory and updated by facts, so that a response needs no read
+of the ledger.
 """
 
 from __future__ import annotations
@@ -15,15 +15,16 @@ from veltrix.domain.facts import NumberedFact
 from veltrix.domain.registration import SEATED, AddOnStatus, Registration, RegistrationStatus, Seat
 from veltrix.ports.queries import Filter, Queries
 
-_LINES_MAX: Final = 100
+_WAITLISTS_MAX: Final = 100
 _PAGE: Final = 5_000
 
 
-class _Line:
-    """Who waits in one event, and changes that came while it was read.
+class _CachedWaitlist:
+    """The waitlist of one event.
 
-    `arrivals` has the arrival numbers of registrations, `addons` (arrival, seat number) for each category.
-    `seats` has the waiting add-ons of each registration, to remove them when it changes.
+    `arrivals` has the sorted arrival numbers of registrations, `addons` (arrival, seat number) for each
+    category. `seats` has the waiting add-ons of each registration, to remove them when it changes. `changes`
+    buffers updates while the waitlist is loaded, and is None afterwards.
     """
 
     __slots__ = ("addons", "arrivals", "changes", "partition", "seats", "settled")
@@ -37,13 +38,13 @@ class _Line:
         self.settled = asyncio.Event()
 
     def put(self, registration: Registration) -> None:
-        """Update the lists from a registration. Repeating it changes nothing."""
+        """Update the lists from a registration. Idempotent."""
         for seat in self.seats.pop(registration.id, ()):
-            self.addons[seat.category].remove(_place(seat))
+            self.addons[seat.category].remove(_sort_key(seat))
         if waiting := waiting_addons(registration):
             self.seats[registration.id] = waiting
             for seat in waiting:
-                insort(self.addons.setdefault(seat.category, []), _place(seat))
+                insort(self.addons.setdefault(seat.category, []), _sort_key(seat))
         self._put_arrival(registration.arrival, registration.status is RegistrationStatus.WAITLISTED)
 
     def _put_arrival(self, arrival: int, waits: bool) -> None:
@@ -59,83 +60,83 @@ class _Line:
 
 
 class WaitlistPositions:
-    """The waitlists of up to 100 events."""
-
     def __init__(self, queries: Queries) -> None:
         self._queries = queries
-        self.lines: OrderedDict[str, _Line] = OrderedDict()
+        self.lines: OrderedDict[str, _CachedWaitlist] = OrderedDict()
 
     def apply(self, fact: NumberedFact) -> None:
         """Update the waitlist from a fact about a registration."""
         registration = fact.fact.registration
         if registration is None:
             return
-        line = self.lines.get(registration.event)
-        if line is not None and line.changes is not None:
-            line.changes.append(registration)
-        elif line is not None:
-            line.put(registration)
+        waitlist = self.lines.get(registration.event)
+        if waitlist is not None and waitlist.changes is not None:
+            waitlist.changes.append(registration)
+        elif waitlist is not None:
+            waitlist.put(registration)
 
-    def forget(self, partition: int) -> None:
+    def drop_partition(self, partition: int) -> None:
         """Drop the waitlists of a partition, because facts were lost."""
-        for event in [key for key, line in self.lines.items() if line.partition == partition]:
+        for event in [key for key, waitlist in self.lines.items() if waitlist.partition == partition]:
             del self.lines[event]
 
     async def ahead(self, registration: Registration, partition: int) -> int:
         """How many registrations are before this one on the waitlist, as far as this process knows."""
-        line = await self._line(registration.event, partition)
-        if line is None:
+        waitlist = await self._waitlist(registration.event, partition)
+        if waitlist is None:
             return await self._queries.waiting_ahead(registration)
-        return bisect_left(line.arrivals, registration.arrival)
+        return bisect_left(waitlist.arrivals, registration.arrival)
 
     async def addons_ahead(self, registration: Registration, partition: int) -> dict[int, int]:
-        """How many wait before each waiting add-on of a registration for the same category, by seat number,
-        as far as this process knows. Those whose ticket waits too are not in line yet."""
+        """For each waiting add-on of a registration, by seat number: how many are ahead of it in its
+        category, as far as this process knows. Add-ons whose ticket is waitlisted too have no position
+        yet."""
         waiting = waiting_addons(registration)
-        line = await self._line(registration.event, partition) if waiting else None
-        if line is None:
+        waitlist = await self._waitlist(registration.event, partition) if waiting else None
+        if waitlist is None:
             return {}
         return {
-            seat.number: bisect_left(line.addons.get(seat.category, []), _place(seat)) for seat in waiting
+            seat.number: bisect_left(waitlist.addons.get(seat.category, []), _sort_key(seat))
+            for seat in waiting
         }
 
-    async def _line(self, event: str, partition: int) -> _Line | None:
-        """An event's waitlist, which is read if it is not known; None if another task failed to read it."""
-        line = self.lines.get(event)
-        if line is None:
+    async def _waitlist(self, event: str, partition: int) -> _CachedWaitlist | None:
+        """An event's waitlist, loaded if it is not cached; None if another task failed to load it."""
+        waitlist = self.lines.get(event)
+        if waitlist is None:
             return await self._read(event, partition)
-        if line.changes is not None:
-            await line.settled.wait()
-        return line if line.changes is None else None
+        if waitlist.changes is not None:
+            await waitlist.settled.wait()
+        return waitlist if waitlist.changes is None else None
 
-    async def _read(self, event: str, partition: int) -> _Line:
-        line = self.lines[event] = _Line(partition)
-        if len(self.lines) > _LINES_MAX:
+    async def _read(self, event: str, partition: int) -> _CachedWaitlist:
+        waitlist = self.lines[event] = _CachedWaitlist(partition)
+        if len(self.lines) > _WAITLISTS_MAX:
             self.lines.popitem(last=False)
         try:
-            for wanted in (
+            for selection in (
                 Filter(event, statuses=frozenset({RegistrationStatus.WAITLISTED})),
                 Filter(event, waiting_addons=True),
             ):
-                after = -1
-                while page := await self._queries.registrations(wanted, after, _PAGE):
+                after_arrival = -1
+                while page := await self._queries.registrations(selection, after_arrival, _PAGE):
                     for registration in page:
-                        line.put(registration)
+                        waitlist.put(registration)
                     if len(page) < _PAGE:
                         break
-                    after = page[-1].arrival
-            changes, line.changes = line.changes, None
+                    after_arrival = page[-1].arrival
+            changes, waitlist.changes = waitlist.changes, None
             for registration in changes or ():
-                line.put(registration)
+                waitlist.put(registration)
         finally:
-            if line.changes is not None and self.lines.get(event) is line:
+            if waitlist.changes is not None and self.lines.get(event) is waitlist:
                 del self.lines[event]
-            line.settled.set()
-        return line
+            waitlist.settled.set()
+        return waitlist
 
 
 def waiting_addons(registration: Registration) -> list[Seat]:
-    """The add-ons that wait for their place while the tickets have seats."""
+    """The waitlisted add-ons of a registration whose tickets have seats."""
     if registration.status not in SEATED:
         return []
     return [
@@ -145,6 +146,6 @@ def waiting_addons(registration: Registration) -> list[Seat]:
     ]
 
 
-def _place(seat: Seat) -> tuple[int, int]:
+def _sort_key(seat: Seat) -> tuple[int, int]:
     assert seat.addon, "only add-ons wait by themselves"
     return seat.addon.arrival, seat.number

@@ -1,10 +1,10 @@
-"""Lets helpers check people in with their own phones: links that make a phone a door of one event.
+"""Door access for helpers: an invitation link turns a phone into a check-in device for one event.
 
-A helper opens the link and enters a name. The organizer sees every device, and can lock out each alone. Links
-and devices are encrypted records; their ids are hashes of secrets that only the helpers have.
+A helper opens the link and enters a name. The organizer sees every device and can revoke each one. Links and
+devices are encrypted records; their ids are hashes of secrets that only the helpers have.
 
-A link goes on when the member who made it leaves. The page that a member opens for themselves, without a
-link, ends with their session, and with their right to check people in.
+A link stays valid when the member who created it leaves. A device that a member opens without a link ends
+with that member's session or check-in permission.
 """
 
 from __future__ import annotations
@@ -22,30 +22,30 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.door.ticket_list import DoorTicketReader
-from veltrix.events.operations import owned
+from veltrix.events.operations import load_own_event
 from veltrix.ports.access import Scope
 from veltrix.ports.registration import Ports
-from veltrix.records.actors import Actors
-from veltrix.records.store import Record, Records
-from veltrix.schemas.registration_requests import Key, check_line, instant
-from veltrix.schemas.registration_responses import time_of
+from veltrix.records.actors import ActorDirectory
+from veltrix.records.store import Record, RecordStore
+from veltrix.schemas.registration_requests import Key, check_line, parse_instant
+from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.web.authentication import has_scope
-from veltrix.web.operations import ORGANIZER, Operation, Shape
-from veltrix.web.problems import FaultAt, Problem, invalid_body
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.operations import ORGANIZER, BodySchema, Operation
+from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
-LINK: Final = "dlk_"
-DEVICE: Final = "dev_"
+DOOR_LINK_PREFIX: Final = "dlk_"
+DOOR_DEVICE_PREFIX: Final = "dev_"
 _SECRET_BYTES: Final = 24
 _AFTER_EVENT_MS: Final = 6 * 3_600_000
-_KEPT_MS: Final = 30 * limits.DAY_MS
+_RETENTION_MS: Final = 30 * limits.DAY_MS
 _SEEN_EVERY_MS: Final = 60_000
-_TRIES: Final = 5
+_MAX_ATTEMPTS: Final = 5
 
 
 class DoorLink(msgspec.Struct, omit_defaults=True):
-    """A link that makes phones doors. `lists` are the check-in lists that they may use; all, if empty.
-    `made_by` is what the key or member was called who made it; older links do not have it."""
+    """An invitation link for helpers. `lists` are the check-in lists that its devices may use; all, if empty.
+    `made_by` is the name of the key or member that created it; empty in older links."""
 
     label: str
     lists: list[str]
@@ -55,8 +55,9 @@ class DoorLink(msgspec.Struct, omit_defaults=True):
 
 
 class DoorDevice(msgspec.Struct, omit_defaults=True):
-    """A phone or computer that checks people in. `link` is the id of the link that it came by; a page that a
-    member opened has the `session` instead. Those of older releases have neither, and last up to 18 hours."""
+    """A phone or computer that checks tickets in. `link` is the id of the link through which it joined; a
+    member's own device has the member's `session` instead. Devices from older releases have neither, and last
+    up to 18 hours."""
 
     name: str
     lists: list[str]
@@ -69,10 +70,10 @@ class DoorDevice(msgspec.Struct, omit_defaults=True):
 
 
 class OfflineConflict(msgspec.Struct, omit_defaults=True):
-    """Somebody whom an offline door admitted, although the ticket was used before or is not valid.
+    """An attendee whom an offline device admitted, although the ticket was already used or is not valid.
 
-    `reason` is the refusal. `first_device` and `first_ms` say where and when the ticket was used before. The
-    name is read from the registration, so that an erased person has none.
+    `reason` is the refusal. `first_device` and `first_ms` say where and when the ticket was first used. The
+    name is not stored but read from the registration, so that an erasure covers it.
     """
 
     registration: str
@@ -95,8 +96,8 @@ class DoorLinkIn(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class DoorLinkOut(msgspec.Struct):
-    """A link for helpers. Whoever has its `url` can check people in, also after the key or member is gone who
-    made it (`made_by`; null for links of older releases)."""
+    """A link for helpers. Anyone with its `url` can check people in, even after the key or member that
+    created it (`made_by`; null for links of older releases) is gone."""
 
     id: str
     event: str
@@ -149,23 +150,24 @@ class DoorLinkList(msgspec.Struct):
     items: list[DoorLinkOut]
 
 
-_link = msgspec.json.Decoder(DoorLinkIn)
+_decoder = msgspec.json.Decoder(DoorLinkIn)
 
 
 class DoorDevices:
-    """The stored devices."""
+    """The store of the devices that scan tickets at the door."""
 
     def __init__(self, ports: Ports, signer: Signer) -> None:
-        self.records = Records(ports.documents, signer, ports.entropy, "door_device", DoorDevice)
+        self.records = RecordStore(ports.documents, signer, ports.entropy, "door_device", DoorDevice)
 
     async def device_name(self, organizer: str, actor: str) -> str:
         """The name of a device, such as of the member who opened the page."""
-        device = await self.records.get(organizer, actor) if actor.startswith(DEVICE) else None
+        device = await self.records.get(organizer, actor) if actor.startswith(DOOR_DEVICE_PREFIX) else None
         return "" if device is None else device.value.name
 
 
 class DoorAccess:
-    """Links, devices, and the operations to manage them."""
+    """Stores links, devices and offline conflicts, authenticates devices, and serves the organizer's
+    operations on them."""
 
     def __init__(
         self,
@@ -173,7 +175,7 @@ class DoorAccess:
         settings: LiveSettings,
         signer: Signer,
         event_cache: EventCache,
-        actors: Actors,
+        actors: ActorDirectory,
         tickets: DoorTicketReader,
     ) -> None:
         self._ports = ports
@@ -181,9 +183,9 @@ class DoorAccess:
         self._event_cache = event_cache
         self._actors = actors
         self._tickets = tickets
-        self.links = Records(ports.documents, signer, ports.entropy, "door_link", DoorLink)
+        self.links = RecordStore(ports.documents, signer, ports.entropy, "door_link", DoorLink)
         self.devices = DoorDevices(ports, signer).records
-        self.conflicts = Records(ports.documents, signer, ports.entropy, "door_conflict", OfflineConflict)
+        self.conflicts = RecordStore(ports.documents, signer, ports.entropy, "door_conflict", OfflineConflict)
 
     @Operation(
         "GET",
@@ -193,24 +195,23 @@ class DoorAccess:
         ORGANIZER,
         "Also says whom offline doors admitted although their ticket had been used or was not valid.",
         scope=Scope.WRITE,
-        answers={200: Shape(DoorsOut, meaning="Links, devices and conflicts, the newest first")},
+        answers={200: BodySchema(DoorsOut, meaning="Links, devices and conflicts, the newest first")},
         problems=("unknown_event",),
     )
-    async def listed(self, call: Call) -> Answer:
-        """Links, devices and conflicts of an event."""
-        entry = await owned(self._event_cache, call)
-        organizer, event = entry.event.organizer, entry.event.id
+    async def list_doors(self, call: HttpRequest) -> HttpResponse:
+        cached_event = await load_own_event(self._event_cache, call)
+        organizer, event = cached_event.event.organizer, cached_event.event.id
         now_ms = self._ports.clock.now_ms()
         links = await self.links.page(organizer, limits.DOOR_LINKS_MAX, event=event)
         devices = await self.devices.page(organizer, limits.DOOR_DEVICES_MAX, event=event)
         conflicts = await self.conflicts.page(organizer, limits.DOOR_CONFLICTS_SHOWN, event=event)
-        names = {each.id: each.value.name for each in devices}
-        people = await self._people({each.value.registration for each in conflicts})
-        return json_answer(
+        device_names = {device.id: device.value.name for device in devices}
+        attendee_names = await self._attendee_names({conflict.value.registration for conflict in conflicts})
+        return json_response(
             DoorsOut(
-                [self._shown(each) for each in links if each.value.until_ms > now_ms],
-                [_device_out(each, ended=await self._has_ended(each)) for each in devices],
-                [_conflict_out(each.value, names, people) for each in conflicts],
+                [self._link_out(link) for link in links if link.value.until_ms > now_ms],
+                [_device_out(device, ended=await self._has_ended(device)) for device in devices],
+                [_conflict_out(conflict.value, device_names, attendee_names) for conflict in conflicts],
             )
         )
 
@@ -223,15 +224,14 @@ class DoorAccess:
         "A link goes on after the member who made it has left, until it expires or somebody ends it.",
         scope=Scope.WRITE,
         by_event=True,
-        answers={200: Shape(DoorLinkList, meaning="The links that are valid")},
+        answers={200: BodySchema(DoorLinkList, meaning="The links that are valid")},
     )
-    async def links_of_all(self, call: Call) -> Answer:
-        """The valid links of all events."""
+    async def list_all_links(self, call: HttpRequest) -> HttpResponse:
         call.query()
         key, now_ms = call.organizer_key, self._ports.clock.now_ms()
-        found = await self.links.page(key.organizer, limits.PAGE_MAX_ROWS)
-        valid = [each for each in found if each.value.until_ms > now_ms and key.sees(each.document.event)]
-        return json_answer(DoorLinkList([self._shown(each) for each in valid]))
+        links = await self.links.page(key.organizer, limits.PAGE_MAX_ROWS)
+        valid = [link for link in links if link.value.until_ms > now_ms and key.sees(link.document.event)]
+        return json_response(DoorLinkList([self._link_out(link) for link in valid]))
 
     @Operation(
         "POST",
@@ -241,29 +241,33 @@ class DoorAccess:
         ORGANIZER,
         "Whoever opens it on a phone can check people in at this event, until the link expires.",
         scope=Scope.WRITE,
-        body=(Shape(DoorLinkIn, example={"label": "Main entrance"}),),
+        body=(BodySchema(DoorLinkIn, example={"label": "Main entrance"}),),
         body_required=False,
-        answers={201: Shape(DoorLinkOut, meaning="The link")},
+        answers={201: BodySchema(DoorLinkOut, meaning="The link")},
         problems=("unknown_event", "too_many_doors"),
     )
-    async def create(self, call: Call) -> Answer:
-        """Make a link."""
-        body = await call.json(_link, self._settings.current.body_max_bytes, b"{}")
-        entry = await owned(self._event_cache, call)
-        event, now_ms = entry.event, self._ports.clock.now_ms()
-        until_ms = _until_ms(body, entry, now_ms)
+    async def create(self, call: HttpRequest) -> HttpResponse:
+        body = await call.json(_decoder, self._settings.current.body_max_bytes, b"{}")
+        cached_event = await load_own_event(self._event_cache, call)
+        event, now_ms = cached_event.event, self._ports.clock.now_ms()
+        until_ms = _validated_expiry_ms(body, cached_event, now_ms)
         existing = await self.links.page(event.organizer, limits.DOOR_LINKS_MAX, event=event.id)
         if len(existing) == limits.DOOR_LINKS_MAX:
             raise Problem("too_many_doors", params={"most": limits.DOOR_LINKS_MAX})
-        secret = self._secret()
-        made_by = await self._actors.name(call.organizer_key.id)
-        value = DoorLink(body.label, body.lists, until_ms, secret, made_by)
-        made = self.links.new(
-            event.organizer, _id(LINK, secret), value, now_ms, event=event.id, expires_ms=until_ms
+        secret = self._new_secret()
+        creator = await self._actors.name(call.organizer_key.id)
+        link = DoorLink(body.label, body.lists, until_ms, secret, creator)
+        record = self.links.new(
+            event.organizer,
+            _hashed_id(DOOR_LINK_PREFIX, secret),
+            link,
+            now_ms,
+            event=event.id,
+            expires_ms=until_ms,
         )
-        await self.links.add(made)
-        headers = [(b"location", f"/v1/events/{event.id}/doors/{made.id}".encode())]
-        return json_answer(self._shown(made), 201, headers)
+        await self.links.add(record)
+        headers = [(b"location", f"/v1/events/{event.id}/doors/{record.id}".encode())]
+        return json_response(self._link_out(record), 201, headers)
 
     @Operation(
         "DELETE",
@@ -277,23 +281,23 @@ class DoorAccess:
         answers={204: None},
         problems=("unknown_event", "unknown_door"),
     )
-    async def remove(self, call: Call) -> Answer:
-        """Lock out one device, or all of a link."""
-        entry = await owned(self._event_cache, call)
-        organizer, event, door = entry.event.organizer, entry.event.id, call.params["door"]
+    async def remove(self, call: HttpRequest) -> HttpResponse:
+        """Revoke one device, or delete a link and revoke all its devices."""
+        cached_event = await load_own_event(self._event_cache, call)
+        organizer, event, door_id = cached_event.event.organizer, cached_event.event.id, call.params["door"]
         devices = await self.devices.page(organizer, limits.DOOR_DEVICES_MAX, event=event)
-        link = await self.links.get(organizer, door) if door.startswith(LINK) else None
-        found = [each for each in devices if door in (each.id, each.value.link)]
-        if not found and (link is None or link.document.event != event):
+        link = await self.links.get(organizer, door_id) if door_id.startswith(DOOR_LINK_PREFIX) else None
+        affected = [device for device in devices if door_id in (device.id, device.value.link)]
+        if not affected and (link is None or link.document.event != event):
             raise Problem("unknown_door")
         if link is not None:
-            await self.links.remove(organizer, door)
-        for each in found:
-            await self._lock_out(organizer, each)
-        return Answer(204)
+            await self.links.remove(organizer, door_id)
+        for device in affected:
+            await self._revoke(organizer, device)
+        return HttpResponse(204)
 
-    async def _lock_out(self, organizer: str, device: Record[DoorDevice] | None) -> None:
-        for _ in range(_TRIES):
+    async def _revoke(self, organizer: str, device: Record[DoorDevice] | None) -> None:
+        for _ in range(_MAX_ATTEMPTS):
             if device is None or device.value.revoked:
                 return
             revoked = msgspec.structs.replace(device.value, revoked=True)
@@ -302,25 +306,27 @@ class DoorAccess:
             device = await self.devices.get(organizer, device.id)
         raise Problem("unavailable").retry_after(1)
 
-    async def link(self, entry: CachedEvent, secret: str) -> Record[DoorLink] | None:
+    async def find_link(self, cached_event: CachedEvent, secret: str) -> Record[DoorLink] | None:
         """The link with this secret, while it is valid."""
-        found = await self.links.get(entry.event.organizer, _id(LINK, secret))
-        if found is None or found.document.event != entry.event.id:
+        link = await self.links.get(cached_event.event.organizer, _hashed_id(DOOR_LINK_PREFIX, secret))
+        if link is None or link.document.event != cached_event.event.id:
             return None
-        return found if found.value.until_ms > self._ports.clock.now_ms() else None
+        return link if link.value.until_ms > self._ports.clock.now_ms() else None
 
-    async def join(self, entry: CachedEvent, link: Record[DoorLink], name: str, browser: str) -> str:
-        """Make a device a door; returns its secret. Raises `Problem`."""
+    async def join(self, cached_event: CachedEvent, link: Record[DoorLink], name: str, browser: str) -> str:
+        """Register a helper's device through a link; returns the device's secret. Raises `Problem`."""
         faults = list(check_line("name", name))
         if len(name) > limits.NAME_MAX_CHARS:
-            faults.append(FaultAt("name", "too_long", {"most": limits.NAME_MAX_CHARS}))
+            faults.append(FieldFault("name", "too_long", {"most": limits.NAME_MAX_CHARS}))
         if faults:
             raise invalid_body(*faults)
-        return await self.admit(entry, name, browser, link.value.until_ms, link.value.lists, link.id)
+        return await self.create_device(
+            cached_event, name, browser, link.value.until_ms, link.value.lists, link.id
+        )
 
-    async def admit(
+    async def create_device(
         self,
-        entry: CachedEvent,
+        cached_event: CachedEvent,
         name: str,
         browser: str,
         until_ms: int,
@@ -329,28 +335,35 @@ class DoorAccess:
         session: str = "",
     ) -> str:
         """Store a new device of a link or session; returns its secret. Raises `Problem`."""
-        organizer, event = entry.event.organizer, entry.event.id
-        known = await self.devices.page(organizer, limits.DOOR_DEVICES_MAX, event=event)
-        if len(known) == limits.DOOR_DEVICES_MAX:
+        organizer, event = cached_event.event.organizer, cached_event.event.id
+        existing = await self.devices.page(organizer, limits.DOOR_DEVICES_MAX, event=event)
+        if len(existing) == limits.DOOR_DEVICES_MAX:
             raise Problem("too_many_doors", params={"most": limits.DOOR_DEVICES_MAX})
-        secret, now_ms = self._secret(), self._ports.clock.now_ms()
-        value = DoorDevice(
+        secret, now_ms = self._new_secret(), self._ports.clock.now_ms()
+        device = DoorDevice(
             name, lists, until_ms, link, browser[: limits.TEXT_MAX_CHARS], now_ms, session=session
         )
-        # Kept for a while, because the names say who checked somebody in.
-        made = self.devices.new(
-            organizer, _id(DEVICE, secret), value, now_ms, event=event, expires_ms=until_ms + _KEPT_MS
+        # Retained after expiry, because the device's name shows who checked an attendee in.
+        record = self.devices.new(
+            organizer,
+            _hashed_id(DOOR_DEVICE_PREFIX, secret),
+            device,
+            now_ms,
+            event=event,
+            expires_ms=until_ms + _RETENTION_MS,
         )
-        await self.devices.add(made)
+        await self.devices.add(record)
         return secret
 
-    async def tie(self, device: Record[DoorDevice], session: str) -> None:
-        """Have a page that a member opened end with this session. Devices of links stay as they are."""
+    async def bind_to_session(self, device: Record[DoorDevice], session: str) -> None:
+        """Make a member's own device end with this session. Devices that joined through a link are
+        unchanged."""
         if not device.value.link and device.value.session != session:
             await self.devices.change(device, msgspec.structs.replace(device.value, session=session))
 
     async def _has_ended(self, device: Record[DoorDevice]) -> bool:
-        """Whether a device was locked out, or belongs to a member who may not check people in any more."""
+        """Whether a device was revoked, or belongs to a member who signed out or may no longer check tickets
+        in."""
         if device.value.revoked or not device.value.session:
             return device.value.revoked
         key = await self._actors.session_key(device.value.session)
@@ -361,68 +374,86 @@ class DoorAccess:
             or not key.sees(device.document.event)
         )
 
-    async def device(self, entry: CachedEvent, secret: str) -> Record[DoorDevice] | None:
-        """The device with this secret, unless it has ended or its link has expired."""
-        found = await self.devices.get(entry.event.organizer, _id(DEVICE, secret)) if secret else None
+    async def authenticate_device(self, cached_event: CachedEvent, secret: str) -> Record[DoorDevice] | None:
+        """The device with this secret, unless it has ended or expired. Updates its last-seen time at most
+        once a minute."""
+        device = (
+            await self.devices.get(cached_event.event.organizer, _hashed_id(DOOR_DEVICE_PREFIX, secret))
+            if secret
+            else None
+        )
         now_ms = self._ports.clock.now_ms()
-        if found is None or found.document.event != entry.event.id:
+        if device is None or device.document.event != cached_event.event.id:
             return None
-        if found.value.until_ms <= now_ms or await self._has_ended(found):
+        if device.value.until_ms <= now_ms or await self._has_ended(device):
             return None
-        if found.value.seen_ms + _SEEN_EVERY_MS <= now_ms:  # if another request was faster, it says so too
-            await self.devices.change(found, msgspec.structs.replace(found.value, seen_ms=now_ms))
-        return found
+        if device.value.seen_ms + _SEEN_EVERY_MS <= now_ms:  # losing to a concurrent update is harmless
+            await self.devices.change(device, msgspec.structs.replace(device.value, seen_ms=now_ms))
+        return device
 
-    async def name_of(self, organizer: str, device: str) -> str:
+    async def device_name(self, organizer: str, device_id: str) -> str:
         """The name of a device; empty if it is not known any more."""
-        found = await self.devices.get(organizer, device) if device.startswith(DEVICE) else None
-        return "" if found is None else found.value.name
+        device = (
+            await self.devices.get(organizer, device_id) if device_id.startswith(DOOR_DEVICE_PREFIX) else None
+        )
+        return "" if device is None else device.value.name
 
-    async def report(self, entry: CachedEvent, scan: str, conflict: OfflineConflict) -> None:
-        """Keep a conflict for the organizer; that of a repeated scan once."""
+    async def record_conflict(
+        self, cached_event: CachedEvent, scan_id: str, conflict: OfflineConflict
+    ) -> None:
+        """Store an offline conflict for the organizer. Idempotent for each scan id."""
         now_ms = self._ports.clock.now_ms()
-        made = self.conflicts.new(
-            entry.event.organizer, _id("dcf_", f"{entry.event.id}/{scan}"), conflict, now_ms,
-            event=entry.event.id, about=conflict.registration, expires_ms=now_ms + _KEPT_MS,
+        record = self.conflicts.new(
+            cached_event.event.organizer, _hashed_id("dcf_", f"{cached_event.event.id}/{scan_id}"),
+            conflict, now_ms, event=cached_event.event.id, about=conflict.registration,
+            expires_ms=now_ms + _RETENTION_MS,
         )  # fmt: skip
-        await self.conflicts.add(made)
+        await self.conflicts.add(record)
 
-    async def _people(self, registrations: Iterable[str]) -> dict[int, str]:
-        """The names of the people of these registrations, by seat."""
+    async def _attendee_names(self, registration_ids: Iterable[str]) -> dict[int, str]:
+        """The attendee names of these registrations, by seat number."""
         queries = self._ports.queries
-        found = [each for each in [await queries.registration(key) for key in registrations] if each]
-        tickets = await self._tickets.tickets_of(found)
-        return {ticket.seat: ticket.name for each in tickets for ticket in each}
+        registrations = [
+            registration
+            for registration in [
+                await queries.registration(registration_id) for registration_id in registration_ids
+            ]
+            if registration
+        ]
+        tickets = await self._tickets.tickets_of(registrations)
+        return {ticket.seat: ticket.name for door_tickets in tickets for ticket in door_tickets}
 
-    def _shown(self, link: Record[DoorLink]) -> DoorLinkOut:
+    def _link_out(self, link: Record[DoorLink]) -> DoorLinkOut:
         value, event = link.value, link.document.event
         url = f"{self._settings.current.base_url}/door/{event}/join/{value.secret}"
-        until = time_of(value.until_ms)
+        until = format_timestamp(value.until_ms)
         return DoorLinkOut(link.id, event, value.label, value.lists, until, url, value.made_by or None)
 
-    def _secret(self) -> str:
+    def _new_secret(self) -> str:
         return base64.urlsafe_b64encode(self._ports.entropy.token(_SECRET_BYTES)).decode()
 
 
-def _id(prefix: str, secret: str) -> str:
+def _hashed_id(prefix: str, secret: str) -> str:
     return prefix + hashlib.sha256(secret.encode()).hexdigest()[:32]
 
 
-def _until_ms(body: DoorLinkIn, entry: CachedEvent, now_ms: int) -> int:
-    """When a new link expires. Raises `Problem` for an invalid body."""
-    faults: list[FaultAt] = []
-    lists = [each.key for each in entry.event.spec.check_in_lists]
+def _validated_expiry_ms(body: DoorLinkIn, cached_event: CachedEvent, now_ms: int) -> int:
+    """Validate a new link's body and return when the link expires. Raises `Problem`."""
+    faults: list[FieldFault] = []
+    list_keys = [check_in_list.key for check_in_list in cached_event.event.spec.check_in_lists]
     for index, key in enumerate(body.lists):
-        if key not in lists:
-            known = ", ".join(lists) or "none, because this event has no lists"
-            faults.append(FaultAt(f"/lists/{index}", "wrong_value", {"expected": known}))
-    ends_ms = max(entry.event.spec.ends_ms(), now_ms) + _AFTER_EVENT_MS
-    until_ms = ends_ms if body.expires_at is None else instant(body.expires_at)
+        if key not in list_keys:
+            expected = ", ".join(list_keys) or "none, because this event has no lists"
+            faults.append(FieldFault(f"/lists/{index}", "wrong_value", {"expected": expected}))
+    ends_ms = max(cached_event.event.spec.ends_ms(), now_ms) + _AFTER_EVENT_MS
+    until_ms = ends_ms if body.expires_at is None else parse_instant(body.expires_at)
     if until_ms is None:
-        faults.append(FaultAt("/expires_at", "no_time"))
+        faults.append(FieldFault("/expires_at", "no_time"))
     elif not now_ms < until_ms <= ends_ms + limits.DOOR_LINK_DAYS_MAX * limits.DAY_MS:
-        most = time_of(ends_ms + limits.DOOR_LINK_DAYS_MAX * limits.DAY_MS)
-        faults.append(FaultAt("/expires_at", "out_of_range", {"expected": f"{time_of(now_ms)} to {most}"}))
+        latest = format_timestamp(ends_ms + limits.DOOR_LINK_DAYS_MAX * limits.DAY_MS)
+        faults.append(
+            FieldFault("/expires_at", "out_of_range", {"expected": f"{format_timestamp(now_ms)} to {latest}"})
+        )
     if faults or until_ms is None:
         raise invalid_body(*faults)
     return until_ms
@@ -430,21 +461,23 @@ def _until_ms(body: DoorLinkIn, entry: CachedEvent, now_ms: int) -> int:
 
 def _device_out(device: Record[DoorDevice], *, ended: bool) -> DoorDeviceOut:
     value = device.value
-    seen = time_of(value.seen_ms) if value.seen_ms else None
+    seen_at = format_timestamp(value.seen_ms) if value.seen_ms else None
     return DoorDeviceOut(
-        device.id, value.name, value.lists, time_of(value.until_ms), value.browser, seen, ended
+        device.id, value.name, value.lists, format_timestamp(value.until_ms), value.browser, seen_at, ended
     )
 
 
-def _conflict_out(value: OfflineConflict, names: dict[str, str], people: dict[int, str]) -> ConflictOut:
+def _conflict_out(
+    conflict: OfflineConflict, device_names: dict[str, str], attendee_names: dict[int, str]
+) -> ConflictOut:
     return ConflictOut(
-        value.registration,
-        value.seat,
-        people.get(value.seat, ""),
-        value.list or None,
-        value.reason,
-        names.get(value.device, ""),
-        time_of(value.scanned_ms),
-        names.get(value.first_device) if value.first_device else None,
-        time_of(value.first_ms) if value.first_ms else None,
+        conflict.registration,
+        conflict.seat,
+        attendee_names.get(conflict.seat, ""),
+        conflict.list or None,
+        conflict.reason,
+        device_names.get(conflict.device, ""),
+        format_timestamp(conflict.scanned_ms),
+        device_names.get(conflict.first_device) if conflict.first_device else None,
+        format_timestamp(conflict.first_ms) if conflict.first_ms else None,
     )

@@ -1,4 +1,8 @@
-"""Records cash that somebody pays at the door: POST /v1/events/{event}/door-payments."""
+"""Records a cash payment at the door, or reverses one: POST /v1/events/{event}/door-payments.
+
+The command id is derived from the device's `scan_id`, so a device that was offline can safely send a payment
+again.
+"""
 
 from __future__ import annotations
 
@@ -8,12 +12,12 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import UNSET, Meta
 
-from veltrix.commands.booked_occurrences import cash_to_take_back, owed_together
+from veltrix.commands.booked_occurrences import total_amount_due, total_reversible_cash
 from veltrix.commands.consistent_reads import ConsistentReads
 from veltrix.commands.event_cache import CachedEvent, EventCache
-from veltrix.commands.gateway import Queued
+from veltrix.commands.gateway import QueuedCommand
 from veltrix.commands.settings import LiveSettings
-from veltrix.commands.submitter import CommandSubmitter, content_of
+from veltrix.commands.submitter import CommandSubmitter, fingerprint_content
 from veltrix.domain import limits
 from veltrix.domain.commands import RecordPayment
 from veltrix.domain.event import EventSpec
@@ -22,14 +26,14 @@ from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import MoneySource, Registration, RegistrationStatus
 from veltrix.domain.rules.version_6 import MONEY_SOURCES
 from veltrix.domain.rules.version_7 import VERSION_7
-from veltrix.events.operations import owned
+from veltrix.events.operations import load_own_event
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Queries
 from veltrix.schemas.registration_requests import check_line
-from veltrix.series.bookings.booking_actions import AllDates, SharedPayment
-from veltrix.web.operations import ORGANIZER, Operation, Shape
+from veltrix.series.bookings.booking_actions import BookingActions, SharedPayment
+from veltrix.web.operations import ORGANIZER, BodySchema, Operation
 from veltrix.web.problems import Problem, invalid_body
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 _ROUTE: Final = "POST /v1/events/{event}/door-payments"
 
@@ -37,9 +41,10 @@ _ROUTE: Final = "POST /v1/events/{event}/door-payments"
 class DoorPaymentIn(msgspec.Struct, forbid_unknown_fields=True):
     """Cash for a registration. Repeating a request with the same `scan_id` records nothing twice.
 
-    `undo` takes back what was recorded by mistake, as long as no other payment came after it; the person gets
-    a mail about it. `offline`: it was taken while the device had no network, so it is recorded even if
-    nothing is owed any more; then a refund is. `all_dates`: it is for all dates that were booked together.
+    `undo` reverses a payment that was recorded by mistake, as long as no other payment came after it; the
+    payer is notified by mail. `offline`: the cash was taken while the device had no network, so it is
+    recorded even if nothing is due any more; a refund is then due. `all_dates`: the payment is for the whole
+    booking.
     """
 
     registration: Annotated[str, Meta(max_length=64)]
@@ -51,7 +56,7 @@ class DoorPaymentIn(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class DoorPaymentOut(msgspec.Struct):
-    """What the registration owes after the payment. Tickets that were held are `confirmed` by it."""
+    """The amount due after the payment. Tickets that were held are `confirmed` by it."""
 
     registration: str
     status: RegistrationStatus
@@ -62,9 +67,7 @@ class DoorPaymentOut(msgspec.Struct):
 _decoder = msgspec.json.Decoder(DoorPaymentIn)
 
 
-class DoorPayments:
-    """The handler for cash at the door."""
-
+class DoorPaymentOperations:
     def __init__(
         self,
         queries: Queries,
@@ -72,7 +75,7 @@ class DoorPayments:
         event_cache: EventCache,
         submitter: CommandSubmitter,
         reads: ConsistentReads,
-        all_dates: AllDates,
+        all_dates: BookingActions,
     ) -> None:
         self._queries = queries
         self._settings = settings
@@ -91,12 +94,12 @@ class DoorPayments:
         " if there is no such cash.",
         scope=Scope.DOOR,
         body=(
-            Shape(
+            BodySchema(
                 DoorPaymentIn,
                 example={"registration": "reg_" + "0" * 32, "amount_minor": 2500, "scan_id": "door-1-0003"},
             ),
         ),
-        answers={200: Shape(DoorPaymentOut, meaning="What is owed now")},
+        answers={200: BodySchema(DoorPaymentOut, meaning="What is owed now")},
         problems=(
             "unknown_event",
             "unknown_registration",
@@ -105,85 +108,97 @@ class DoorPayments:
             Refusal.PAYMENT_REFUSED,
         ),
     )
-    async def record(self, call: Call) -> Answer:
-        """Record cash, or take that back."""
+    async def record(self, call: HttpRequest) -> HttpResponse:
         body = await call.json(_decoder, self._settings.current.body_max_bytes)
         faults = list(check_line("/scan_id", body.scan_id))
         if faults:
             raise invalid_body(*faults)
-        entry = await owned(self._event_cache, call)
-        event = entry.event
-        await self._submitter.rules.require(entry.partition, MONEY_SOURCES)
-        found = await self._reads.find(lambda: self._queries.registration(body.registration))
-        if found is None or found.event != event.id:
+        cached_event = await load_own_event(self._event_cache, call)
+        event = cached_event.event
+        await self._submitter.rules.require(cached_event.partition, MONEY_SOURCES)
+        registration = await self._reads.find(lambda: self._queries.registration(body.registration))
+        if registration is None or registration.event != event.id:
             raise Problem("unknown_registration")
         if body.all_dates:
-            return json_answer(await self._for_all(call, entry, found, body))
-        command = command_id((event.organizer, _ROUTE, event.id, "scan", body.scan_id))
-        if not (body.offline or _fits(event.spec, found, body)) and (
-            await self._queries.decision(command) is None
+            return json_response(await self._record_for_booking(call, cached_event, registration, body))
+        scan_command_id = command_id((event.organizer, _ROUTE, event.id, "scan", body.scan_id))
+        if not (body.offline or _is_amount_allowed(event.spec, registration, body)) and (
+            await self._queries.decision(scan_command_id) is None
         ):
             raise Problem(Refusal.PAYMENT_REFUSED.value)
         amount_minor = -body.amount_minor if body.undo else body.amount_minor
-        made = RecordPayment(found.id, found.person, amount_minor, source=MoneySource.AT_DOOR)
+        payment = RecordPayment(
+            registration.id, registration.person, amount_minor, source=MoneySource.AT_DOOR
+        )
         if body.undo:
-            await self._submitter.rules.require(entry.partition, VERSION_7)
-            made = replace(made, mistaken=True)
-        await self._submitter.announcer.announce(event.organizer, found, made)
+            await self._submitter.rules.require(cached_event.partition, VERSION_7)
+            payment = replace(payment, mistaken=True)
+        await self._submitter.announcer.announce(event.organizer, registration, payment)
         request = self._submitter.request(call, _ROUTE)
-        # Without a network, the phone repeats it as `offline`: that is the same payment.
-        content = content_of((_ROUTE, found.id, str(amount_minor)))
-        envelope = self._submitter.envelope(request, entry, made, content, command)
+        # `offline` is not part of the fingerprint: a phone that lost its network retries the same payment
+        # with it.
+        content = fingerprint_content((_ROUTE, registration.id, str(amount_minor)))
+        envelope = self._submitter.envelope(request, cached_event, payment, content, scan_command_id)
         try:
             settled = await self._submitter.gateway.append_and_wait(
-                envelope, entry.partition, self._submitter.gateway.wait_default_s, call.trace
+                envelope, cached_event.partition, self._submitter.gateway.wait_default_s, call.trace
             )
         except Problem as problem:
             if problem.code == "key_reused":
                 raise Problem("scan_reused") from None
             raise
-        if isinstance(settled, Queued):
+        if isinstance(settled, QueuedCommand):
             raise Problem("overloaded").retry_after(5)
         if settled.decision.outcome is not Outcome.ACCEPTED:
             raise self._submitter.refused(call, settled)
-        own = settled.own
-        after = found if own is None or own.fact.registration is None else own.fact.registration
-        return json_answer(_out(after))
+        own_fact = settled.own
+        updated = (
+            registration
+            if own_fact is None or own_fact.fact.registration is None
+            else own_fact.fact.registration
+        )
+        return json_response(_payment_out(updated))
 
-    async def _for_all(
-        self, call: Call, entry: CachedEvent, found: Registration, body: DoorPaymentIn
+    async def _record_for_booking(
+        self, call: HttpRequest, cached_event: CachedEvent, registration: Registration, body: DoorPaymentIn
     ) -> DoorPaymentOut:
-        """Record cash for all dates that were booked with this one."""
-        terms, once = entry.event.spec.payment, f"scan {body.scan_id}"
+        """Record cash for all occurrences of the registration's booking."""
+        terms, idempotency_key = cached_event.event.spec.payment, f"scan {body.scan_id}"
         amount_minor = -body.amount_minor if body.undo else body.amount_minor
         payment = SharedPayment("recordDoorPayment", amount_minor, source=MoneySource.AT_DOOR, undo=body.undo)
-        if not body.offline and not await self._all_dates.is_known(call.organizer_key, found, once):
-            dates = await self._all_dates.dates.of(found)
-            most_minor = cash_to_take_back(dates) if body.undo else owed_together(dates)
+        if not body.offline and not await self._all_dates.was_requested(
+            call.organizer_key, registration, idempotency_key
+        ):
+            occurrences = await self._all_dates.dates.occurrences_of(registration)
+            max_minor = total_reversible_cash(occurrences) if body.undo else total_amount_due(occurrences)
             offered = body.undo or (terms is not None and terms.cash_at_door)
-            if not offered or most_minor < body.amount_minor:
+            if not offered or max_minor < body.amount_minor:
                 raise Problem(Refusal.PAYMENT_REFUSED.value)
         try:
-            await self._all_dates.pay(call.organizer_key, found, payment, once)
+            await self._all_dates.pay(call.organizer_key, registration, payment, idempotency_key)
         except Problem as problem:
             raise Problem("scan_reused") if problem.code == "key_reused" else problem from None
-        return _out(await self._queries.registration(found.id) or found)
+        return _payment_out(await self._queries.registration(registration.id) or registration)
 
 
-def _out(after: Registration) -> DoorPaymentOut:
-    return DoorPaymentOut(after.id, after.status, due_minor(after), after.seats[0].currency)
+def _payment_out(registration: Registration) -> DoorPaymentOut:
+    return DoorPaymentOut(
+        registration.id, registration.status, amount_due_minor(registration), registration.seats[0].currency
+    )
 
 
-def _fits(spec: EventSpec, found: Registration, body: DoorPaymentIn) -> bool:
-    """Whether so much cash can be taken now, or taken back."""
+def _is_amount_allowed(spec: EventSpec, registration: Registration, body: DoorPaymentIn) -> bool:
+    """Whether this amount of cash can be accepted now or, with `undo`, reversed."""
     if body.undo:
-        return found.payment is not UNSET and found.payment.last_cash_minor() >= body.amount_minor
+        return (
+            registration.payment is not UNSET and registration.payment.last_cash_minor() >= body.amount_minor
+        )
     terms = spec.payment
-    return terms is not None and terms.cash_at_door and due_minor(found) >= body.amount_minor
+    return terms is not None and terms.cash_at_door and amount_due_minor(registration) >= body.amount_minor
 
 
-def due_minor(registration: Registration) -> int:
-    """What a registration still owes, in minor units."""
+def amount_due_minor(registration: Registration) -> int:
+    """The amount due in minor units; 0 if the registration is overpaid."""
     if registration.payment is UNSET:
         return 0
     return max(0, registration.total_minor() - registration.payment.paid_minor)

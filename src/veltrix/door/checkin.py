@@ -1,4 +1,8 @@
-"""Checks people in: POST /v1/events/{event}/check-ins."""
+"""Checks a ticket in, or undoes a check-in: POST /v1/events/{event}/check-ins.
+
+The ticket code's signature is verified here; the decider checks whether the ticket may enter. The command id
+is derived from the scanner's `scan_id`, which makes retries idempotent.
+"""
 
 from __future__ import annotations
 
@@ -10,25 +14,25 @@ from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.settings import LiveSettings
-from veltrix.commands.submitter import CommandSubmitter, content_of
+from veltrix.commands.submitter import CommandSubmitter, fingerprint_content
 from veltrix.domain.commands import CheckIn
 from veltrix.domain.identifiers import KEY, command_id
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.door import CHECK_IN_LISTS
-from veltrix.events.operations import owned
+from veltrix.events.operations import load_own_event
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Queries
-from veltrix.schemas.registration_requests import Key, SeatNumber, check_line, instant
-from veltrix.schemas.registration_responses import CheckedIn, time_of
+from veltrix.schemas.registration_requests import Key, SeatNumber, check_line, parse_instant
+from veltrix.schemas.registration_responses import CheckedIn, format_timestamp
 from veltrix.web.authentication import require_scope
-from veltrix.web.links import Links, TicketClaim, read_scan
-from veltrix.web.operations import ORGANIZER, Operation, Shape
-from veltrix.web.problems import EarlierCheckIn, FaultAt, OtherEvent, Problem, invalid_body
-from veltrix.web.requests import Answer, Call
+from veltrix.web.links import Links, TicketClaim, parse_scan
+from veltrix.web.operations import ORGANIZER, BodySchema, Operation
+from veltrix.web.problems import EarlierCheckIn, FieldFault, OtherEvent, Problem, invalid_body
+from veltrix.web.requests import HttpRequest, HttpResponse
 
-_CHECK_IN: Final = "POST /v1/events/{event}/check-ins"
-_BEFORE: Final = re.compile(r"checked in (?:by (\S+) )?at (\d+)")
-_EVENTS_TRIED: Final = 200
+_ROUTE: Final = "POST /v1/events/{event}/check-ins"
+_EARLIER_CHECK_IN: Final = re.compile(r"checked in (?:by (\S+) )?at (\d+)")
+_OTHER_EVENTS_MAX: Final = 200
 _SCAN_MAX_CHARS: Final = 500
 
 
@@ -48,12 +52,10 @@ class CheckInBody(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     undo: bool = False
 
 
-_check_in = msgspec.json.Decoder(CheckInBody)
+_decoder = msgspec.json.Decoder(CheckInBody)
 
 
-class CheckIns:
-    """The handler for check-ins."""
-
+class CheckInOperations:
     def __init__(
         self,
         queries: Queries,
@@ -77,8 +79,12 @@ class CheckIns:
         "Repeating a `scan_id` is safe: it counts as the same scan.",
         scope=Scope.CHECK_IN,
         waits=True,
-        body=(Shape(CheckInBody, example={"ticket": "T1AAAAAAAAAAAAAAAAAAAAAAA", "scan_id": "door-1-0001"}),),
-        answers={200: Shape(CheckedIn, meaning="The seat after the scan")},
+        body=(
+            BodySchema(
+                CheckInBody, example={"ticket": "T1AAAAAAAAAAAAAAAAAAAAAAA", "scan_id": "door-1-0001"}
+            ),
+        ),
+        answers={200: BodySchema(CheckedIn, meaning="The seat after the scan")},
         problems=(
             "unknown_event",
             "invalid_ticket",
@@ -95,97 +101,108 @@ class CheckIns:
             Refusal.NOT_CHECKED_IN,
         ),
     )
-    async def check_in(self, call: Call) -> Answer:
-        """Check a ticket in, or undo that."""
-        body = await call.json(_check_in, self._settings.current.body_max_bytes)
-        entry = await owned(self._event_cache, call)
-        scanned_at_ms = _checked(body, entry)
-        proof = await self._ticket(call, entry, body)
+    async def check_in(self, call: HttpRequest) -> HttpResponse:
+        body = await call.json(_decoder, self._settings.current.body_max_bytes)
+        cached_event = await load_own_event(self._event_cache, call)
+        scanned_at_ms = _validate_scan(body, cached_event)
+        claim = await self._verify_ticket(call, cached_event, body)
         # The scan identifies the request, whichever scanner or key sends it.
-        event = entry.event
-        command = command_id((event.organizer, _CHECK_IN, event.id, "scan", body.scan_id))
-        request = self._submitter.request(call, _CHECK_IN)
-        request.made_key = False
+        event = cached_event.event
+        scan_command_id = command_id((event.organizer, _ROUTE, event.id, "scan", body.scan_id))
+        request = self._submitter.request(call, _ROUTE)
+        request.generated_key = False
         # A repeated scan may have another time, but must have the same ticket, direction and list.
-        content = [_CHECK_IN, str(proof.seat), str(proof.holder), str(body.undo)]
+        content = [_ROUTE, str(claim.seat), str(claim.holder), str(body.undo)]
         if body.list:
-            await self._submitter.rules.require(entry.partition, CHECK_IN_LISTS)
+            await self._submitter.rules.require(cached_event.partition, CHECK_IN_LISTS)
             content.append(body.list)
-        made = CheckIn(
-            proof.seat,
-            proof.holder,
+        check_in = CheckIn(
+            claim.seat,
+            claim.holder,
             body.scan_id,
             scanned_at_ms,
             body.undo,
             body.list or UNSET,
-            await self._device(call, entry),
+            await self._device_id(call, cached_event),
         )
-        envelope = self._submitter.envelope(request, entry, made, content_of(content), command)
+        envelope = self._submitter.envelope(
+            request, cached_event, check_in, fingerprint_content(content), scan_command_id
+        )
         try:
-            return await self._submitter.submit(call, request, envelope, entry.partition)
+            return await self._submitter.submit(call, request, envelope, cached_event.partition)
         except Problem as problem:
             if problem.code == "key_reused":
                 raise Problem("scan_reused") from None
             if problem.code == Refusal.ALREADY_CHECKED_IN:
-                _tell_when(problem)
+                _add_earlier_check_in(problem)
             raise
 
-    async def _device(self, call: Call, entry: CachedEvent) -> str | UnsetType:
-        """The device or member at the door. Scanners with an API key are not told apart."""
-        by = call.organizer_key.id
-        known = not by.startswith(KEY) and await self._submitter.rules.adopted(
-            entry.partition, CHECK_IN_LISTS
+    async def _device_id(self, call: HttpRequest, cached_event: CachedEvent) -> str | UnsetType:
+        """The id of the device or member that scanned. UNSET for scanners with an API key, which are not
+        distinguished."""
+        actor_id = call.organizer_key.id
+        is_recorded = not actor_id.startswith(KEY) and await self._submitter.rules.adopted(
+            cached_event.partition, CHECK_IN_LISTS
         )
-        return by if known else UNSET
+        return actor_id if is_recorded else UNSET
 
-    async def _ticket(self, call: Call, entry: CachedEvent, body: CheckInBody) -> TicketClaim:
-        """The scanned seat and its holder version. Raises `Problem`."""
+    async def _verify_ticket(
+        self, call: HttpRequest, cached_event: CachedEvent, body: CheckInBody
+    ) -> TicketClaim:
+        """The scanned seat and its holder version. Raises `Problem` invalid_ticket, which names the other
+        event if the ticket is for one of the same organizer."""
         if body.ticket is UNSET:
-            require_scope(call.key, Scope.DOOR)  # others must have seen the ticket
+            require_scope(call.key, Scope.DOOR)  # other scopes must present the ticket code
             assert body.seat is not UNSET and body.holder is not UNSET, "checked before"
             return TicketClaim(body.seat, body.holder)
-        links, scan = self._links, read_scan(body.ticket)
-        proof = (
-            links.prove_ticket(entry.event.id, scan.ticket) if scan.event in ("", entry.event.id) else None
+        links, scan = self._links, parse_scan(body.ticket)
+        claim = (
+            links.verify_ticket(cached_event.event.id, scan.ticket)
+            if scan.event in ("", cached_event.event.id)
+            else None
         )
-        if proof is not None:
-            return proof
+        if claim is not None:
+            return claim
         problem = Problem("invalid_ticket")
-        # Only the organizer's own events: others do not exist for them.
-        queries, organizer = self._queries, entry.event.organizer
+        # Search only the organizer's own events, so that nothing is revealed about those of others.
+        queries, organizer = self._queries, cached_event.event.organizer
         views = (
             [await queries.event(scan.event)]
             if scan.event
-            else await queries.events(organizer, "", _EVENTS_TRIED)
+            else await queries.events(organizer, "", _OTHER_EVENTS_MAX)
         )
-        for other in (each.event for each in views if each is not None):
-            if other.organizer == organizer and links.prove_ticket(other.id, scan.ticket) is not None:
-                problem.members["other_event"] = OtherEvent.of(other, call.language)
+        for other_event in (view.event for view in views if view is not None):
+            if (
+                other_event.organizer == organizer
+                and links.verify_ticket(other_event.id, scan.ticket) is not None
+            ):
+                problem.members["other_event"] = OtherEvent.of(other_event, call.language)
                 break
         raise problem
 
 
-def _checked(body: CheckInBody, entry: CachedEvent) -> int | None:
-    """The time of the scan, if it has one. Raises `Problem` for an invalid body."""
+def _validate_scan(body: CheckInBody, cached_event: CachedEvent) -> int | None:
+    """Validate the body and return the time of the scan, if it has one. Raises `Problem`."""
     faults = list(check_line("/scan_id", body.scan_id))
-    scanned_at_ms = None if body.scanned_at is None else instant(body.scanned_at)
+    scanned_at_ms = None if body.scanned_at is None else parse_instant(body.scanned_at)
     if body.scanned_at is not None and scanned_at_ms is None:
-        faults.append(FaultAt("/scanned_at", "no_time"))
+        faults.append(FieldFault("/scanned_at", "no_time"))
     if body.ticket is UNSET and (body.seat is UNSET or body.holder is UNSET):
-        faults.append(FaultAt("/ticket" if body.seat is UNSET else "/holder", "missing"))
-    lists = [each.key for each in entry.event.spec.check_in_lists]
-    if body.list and body.list not in lists:
-        known = ", ".join(lists) or "none, because this event has no lists"
-        faults.append(FaultAt("/list", "wrong_value", {"expected": known}))
+        faults.append(FieldFault("/ticket" if body.seat is UNSET else "/holder", "missing"))
+    list_keys = [check_in_list.key for check_in_list in cached_event.event.spec.check_in_lists]
+    if body.list and body.list not in list_keys:
+        expected = ", ".join(list_keys) or "none, because this event has no lists"
+        faults.append(FieldFault("/list", "wrong_value", {"expected": expected}))
     if faults:
         raise invalid_body(*faults)
     return scanned_at_ms
 
 
-def _tell_when(problem: Problem) -> None:
-    """Add when the ticket was used, and give the time in RFC 3339 instead of milliseconds."""
-    found = _BEFORE.fullmatch(problem.members["explanation"])
-    assert found is not None, "the rules say it like this"
-    time = time_of(int(found.group(2)))
-    problem.members["checked_in"] = EarlierCheckIn(time, found.group(1) or "")
+def _add_earlier_check_in(problem: Problem) -> None:
+    """Add the time and device of the earlier check-in to the problem, and rewrite the explanation's
+    milliseconds as RFC 3339."""
+    match = _EARLIER_CHECK_IN.fullmatch(problem.members["explanation"])
+    assert match is not None, "the rules say it like this"
+    time = format_timestamp(int(match.group(2)))
+    problem.members["checked_in"] = EarlierCheckIn(time, match.group(1) or "")
     problem.members["explanation"] = f"checked in at {time}"

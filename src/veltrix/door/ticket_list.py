@@ -1,6 +1,7 @@
-"""The tickets of an event for its doors, and what changed since a door last asked.
+"""Syncs an event's tickets to door devices, so that they can work offline: GET /v1/events/{event}/check-ins.
 
-Doors ask every second, so the latest changes are kept in memory and decrypted once for all of them.
+A device first pages through all tickets and then polls every second for changes. Recent changes are therefore
+cached in memory and decrypted once for all devices.
 """
 
 from __future__ import annotations
@@ -14,28 +15,28 @@ from typing import Final
 import msgspec
 from msgspec import UNSET
 
-from veltrix.commands.booked_occurrences import DatesTogether, cash_to_take_back, owed_together
+from veltrix.commands.booked_occurrences import BookingLookup, total_amount_due, total_reversible_cash
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.feature_interfaces import SeriesReader
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.registration import SEATED, Registration, RegistrationStatus, Seat
-from veltrix.events.operations import owned
+from veltrix.events.operations import load_own_event
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
-from veltrix.registrations.live.fact_position import FollowedEvent
-from veltrix.schemas.personal_data import RegistrationData, decrypt_registrations
-from veltrix.schemas.registration_responses import CheckInsOut, attendee_of, check_ins_out, time_of
-from veltrix.web.cursors import page_size, read_cursor, write_cursor
-from veltrix.web.operations import CURSOR, LIMIT, ORGANIZER, Operation, Shape
+from veltrix.registrations.live.fact_position import RecentFactsCache
+from veltrix.schemas.personal_data import PersonalData, decrypt_registrations
+from veltrix.schemas.registration_responses import CheckInsOut, attendee_out, check_ins_out, format_timestamp
+from veltrix.web.cursors import encode_cursor, page_size, parse_cursor
+from veltrix.web.operations import CURSOR, LIMIT, ORGANIZER, BodySchema, Operation
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
-_STATUSES: Final = frozenset(RegistrationStatus) - {RegistrationStatus.REFUSED}
-"""Doors hear of deleted ones, because they may know them."""
+_SYNCED_STATUSES: Final = frozenset(RegistrationStatus) - {RegistrationStatus.REFUSED}
+"""Includes deleted registrations, because a device may still have their tickets."""
 _IDLE_S: Final = 600.0
 _HASH_CHARS: Final = 24
 
@@ -44,10 +45,10 @@ class DoorTicket(msgspec.Struct, omit_defaults=True):
     """A ticket as a door needs it: `valid`, `unpaid`, `waiting`, `cancelled`, `transferred` or `practice`.
 
     `holder` is the version of the ticket code. `code` is a keyed hash of it: the first 24 hexadecimal digits
-    of HMAC-SHA256 under the list's `key`. `due_minor` is what is still to be paid for the whole registration,
-    `dates_due_minor` for all dates that were booked together, if others are to be paid too, and `cash_minor`
-    the cash that was recorded here last, which can be taken back, also for all dates: `dates_cash_minor`.
-    `whole`: these dates are sold only together.
+    of HMAC-SHA256 under the list's `key`. `due_minor` is the amount due for the whole registration, and
+    `dates_due_minor` that for the whole booking, if it is higher. `cash_minor` is the last cash payment at
+    the door, which can be reversed, and `dates_cash_minor` that for the whole booking. `whole`: the booking
+    is a course, which is sold only as a whole.
     """
 
     seat: int
@@ -69,10 +70,9 @@ class DoorTicket(msgspec.Struct, omit_defaults=True):
 
 
 class DoorList(msgspec.Struct):
-    """Tickets that are new or have changed. Ask again with `next_cursor`; `complete` is true when there is
-    nothing more at the moment. Without `next_cursor`, forget all tickets and start again: a person was
-    erased.
-    """
+    """Tickets that are new or have changed. Poll again with `next_cursor`; `complete` is true when there is
+    nothing more at the moment. Without `next_cursor`, discard all tickets and start again: a person was
+    erased."""
 
     event: str
     key: str
@@ -81,66 +81,76 @@ class DoorList(msgspec.Struct):
     tickets: list[DoorTicket]
 
 
-class EventTickets(FollowedEvent):
-    """The latest changes of one event's registrations: all after the fact `floor`, up to `last`."""
+class DoorTicketCache(RecentFactsCache):
+    """The registrations of one event that changed after the fact `floor`, up to `last`, and a cache of
+    decrypted tickets."""
 
     def __init__(self, queries: Queries, reader: DoorTicketReader, event: str) -> None:
         super().__init__(queries, event)
         self._reader = reader
-        self.asked_s = 0.0
-        self.erased = 0
+        self.last_polled_s = 0.0
+        self.last_erasure_seq = 0
         self._changed: OrderedDict[str, tuple[int, Registration]] = OrderedDict()
-        self._made: dict[str, tuple[int, list[DoorTicket]]] = {}
+        self._built: dict[str, tuple[int, list[DoorTicket]]] = {}
 
     def publish(self, numbered: NumberedFact) -> None:
-        """Keep a fact of the event."""
         if numbered.seq <= self.last:
             return
         self.last = numbered.seq
         registration = numbered.fact.registration
         if numbered.fact.kind is FactKind.PERSON_ERASED:
-            self.erased = numbered.seq
-            self._made.clear()
-        elif registration is not None and registration.status in _STATUSES:
+            self.last_erasure_seq = numbered.seq
+            self._built.clear()
+        elif registration is not None and registration.status in _SYNCED_STATUSES:
             self._changed[registration.id] = (numbered.seq, registration)
             self._changed.move_to_end(registration.id)
             if len(self._changed) > limits.DOOR_CHANGES_KEPT:
                 _, (self.floor, _) = self._changed.popitem(last=False)
 
-    def lose(self) -> None:
-        """Facts were lost: doors read what they miss from the ledger."""
+    def reset(self) -> None:
+        """Empty the cache after the feed lost facts. Devices get what they missed from the ledger."""
         self._changed.clear()
-        self._made.clear()
-        self._begun = None
+        self._built.clear()
+        self._initializing = None
 
-    async def after(self, seq: int) -> list[DoorTicket]:
-        """The tickets that changed after `seq`, which is not below `floor`."""
-        found: dict[str, Registration] = {}
-        for number, registration in reversed(self._changed.values()):
-            if number <= seq:
+    async def changed_after(self, seq: int) -> list[DoorTicket]:
+        """The tickets that changed after `seq`, which must not be below `floor`."""
+        changed: dict[str, Registration] = {}
+        for changed_seq, registration in reversed(self._changed.values()):
+            if changed_seq <= seq:
                 break
-            found[registration.id] = registration
-        return await self.tickets(list(found.values()))
+            changed[registration.id] = registration
+        return await self.tickets(list(changed.values()))
 
     async def tickets(self, registrations: Sequence[Registration]) -> list[DoorTicket]:
-        """Their tickets, which are made once for all doors."""
-        missing = [each for each in registrations if self._made.get(each.id, (0,))[0] != each.version]
-        made = dict(zip((each.id for each in missing), await self._reader.tickets_of(missing), strict=True))
-        found = [
-            ticket
-            for each in registrations
-            for ticket in (made[each.id] if each.id in made else self._made[each.id][1])
+        """The tickets of these registrations, cached by registration version."""
+        missing = [
+            registration
+            for registration in registrations
+            if self._built.get(registration.id, (0,))[0] != registration.version
         ]
-        if len(self._made) + len(missing) > limits.DOOR_TICKETS_KEPT:
-            self._made.clear()
-        for each in missing:
-            self._made[each.id] = (each.version, made[each.id])
-        return found
+        built = dict(
+            zip(
+                (registration.id for registration in missing),
+                await self._reader.tickets_of(missing),
+                strict=True,
+            )
+        )
+        tickets = [
+            ticket
+            for registration in registrations
+            for ticket in (
+                built[registration.id] if registration.id in built else self._built[registration.id][1]
+            )
+        ]
+        if len(self._built) + len(missing) > limits.DOOR_TICKETS_KEPT:
+            self._built.clear()
+        for registration in missing:
+            self._built[registration.id] = (registration.version, built[registration.id])
+        return tickets
 
 
-class DoorLists:
-    """The handler for the doors' list of tickets."""
-
+class DoorListOperations:
     def __init__(
         self,
         queries: Queries,
@@ -154,7 +164,7 @@ class DoorLists:
         self._signer = signer
         self._event_cache = event_cache
         self._reader = reader
-        self._by_event: dict[str, EventTickets] = {}
+        self._by_event: dict[str, DoorTicketCache] = {}
 
     @Operation(
         "GET",
@@ -166,70 +176,76 @@ class DoorLists:
         " no ticket codes, addresses or answers, so that a device at the door can keep it and work offline.",
         scope=Scope.DOOR,
         query=(CURSOR, LIMIT),
-        answers={200: Shape(DoorList, meaning="New and changed tickets")},
+        answers={200: BodySchema(DoorList, meaning="New and changed tickets")},
         problems=("unknown_event", "bad_cursor"),
     )
-    async def listed(self, call: Call) -> Answer:
+    async def list_tickets(self, call: HttpRequest) -> HttpResponse:
         """A page of tickets, or those that changed since the last request."""
         query = call.query("cursor", "limit")
-        entry = await owned(self._event_cache, call)
-        event, limit = entry.event.id, page_size(query)
-        updates = self._updates(event)
-        await updates.begin()
-        arrival, seq = _place(read_cursor(query, "door", event, str), updates.last)
-        made = DoorList(event, door_key(self._signer, event).hex(), False, None, [])
-        if seq < updates.erased:
-            return json_answer(made)
+        cached_event = await load_own_event(self._event_cache, call)
+        event, limit = cached_event.event.id, page_size(query)
+        cache = self._cache_for(event)
+        await cache.initialize()
+        arrival, seq = _parse_cursor(parse_cursor(query, "door", event, str), cache.last)
+        door_list = DoorList(event, door_key(self._signer, event).hex(), False, None, [])
+        if seq < cache.last_erasure_seq:
+            return json_response(door_list)
         if arrival is not None:
-            wanted = Filter(event, _STATUSES)
-            found = await self._queries.registrations(wanted, arrival, limit)
-            made.tickets = await updates.tickets(found)
-            place = f"{found[-1].arrival}.{seq}" if len(found) == limit else f".{seq}"
-        elif seq >= updates.floor:
-            place, made.complete = f".{updates.last}", True
-            made.tickets = await updates.after(seq)
+            row_filter = Filter(event, _SYNCED_STATUSES)
+            registrations = await self._queries.registrations(row_filter, arrival, limit)
+            door_list.tickets = await cache.tickets(registrations)
+            position = f"{registrations[-1].arrival}.{seq}" if len(registrations) == limit else f".{seq}"
+        elif seq >= cache.floor:
+            position, door_list.complete = f".{cache.last}", True
+            door_list.tickets = await cache.changed_after(seq)
         else:
-            facts = await self._queries.facts(updates.partition, seq, limits.PAGE_MAX_ROWS)
-            if any(each.fact.event == event and each.fact.kind is FactKind.PERSON_ERASED for each in facts):
-                return json_answer(made)
+            facts = await self._queries.facts(cache.partition, seq, limits.PAGE_MAX_ROWS)
+            if any(
+                numbered.fact.event == event and numbered.fact.kind is FactKind.PERSON_ERASED
+                for numbered in facts
+            ):
+                return json_response(door_list)
             changed = {
-                each.fact.registration.id: each.fact.registration
-                for each in facts
-                if each.fact.event == event
-                and each.fact.registration is not None
-                and each.fact.registration.status in _STATUSES
+                numbered.fact.registration.id: numbered.fact.registration
+                for numbered in facts
+                if numbered.fact.event == event
+                and numbered.fact.registration is not None
+                and numbered.fact.registration.status in _SYNCED_STATUSES
             }
-            made.tickets = await updates.tickets(list(changed.values()))
-            place = f".{facts[-1].seq if facts else updates.last}"
-        made.next_cursor = write_cursor("door", event, place)
-        return json_answer(made)
+            door_list.tickets = await cache.tickets(list(changed.values()))
+            position = f".{facts[-1].seq if facts else cache.last}"
+        door_list.next_cursor = encode_cursor("door", event, position)
+        return json_response(door_list)
 
     def publish(self, numbered: NumberedFact) -> None:
-        """Pass on a fact. Facts come in the order of their partition."""
-        updates = self._by_event.get(numbered.fact.event)
-        if updates is not None:
-            updates.publish(numbered)
+        """Apply a fact to its event's cache, if there is one. Facts arrive in the order of their
+        partition."""
+        cache = self._by_event.get(numbered.fact.event)
+        if cache is not None:
+            cache.publish(numbered)
 
-    def forget(self, partition: int) -> None:
-        """Facts of a partition were lost."""
-        for updates in self._by_event.values():
-            if updates.partition == partition:
-                updates.lose()
+    def reset_partition(self, partition: int) -> None:
+        """Reset the caches of a partition, after the feed lost facts."""
+        for cache in self._by_event.values():
+            if cache.partition == partition:
+                cache.reset()
 
-    def _updates(self, event: str) -> EventTickets:
+    def _cache_for(self, event: str) -> DoorTicketCache:
         now_s = self._clock.monotonic_s()
-        for idle in [key for key, each in self._by_event.items() if each.asked_s < now_s - _IDLE_S]:
-            del self._by_event[idle]
-        updates = self._by_event.setdefault(event, EventTickets(self._queries, self._reader, event))
-        updates.asked_s = now_s
-        return updates
+        for idle_event in [
+            key for key, cached in self._by_event.items() if cached.last_polled_s < now_s - _IDLE_S
+        ]:
+            del self._by_event[idle_event]
+        cache = self._by_event.setdefault(event, DoorTicketCache(self._queries, self._reader, event))
+        cache.last_polled_s = now_s
+        return cache
 
 
-def _place(text: str | None, last: int) -> tuple[int | None, int]:
-    """The arrival number after which the page of a cursor begins, None when all pages were read, and the fact
-    that everything before it includes. Raises `Problem` bad_cursor."""
+def _parse_cursor(text: str | None, last_seq: int) -> tuple[int | None, int]:
+    """Parse a cursor into the arrival number after which the next page begins (None once all pages were read)
+    and the sequence number of the last fact that the device has. Raises `Problem` bad_cursor."""
     if text is None:
-        return -1, last
+        return -1, last_seq
     arrival, _, seq = text.partition(".")
     try:
         return int(arrival) if arrival else None, int(seq)
@@ -238,13 +254,13 @@ def _place(text: str | None, last: int) -> tuple[int | None, int]:
 
 
 def door_key(signer: Signer, event: str) -> bytes:
-    """The key for hashes of an event's ticket codes, which its doors know."""
+    """The HMAC key with which an event's devices hash scanned ticket codes, to look them up offline."""
     key = hashlib.blake2b(signer.secret, digest_size=32, person=b"veltrix-door").digest()
     return hmac.digest(key, event.encode(), "sha256")
 
 
 class DoorTicketReader:
-    """Builds the tickets that doors see."""
+    """Builds the ticket entries that door devices receive."""
 
     def __init__(
         self,
@@ -252,7 +268,7 @@ class DoorTicketReader:
         signer: Signer,
         event_cache: EventCache,
         series_reader: SeriesReader,
-        booked_occurrences: DatesTogether,
+        booked_occurrences: BookingLookup,
     ) -> None:
         self._vault = vault
         self._signer = signer
@@ -261,34 +277,50 @@ class DoorTicketReader:
         self._booked_occurrences = booked_occurrences
 
     async def tickets_of(self, registrations: Sequence[Registration]) -> list[list[DoorTicket]]:
-        """The tickets of each registration. Only those that may come in have a name."""
+        """The tickets of each registration. Only registrations that hold seats have attendee names."""
         if not registrations:
             return []
-        keys = {event: door_key(self._signer, event) for event in {each.event for each in registrations}}
-        named = [each for each in registrations if each.status in SEATED]
-        opened = dict(
-            zip((each.id for each in named), await decrypt_registrations(self._vault, named), strict=True)
+        keys = {
+            event: door_key(self._signer, event)
+            for event in {registration.event for registration in registrations}
+        }
+        seated = [registration for registration in registrations if registration.status in SEATED]
+        decrypted = dict(
+            zip(
+                (registration.id for registration in seated),
+                await decrypt_registrations(self._vault, seated),
+                strict=True,
+            )
         )
-        found = []
-        for each in registrations:
-            made = list(_tickets(self._signer, keys[each.event], each, opened.get(each.id)))
-            if each.booking is not UNSET and any(ticket.due_minor or ticket.cash_minor for ticket in made):
-                dates = await self._booked_occurrences.of(each)
-                dates_due_minor, dates_cash_minor = owed_together(dates), cash_to_take_back(dates)
-                for ticket in made:
+        tickets_by_registration = []
+        for registration in registrations:
+            tickets = list(
+                _registration_tickets(
+                    self._signer, keys[registration.event], registration, decrypted.get(registration.id)
+                )
+            )
+            if registration.booking is not UNSET and any(
+                ticket.due_minor or ticket.cash_minor for ticket in tickets
+            ):
+                occurrences = await self._booked_occurrences.occurrences_of(registration)
+                dates_due_minor, dates_cash_minor = (
+                    total_amount_due(occurrences),
+                    total_reversible_cash(occurrences),
+                )
+                for ticket in tickets:
                     if dates_cash_minor > ticket.cash_minor > 0:
                         ticket.dates_cash_minor = dates_cash_minor
                     if dates_due_minor > ticket.due_minor > 0:
                         ticket.dates_due_minor = dates_due_minor
-                        ticket.whole = not await self._series_reader.is_alone(
-                            (await self._event_cache.find(each.event)).event
+                        ticket.whole = not await self._series_reader.is_sold_individually(
+                            (await self._event_cache.find(registration.event)).event
                         )
-            found.append(made)
-        return found
+            tickets_by_registration.append(tickets)
+        return tickets_by_registration
 
 
-def _tickets(
-    signer: Signer, key: bytes, registration: Registration, opened: RegistrationData | None
+def _registration_tickets(
+    signer: Signer, key: bytes, registration: Registration, decrypted: PersonalData | None
 ) -> Iterable[DoorTicket]:
     due_minor = cash_minor = 0
     if registration.payment is not UNSET:
@@ -297,21 +329,23 @@ def _tickets(
     for index, seat in enumerate(registration.seats):
         if seat.addon is not UNSET:
             continue
-        status = _status(registration, seat)
-        made = DoorTicket(seat.number, seat.holder, registration.id, status, seat.category)
-        if opened is not None and status in ("valid", "unpaid"):
-            attendee = attendee_of(registration, index, opened)
-            made.name = attendee.name if attendee else ""
+        status = _ticket_status(registration, seat)
+        ticket = DoorTicket(seat.number, seat.holder, registration.id, status, seat.category)
+        if decrypted is not None and status in ("valid", "unpaid"):
+            attendee = attendee_out(registration, index, decrypted)
+            ticket.name = attendee.name if attendee else ""
             code = signer.ticket(registration.event, seat.number, seat.holder)
-            made.code = hmac.digest(key, code.encode(), "sha256").hex()[:_HASH_CHARS]
-            made.addons = [each for each in registration.admitted_to(seat.number) if each != seat.category]
-            made.due_minor, made.cash_minor, made.currency = due_minor, cash_minor, seat.currency
-            made.checked_in_at = "" if seat.checked_in_ms is None else time_of(seat.checked_in_ms)
-            made.check_ins = check_ins_out(seat) or []
-        yield made
+            ticket.code = hmac.digest(key, code.encode(), "sha256").hex()[:_HASH_CHARS]
+            ticket.addons = [
+                category for category in registration.admitted_to(seat.number) if category != seat.category
+            ]
+            ticket.due_minor, ticket.cash_minor, ticket.currency = due_minor, cash_minor, seat.currency
+            ticket.checked_in_at = "" if seat.checked_in_ms is None else format_timestamp(seat.checked_in_ms)
+            ticket.check_ins = check_ins_out(seat) or []
+        yield ticket
 
 
-def _status(registration: Registration, seat: Seat) -> str:
+def _ticket_status(registration: Registration, seat: Seat) -> str:
     if seat.passed_on is not UNSET:
         return "transferred"
     if registration.is_practice:

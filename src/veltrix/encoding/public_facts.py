@@ -1,8 +1,9 @@
-"""Facts as webhooks and `GET /v1/facts` carry them: CloudEvents 1.0 without personal data.
+"""Facts (records of what happened) as webhooks and `GET /v1/facts` publish them: CloudEvents 1.0 without
+personal data.
 
-They have ids, states, seats, prices, the organizer's own reference and a URL for the rest. Names are only
-read with an API key, so that an erased person is gone everywhere. These types are part of the API: fields may
-be added, but none changes its meaning.
+They have ids, states, seats, prices, the organizer's own reference and a URL for the rest. Names can only be
+fetched with an API key, so that an erased person is gone everywhere. These types are part of the API: fields
+may be added, but none changes its meaning.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from veltrix.encoding.wire import FACT_VERSION, rfc3339
 MEDIA_TYPE: Final = "application/cloudevents+json"
 PING: Final = "veltrix.endpoint.ping.v1"
 PUBLIC_KINDS: Final = frozenset(FactKind) - {FactKind.RULES_ADOPTED}
-"""What an endpoint can ask for. Rules versions concern the platform, not organizers."""
+"""The kinds that an endpoint can subscribe to. Rules versions concern the platform, not organizers."""
 SEQUENCE_DIGITS: Final = 19
 """Digits of the largest sequence number. Shorter ones get leading zeros, because CloudEvents orders them as
 strings."""
@@ -72,7 +73,7 @@ class PublicPayment(msgspec.Struct):
 
 class PublicRegistration(msgspec.Struct):
     """The registration after the fact. `version` rises with each change. `url` is its address in the API.
-    `booked_with` is the registration of the card that paid for this date."""
+    `booked_with` is the registration of the pass that paid for this occurrence."""
 
     id: str
     status: str
@@ -161,10 +162,10 @@ _encoder = msgspec.json.Encoder()
 
 
 def public_fact(numbered: NumberedFact, base_url: str) -> CloudEvent:
-    """A fact as published; `base_url` is the address of the API, without a slash at its end."""
+    """A fact as published; `base_url` is the URL of the API, without a trailing slash."""
     fact = numbered.fact
     registration = fact.registration
-    made = CloudEvent(
+    cloud_event = CloudEvent(
         specversion="1.0",
         id=f"{numbered.partition}-{numbered.seq}",
         source=base_url,
@@ -177,20 +178,20 @@ def public_fact(numbered: NumberedFact, base_url: str) -> CloudEvent:
         data=FactData(fact.organizer, fact.event, PublicDecision(numbered.partition, numbered.offset)),
     )
     if numbered.trace:
-        made.traceparent = numbered.trace
+        cloud_event.traceparent = numbered.trace
     if registration is not None:
-        made.data.registration = _registration(registration, base_url)
+        cloud_event.data.registration = _public_registration(registration, base_url)
     if fact.event_after is not None:
-        made.data.event_after = _event(fact.event_after, base_url)
+        cloud_event.data.event_after = _public_event(fact.event_after, base_url)
     if fact.seat is not None:
-        made.data.seat = fact.seat
+        cloud_event.data.seat = fact.seat
     if fact.reason:
-        made.data.reason = str(fact.reason)
-    return made
+        cloud_event.data.reason = str(fact.reason)
+    return cloud_event
 
 
 def encode_public_fact(numbered: NumberedFact, base_url: str) -> bytes:
-    """The same as bytes, which are always the same for one fact."""
+    """`public_fact` as JSON. One fact always yields the same bytes."""
     return _encoder.encode(public_fact(numbered, base_url))
 
 
@@ -210,7 +211,7 @@ def encode_ping(ping: str, organizer: str, endpoint: str, at_ms: int, base_url: 
     )
 
 
-def _registration(registration: Registration, base_url: str) -> PublicRegistration:
+def _public_registration(registration: Registration, base_url: str) -> PublicRegistration:
     generation, offset = split_arrival(registration.arrival)
     deadline_ms = registration.hold_deadline_ms
     return PublicRegistration(
@@ -218,7 +219,7 @@ def _registration(registration: Registration, base_url: str) -> PublicRegistrati
         registration.status.value,
         f"{generation}.{offset}",
         registration.version,
-        [_seat(seat) for seat in registration.seats],
+        [_public_seat(seat) for seat in registration.seats],
         None if deadline_ms is None else rfc3339(deadline_ms),
         registration.source.value,
         registration.external_ref,
@@ -234,7 +235,7 @@ def _registration(registration: Registration, base_url: str) -> PublicRegistrati
     )
 
 
-def _seat(seat: Seat) -> PublicSeat:
+def _public_seat(seat: Seat) -> PublicSeat:
     status = "active" if seat.active else "cancelled"
     if seat.active and seat.addon is not UNSET:
         status = {AddOnStatus.HELD: "held", AddOnStatus.WAITING: "waiting"}.get(seat.addon.status, status)
@@ -247,15 +248,15 @@ def _seat(seat: Seat) -> PublicSeat:
         UNSET if seat.addon is UNSET else seat.addon.ticket,
         seat.passed_on,
         [
-            PublicCheckIns(each.list_key, each.times, rfc3339(each.at_ms))
-            for each in seat.visits or ()
-            if each.list_key
+            PublicCheckIns(check_in.list_key, check_in.times, rfc3339(check_in.at_ms))
+            for check_in in seat.visits or ()
+            if check_in.list_key
         ]
         or UNSET,
     )
 
 
-def _event(event: Event, base_url: str) -> PublicEvent:
+def _public_event(event: Event, base_url: str) -> PublicEvent:
     return PublicEvent(
         event.id, event.spec.slug, event.status.value, event.version, f"{base_url}/v1/events/{event.id}"
     )

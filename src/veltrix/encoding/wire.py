@@ -1,9 +1,9 @@
-"""Encodes commands and facts as versioned bytes, and decodes them.
+"""The wire format: encodes commands (for the log) and facts (for the ledger and the feed) as versioned bytes,
+and decodes them.
 
 Commands are JSON objects with a version `v`. Facts are CloudEvents 1.0 in structured JSON mode with the
-version in their type. Unknown versions are refused by name, and golden files in `tests/golden` make sure that
-old versions stay readable. The encoding is canonical: the same value always has the same bytes, so that a
-replay can be compared byte by byte.
+version in their type. Unknown versions are refused explicitly, and golden files in `tests/golden` ensure that
+old versions stay readable. The encoding is canonical, so that a replay can be compared byte by byte.
 """
 
 from __future__ import annotations
@@ -127,17 +127,18 @@ _head_decoder = msgspec.json.Decoder(_Head)
 
 
 def added_defaults(*types: type) -> re.Pattern[bytes]:
-    """Matches fields of these types in JSON that were `ADDED_LATER` and have their default.
+    """A pattern for the JSON of those fields of these types that are marked `ADDED_LATER` and have their
+    default. Removing them keeps the bytes of earlier releases.
 
-    No text can contain such bytes, because quotation marks in it are escaped.
+    No string value can match, because quotation marks in it are escaped.
     """
-    written = [
+    patterns = [
         re.escape(f',"{field.name}":'.encode() + _encoder.encode(field.default))
-        for each in types
-        for field in dataclasses.fields(each)
+        for type_ in types
+        for field in dataclasses.fields(type_)
         if field.metadata == ADDED_LATER
     ]
-    return re.compile(b"(?:" + b"|".join(written) + b")(?=[,}])")
+    return re.compile(b"(?:" + b"|".join(patterns) + b")(?=[,}])")
 
 
 _added_defaults = added_defaults(EventSpec, Event, Category, Question, AccessCode, PaymentTerms, BankTransfer)
@@ -157,7 +158,7 @@ def _command_decoder(kind: str, command: type[Command]) -> msgspec.json.Decoder[
 _command_decoders = {kind: _command_decoder(kind, command) for kind, command in KINDS.items()}
 
 
-def _numbers_of(command: type[Command]) -> Callable[[Any], Iterable[int | None]]:
+def _integer_getter(command: type[Command]) -> Callable[[Any], Iterable[int | None]]:
     """A function that returns all whole numbers of a decoded command of this type."""
     names = ["stamp_ms", "holder", "version", "seat"]
     for field in dataclasses.fields(command):
@@ -167,16 +168,16 @@ def _numbers_of(command: type[Command]) -> Callable[[Any], Iterable[int | None]]
             names.append(f"body.{field.name}.form_version")
     numbers = attrgetter(*names)
     if command in _WITH_SPEC:
-        return lambda read: (*numbers(read), *_numbers_in(msgspec.to_builtins(read.body.spec)))
+        return lambda decoded: (*numbers(decoded), *_integers_in(msgspec.to_builtins(decoded.body.spec)))
     if command is Register:
-        return lambda read: _with_numbers_of_party(numbers(read), read.body)
+        return lambda decoded: _with_nested_integers(numbers(decoded), decoded.body)
     return numbers
 
 
-def _with_numbers_of_party(numbers: tuple[int | None, ...], body: Register) -> tuple[int | None, ...]:
+def _with_nested_integers(numbers: tuple[int | None, ...], body: Register) -> tuple[int | None, ...]:
     """Adds the whole numbers in a registration's add-ons, guests and invoice, which most do not have."""
     if body.addons is not msgspec.UNSET:
-        numbers += tuple(each.seat for each in body.addons)
+        numbers += tuple(addon.seat for addon in body.addons)
     if body.guests is not msgspec.UNSET:
         numbers += tuple(guest.box.form_version for guest in body.guests if guest is not None)
     if body.invoice is not msgspec.UNSET:
@@ -184,10 +185,10 @@ def _with_numbers_of_party(numbers: tuple[int | None, ...], body: Register) -> t
     return numbers
 
 
-_numbers = {kind: _numbers_of(command) for kind, command in KINDS.items()}
+_integer_getters = {kind: _integer_getter(command) for kind, command in KINDS.items()}
 
 
-def _texts_of(command: type[Command]) -> tuple[str, ...]:
+def _string_field_names(command: type[Command]) -> tuple[str, ...]:
     """The names of all ids, hashes and references in an envelope with a command of this type."""
     names = ["organizer", "event", "fingerprint"]
     for field in dataclasses.fields(command):
@@ -198,8 +199,8 @@ def _texts_of(command: type[Command]) -> tuple[str, ...]:
     return tuple(names)
 
 
-def _texts_of_party(body: Register) -> Iterator[tuple[str, str]]:
-    """The texts in a registration's lists and in its wish for an invoice, each with the name of the field."""
+def _nested_strings(body: Register) -> Iterator[tuple[str, str]]:
+    """The strings in a `Register` command's lists and optional parts, each with the name of its field."""
     for category in body.categories:
         yield "categories", category
     if body.booking is not msgspec.UNSET:
@@ -207,19 +208,27 @@ def _texts_of_party(body: Register) -> Iterator[tuple[str, str]]:
     if body.visit is not msgspec.UNSET:
         yield from (("visit", text) for text in (body.visit.id, body.visit.card))
     if body.addons is not msgspec.UNSET:
-        yield from (("addons", each.category) for each in body.addons)
+        yield from (("addons", addon.category) for addon in body.addons)
     if body.guests is not msgspec.UNSET:
         for guest in body.guests:
             if guest is not None:
                 yield from (("guests", text) for text in (guest.person, guest.box.key_id, guest.box.command))
     if body.invoice is not msgspec.UNSET:
-        wish = body.invoice
-        texts = wish.prefix, wish.language, wish.box.key_id, wish.box.command
+        invoice_request = body.invoice
+        texts = (
+            invoice_request.prefix,
+            invoice_request.language,
+            invoice_request.box.key_id,
+            invoice_request.box.command,
+        )
         yield from (("invoice", text) for text in texts)
 
 
-_texts = {
-    command: (names := _texts_of(command), cast(Callable[[Any], tuple[str | None, ...]], attrgetter(*names)))
+_string_getters = {
+    command: (
+        names := _string_field_names(command),
+        cast(Callable[[Any], tuple[str | None, ...]], attrgetter(*names)),
+    )
     for command in KINDS.values()
 }
 # The first bytes of a command of each kind as written here, up to the quotation mark after the kind.
@@ -237,7 +246,7 @@ _spec_decoder = msgspec.json.Decoder(EventSpec)
 def encode_command(envelope: Envelope) -> bytes:
     """Encode a command for the log."""
     body = envelope.body
-    written = _encoder.encode(
+    encoded = _encoder.encode(
         _CommandOut(
             COMMAND_VERSION,
             KIND_OF[type(body)],
@@ -253,7 +262,7 @@ def encode_command(envelope: Envelope) -> bytes:
             msgspec.UNSET if envelope.seat is None else envelope.seat,
         )
     )
-    return _added_defaults.sub(b"", written) if isinstance(body, _WITH_SPEC) else written
+    return _added_defaults.sub(b"", encoded) if isinstance(body, _WITH_SPEC) else encoded
 
 
 def decode_command(value: bytes) -> Envelope:
@@ -262,59 +271,64 @@ def decode_command(value: bytes) -> Envelope:
         raise WireError(Refusal.OVERSIZED, f"{len(value)} bytes; at most {limits.RECORD_MAX_BYTES} are read")
     kind = _kind_of(value)
     try:
-        read = _command_decoders[kind].decode(value)
+        decoded = _command_decoders[kind].decode(value)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise WireError(Refusal.MALFORMED, f"no {kind}: {error}") from None
-    if read.v != COMMAND_VERSION or read.kind != kind:
+    if decoded.v != COMMAND_VERSION or decoded.kind != kind:
         raise WireError(Refusal.MALFORMED, "the version or the kind is given twice")
-    if not _is_command_id(read.id):
-        raise WireError(Refusal.MALFORMED, f"{read.id[:64]!r} is no id of a command")
+    if not _is_command_id(decoded.id):
+        raise WireError(Refusal.MALFORMED, f"{decoded.id[:64]!r} is no id of a command")
     if _BACKSLASH in value and _has_nul(value):
         raise WireError(Refusal.MALFORMED, "a text has a NUL, which not every store can hold")
-    numbers = [0, *filter(None, _numbers[kind](read))]
+    numbers = [0, *filter(None, _integer_getters[kind](decoded))]
     if min(numbers) < -NUMBER_MAX or max(numbers) > NUMBER_MAX:
         raise WireError(Refusal.MALFORMED, "a number has more than 53 bits, which not every store can hold")
     return Envelope(
-        read.id,
-        read.organizer,
-        read.event,
-        read.body,
-        read.actor,
-        read.stamp_ms,
-        read.fingerprint,
-        read.holder,
-        read.version,
-        read.seat,
+        decoded.id,
+        decoded.organizer,
+        decoded.event,
+        decoded.body,
+        decoded.actor,
+        decoded.stamp_ms,
+        decoded.fingerprint,
+        decoded.holder,
+        decoded.version,
+        decoded.seat,
     )
 
 
-def wrong_value(envelope: Envelope) -> str:
-    """Describes a value that has the right type, but that no request can lead to and that not every store can
-    hold; "" if there is none. `decode_command` accepts it, because old logs may contain it."""
+def describe_invalid_value(envelope: Envelope) -> str:
+    """Describe a value that has the right type, but that no request can produce and that not every store can
+    hold; "" if there is none. `decode_command` accepts such values, because old logs may contain them."""
     body = envelope.body
-    names, texts = _texts[type(body)]
-    most = limits.COMMAND_TEXT_MAX_CHARS
-    found = texts(envelope)
-    if len("".join(filter(None, found))) > most:  # of most commands all texts together are short enough
-        for name, text in zip(names, found, strict=True):
-            if text is not None and len(text) > most:
-                return f"{name} has {len(text)} characters; at most {most} are accepted"
+    names, get_strings = _string_getters[type(body)]
+    max_chars = limits.COMMAND_TEXT_MAX_CHARS
+    strings = get_strings(envelope)
+    if len("".join(filter(None, strings))) > max_chars:  # fast path: usually even the total is short enough
+        for name, text in zip(names, strings, strict=True):
+            if text is not None and len(text) > max_chars:
+                return f"{name} has {len(text)} characters; at most {max_chars} are accepted"
     if isinstance(body, Register):
         is_plain = body.addons is body.guests is body.invoice is body.booking is body.visit is msgspec.UNSET
-        if is_plain and len("".join(body.categories)) <= most:
+        if is_plain and len("".join(body.categories)) <= max_chars:
             return ""
-        for name, inner in _texts_of_party(body):
-            if len(inner) > most:
-                return f"body.{name} has a text of {len(inner)} characters; at most {most} are accepted"
+        for name, nested_text in _nested_strings(body):
+            if len(nested_text) > max_chars:
+                return (
+                    f"body.{name} has a text of {len(nested_text)} characters; "
+                    f"at most {max_chars} are accepted"
+                )
     elif isinstance(body, CheckIn):
         if body.scanned_at_ms is not None and body.scanned_at_ms < 0:
             return f"body.scanned_at_ms is {body.scanned_at_ms}; times before 1970 are not accepted"
-        for inner in (body.list_key or "", body.device or ""):
-            if len(inner) > most:
-                return f"body has a text of {len(inner)} characters; at most {most} are accepted"
+        for nested_text in (body.list_key or "", body.device or ""):
+            if len(nested_text) > max_chars:
+                return f"body has a text of {len(nested_text)} characters; at most {max_chars} are accepted"
     elif isinstance(body, RecordPayment):
-        if len(body.question or "") > most:
-            return f"body.question has {len(body.question or '')} characters; at most {most} are accepted"
+        if len(body.question or "") > max_chars:
+            return (
+                f"body.question has {len(body.question or '')} characters; at most {max_chars} are accepted"
+            )
     elif isinstance(body, CorrectTime):
         latest_ms = max(envelope.stamp_ms or 0, body.ledger_ms)
         if latest_ms > limits.CLOCK_MAX_MS:
@@ -331,7 +345,7 @@ def _kind_of(value: bytes) -> str:
     try:
         head = _head_decoder.decode(value)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        raise WireError(_why(value), f"no command: {error}") from None
+        raise WireError(_refusal_for_undecodable(value), f"no command: {error}") from None
     if head.v != COMMAND_VERSION:
         raise WireError(Refusal.UNKNOWN_VERSION, f"version {head.v} is unknown; {COMMAND_VERSION} is read")
     if head.kind not in _command_decoders:
@@ -339,7 +353,7 @@ def _kind_of(value: bytes) -> str:
     return head.kind
 
 
-def _why(value: bytes) -> Refusal:
+def _refusal_for_undecodable(value: bytes) -> Refusal:
     """`UNKNOWN_VERSION` if the version is unknown, because it may have other types too; else `MALFORMED`."""
     try:
         version = _version_decoder.decode(value).v
@@ -348,16 +362,16 @@ def _why(value: bytes) -> Refusal:
     return Refusal.MALFORMED if version == COMMAND_VERSION else Refusal.UNKNOWN_VERSION
 
 
-def _numbers_in(value: object) -> Iterator[int]:
+def _integers_in(value: object) -> Iterator[int]:
     """Every whole number in decoded JSON."""
     if isinstance(value, int):
         yield value
     elif isinstance(value, dict):
-        for inner in value.values():
-            yield from _numbers_in(inner)
+        for item in value.values():
+            yield from _integers_in(item)
     elif isinstance(value, list | tuple):
-        for inner in value:
-            yield from _numbers_in(inner)
+        for item in value:
+            yield from _integers_in(item)
 
 
 def encode_fact(numbered: NumberedFact, registered: str | bytes = b"") -> bytes:
@@ -367,8 +381,8 @@ def encode_fact(numbered: NumberedFact, registered: str | bytes = b"") -> bytes:
     """
     fact = numbered.fact
     registration = fact.registration
-    inner: Any = msgspec.Raw(registered) if registered else registration
-    written = _encoder.encode(
+    registration_json: Any = msgspec.Raw(registered) if registered else registration
+    encoded = _encoder.encode(
         _CloudEvent(
             specversion="1.0",
             id=f"{numbered.partition}-{numbered.seq}",
@@ -384,7 +398,7 @@ def encode_fact(numbered: NumberedFact, registered: str | bytes = b"") -> bytes:
             data=_FactData(
                 fact.organizer,
                 fact.event,
-                inner,
+                registration_json,
                 fact.event_after,
                 fact.seat,
                 fact.person,
@@ -396,7 +410,7 @@ def encode_fact(numbered: NumberedFact, registered: str | bytes = b"") -> bytes:
             ),
         )
     )
-    return written if fact.event_after is None else _added_defaults.sub(b"", written)
+    return encoded if fact.event_after is None else _added_defaults.sub(b"", encoded)
 
 
 def decode_fact(value: bytes) -> NumberedFact:
@@ -404,8 +418,8 @@ def decode_fact(value: bytes) -> NumberedFact:
     try:
         event = _fact_decoder.decode(value)
         partition, _, seq = event.id.partition("-")
-        numbers = _number(partition), _number(seq), _number(event.offset)
-        log_time_ms = _instant(event.time)
+        numbers = _parse_integer(partition), _parse_integer(seq), _parse_integer(event.offset)
+        log_time_ms = _parse_instant(event.time)
     except (msgspec.DecodeError, UnicodeDecodeError, ValueError, RecursionError) as error:
         raise WireError(Refusal.MALFORMED, f"no fact: {error}") from None
     kind = _KIND_OF_TYPE.get(event.type)
@@ -431,18 +445,18 @@ def decode_fact(value: bytes) -> NumberedFact:
     return NumberedFact(*numbers, event.command, log_time_ms, event.traceparent, fact)
 
 
-def _number(text: str) -> int:
+def _parse_integer(text: str) -> int:
     if not (text.isascii() and text.isdecimal() and len(text) <= _NUMBER_CHARS):
         raise ValueError(f"{text[:64]!r} is no number")
     return int(text)
 
 
-def _instant(text: str) -> int:
+def _parse_instant(text: str) -> int:
     """Milliseconds since the epoch of a time as `rfc3339` writes it. Other forms are errors."""
     seconds, dot, rest = text.partition(".")
     if not dot or len(rest) != 4 or rest[3] != "Z":
         raise ValueError(f"{text[:64]!r} is no time in UTC with milliseconds")
-    return _seconds(seconds) * 1000 + _number(rest[:3])
+    return _parse_second(seconds) * 1000 + _parse_integer(rest[:3])
 
 
 def encode_spec(spec: EventSpec) -> bytes:
@@ -458,19 +472,19 @@ def decode_spec(value: bytes | str) -> EventSpec:
 @lru_cache(maxsize=1024)
 def rfc3339(ms: int) -> str:
     """An instant (ms since the epoch) as RFC 3339 in UTC with milliseconds."""
-    return f"{_second(ms // 1000)}.{ms % 1000:03d}Z"
+    return f"{_format_second(ms // 1000)}.{ms % 1000:03d}Z"
 
 
 @lru_cache(maxsize=256)
-def _second(seconds: int) -> str:
+def _format_second(seconds: int) -> str:
     """Cached, because the facts of a batch have the same second or two. Saves a fifth of the encoding
     time."""
     return (_EPOCH + timedelta(seconds=seconds)).strftime("%Y-%m-%dT%H:%M:%S")
 
 
 @lru_cache(maxsize=256)
-def _seconds(text: str) -> int:
+def _parse_second(text: str) -> int:
     seconds = round((datetime.fromisoformat(text).replace(tzinfo=UTC) - _EPOCH).total_seconds())
-    if seconds < 0 or _second(seconds) != text:
+    if seconds < 0 or _format_second(seconds) != text:
         raise ValueError(f"{text!r} is written otherwise")
     return seconds

@@ -1,4 +1,8 @@
-"""Lists the single-use codes of an event, and says what a code is good for."""
+"""Access code operations: lists the single-use codes of a batch for the organizer, and shows a buyer which
+categories and prices a code unlocks.
+
+The codes of a batch are not stored; they are derived from the event's key.
+"""
 
 from __future__ import annotations
 
@@ -7,22 +11,22 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta
 
-from veltrix.commands.code_lookup import TypedCodes
+from veltrix.commands.code_lookup import AccessCodeLookup
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.settings import LiveSettings
-from veltrix.commands.single_use_codes import codes_of
+from veltrix.commands.single_use_codes import derive_batch_codes
 from veltrix.domain.codes import locked_categories, times_used
 from veltrix.domain.event import AccessCode, EventStatus
 from veltrix.domain.outcomes import Refusal
-from veltrix.events.operations import owned
+from veltrix.events.operations import load_own_event
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 from veltrix.schemas.registration_responses import Price
-from veltrix.web.authorization import Who
-from veltrix.web.operations import EVENTS, PUBLIC, Operation, Shape
+from veltrix.web.authorization import Audience
+from veltrix.web.operations import EVENTS, PUBLIC, BodySchema, Operation
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 
 class SingleUseCode(msgspec.Struct):
@@ -60,19 +64,17 @@ class CodeOut(msgspec.Struct):
     seats_left: int | None
 
 
-_code = msgspec.json.Decoder(CodeBody)
+_decoder = msgspec.json.Decoder(CodeBody)
 
 
-class Codes:
-    """Handlers of codes."""
-
+class AccessCodeOperations:
     def __init__(
         self,
         queries: Queries,
         clock: Clock,
         settings: LiveSettings,
         event_cache: EventCache,
-        typed_codes: TypedCodes,
+        typed_codes: AccessCodeLookup,
     ) -> None:
         self._queries = queries
         self._clock = clock
@@ -88,23 +90,27 @@ class Codes:
         EVENTS,
         "The codes of a batch stay the same, so they can be read at any time.",
         scope=Scope.READ,
-        answers={200: Shape(SingleUseCodes, meaning="The codes")},
+        answers={200: BodySchema(SingleUseCodes, meaning="The codes")},
         problems=("unknown_event", "unknown_batch"),
     )
-    async def listed(self, call: Call) -> Answer:
-        """All codes of a batch."""
-        entry = await owned(self._event_cache, call)
+    async def list_batch(self, call: HttpRequest) -> HttpResponse:
+        cached_event = await load_own_event(self._event_cache, call)
         batch = next(
-            (each for each in entry.event.spec.code_batches if each.batch == call.params["batch"]), None
+            (
+                candidate
+                for candidate in cached_event.event.spec.code_batches
+                if candidate.batch == call.params["batch"]
+            ),
+            None,
         )
         if batch is None:
             raise Problem("unknown_batch")
-        uses = await self._uses(entry)
+        uses = await self._use_counts(cached_event)
         codes = [
             SingleUseCode(code, times_used(uses, f"{batch.batch}/{number}") > 0)
-            for number, code in enumerate(codes_of(entry.hashes, batch))
+            for number, code in enumerate(derive_batch_codes(cached_event.hashes, batch))
         ]
-        return json_answer(SingleUseCodes(batch.batch, batch.effect.label, codes))
+        return json_response(SingleUseCodes(batch.batch, batch.effect.label, codes))
 
     @Operation(
         "POST",
@@ -113,9 +119,9 @@ class Codes:
         "See what a code is good for",
         PUBLIC,
         "The number of wrong codes that an address may try in an event is limited.",
-        open_to=Who.EVERYBODY,
-        body=(Shape(CodeBody, example={"code": "K7QM-3F9T-XA2B"}),),
-        answers={200: Shape(CodeOut, meaning="The categories that it is for, with their prices")},
+        open_to=Audience.EVERYBODY,
+        body=(BodySchema(CodeBody, example={"code": "K7QM-3F9T-XA2B"}),),
+        answers={200: BodySchema(CodeOut, meaning="The categories that it is for, with their prices")},
         problems=(
             "unknown_event",
             Refusal.ACCESS_CODE_INVALID,
@@ -123,35 +129,38 @@ class Codes:
             "too_many_codes",
         ),
     )
-    async def check(self, call: Call) -> Answer:
-        """What a code is good for."""
-        body = await call.json(_code, self._settings.current.body_max_bytes)
-        entry = await self._event_cache.find(call.params["event"])
-        if entry.event.status is EventStatus.DRAFT:
+    async def check(self, call: HttpRequest) -> HttpResponse:
+        body = await call.json(_decoder, self._settings.current.body_max_bytes)
+        cached_event = await self._event_cache.find(call.params["event"])
+        if cached_event.event.status is EventStatus.DRAFT:
             raise Problem("unknown_event")
-        code = self.find(call, entry, body.code)
-        left = None if code.uses is None else code.uses - times_used(await self._uses(entry), code.hash)
-        if left is not None and left <= 0:
+        code = self.find_valid_code(call, cached_event, body.code)
+        seats_left = (
+            None
+            if code.uses is None
+            else code.uses - times_used(await self._use_counts(cached_event), code.hash)
+        )
+        if seats_left is not None and seats_left <= 0:
             raise Problem(Refusal.ACCESS_CODE_USED_UP.value)
-        prices, locked = [], locked_categories(entry.event.spec)
-        for category in entry.event.spec.categories:
+        prices, locked = [], locked_categories(cached_event.event.spec)
+        for category in cached_event.event.spec.categories:
             reserved = category.hidden or category.key in locked
             if code.unlocks((category.key,)) if reserved else code.opens((category.key,)):
                 price_minor = category.price_minor
                 if code.discount is not None:
                     price_minor = code.discount.applied(price_minor)
                 prices.append(CodePrice(category.key, Price(price_minor, category.currency)))
-        return json_answer(CodeOut(prices, left))
+        return json_response(CodeOut(prices, seats_left))
 
-    def find(self, call: Call, entry: CachedEvent, text: str) -> AccessCode:
-        """The event's code that somebody entered. Raises `Problem` if there is none, if it is not valid now,
-        or if the address has tried too many wrong ones."""
-        code = self._typed_codes.find(call, entry, text)
+    def find_valid_code(self, call: HttpRequest, cached_event: CachedEvent, text: str) -> AccessCode:
+        """The access code that a buyer entered. Raises `Problem` if it is unknown or not valid now, or if the
+        client's address has tried too many wrong codes."""
+        code = self._typed_codes.find(call, cached_event, text)
         now_ms = self._clock.now_ms()
         if code is None or (code.valid is not None and not code.valid.contains(now_ms)):
             raise Problem(Refusal.ACCESS_CODE_INVALID.value)
         return code
 
-    async def _uses(self, entry: CachedEvent) -> dict[str, int]:
-        view = await self._queries.event(entry.event.id)
+    async def _use_counts(self, cached_event: CachedEvent) -> dict[str, int]:
+        view = await self._queries.event(cached_event.event.id)
         return {} if view is None else dict(view.code_uses or {})

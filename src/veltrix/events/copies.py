@@ -1,4 +1,8 @@
-"""Copies of events on another day: everything with a date moves along, at the same hour of the local time."""
+"""Builds the API requests that copy an event to another day.
+
+The functions work on the API's JSON. Sales windows, code validity and scheduled messages shift with the event
+and keep their local time of day, also across a daylight saving change.
+"""
 
 from __future__ import annotations
 
@@ -11,75 +15,87 @@ from zoneinfo import ZoneInfo
 from veltrix.schemas.access_codes import CodeBatchIn
 from veltrix.schemas.events import EventIn
 
-_DATES: Final = ("opens_at", "closes_at")
-_OF_CODE: Final = ("label", "uses", "categories", "discount", "locks", *_DATES)
-_LOCAL: Final = "%Y-%m-%dT%H:%M"
-_OF_MESSAGE: Final = ("texts", "to", "guests", "send")
-_PLANNED: Final = ("before_start", "after_end", "at")
+_INSTANT_FIELDS: Final = ("opens_at", "closes_at")
+_ACCESS_CODE_FIELDS: Final = ("label", "uses", "categories", "discount", "locks", *_INSTANT_FIELDS)
+_LOCAL_TIME_FORMAT: Final = "%Y-%m-%dT%H:%M"
+_MESSAGE_FIELDS: Final = ("texts", "to", "guests", "send")
+_SCHEDULED: Final = ("before_start", "after_end", "at")
 
 
-def body_of(event: Mapping[str, Any], codes: Mapping[str, str] = MappingProxyType({})) -> dict[str, Any]:
-    """The request that creates an event like this one, given as the API shows it to its organizer.
+def copy_request_body(
+    event: Mapping[str, Any], codes: Mapping[str, str] = MappingProxyType({})
+) -> dict[str, Any]:
+    """The request body that creates a copy of `event`, which is the API's response to its organizer.
 
-    `codes` are the texts of its access codes, by id. They are not stored, so those without one are left out.
+    `codes` are the plain texts of its access codes, by id. Only hashes are stored, so codes without a text
+    are left out.
     """
     body = {name: event[name] for name in EventIn.__struct_fields__ if name in event}
-    batches = [{name: each[name] for name in CodeBatchIn.__struct_fields__} for each in event["code_batches"]]
+    batches = [
+        {name: batch[name] for name in CodeBatchIn.__struct_fields__} for batch in event["code_batches"]
+    ]
     access_codes = [
-        {name: code[name] for name in _OF_CODE} | {"code": text}
+        {name: code[name] for name in _ACCESS_CODE_FIELDS} | {"code": text}
         for code in event["access_codes"]
         if (text := codes.get(code["id"], "").strip())
     ]
-    fresh: dict[str, Any] = {"archived": False, "full_refund_until": None, "metadata": {}}
-    return body | fresh | {"code_batches": batches, "access_codes": access_codes}
+    reset_fields: dict[str, Any] = {"archived": False, "full_refund_until": None, "metadata": {}}
+    return body | reset_fields | {"code_batches": batches, "access_codes": access_codes}
 
 
-def moved(body: Any, move: Callable[[str], str]) -> Any:
-    """A part of such a request with all its instants moved."""
+def shift_instants(body: Any, shift: Callable[[str], str]) -> Any:
+    """A part of a request body with every `opens_at` and `closes_at` shifted, recursively."""
     if isinstance(body, list):
-        return [moved(each, move) for each in body]
+        return [shift_instants(item, shift) for item in body]
     if not isinstance(body, dict):
         return body
-    return {name: move(each) if name in _DATES and each else moved(each, move) for name, each in body.items()}
+    return {
+        name: shift(value) if name in _INSTANT_FIELDS and value else shift_instants(value, shift)
+        for name, value in body.items()
+    }
 
 
-def mover(zone: str, by: timedelta) -> Callable[[str], str]:
-    """Moves an instant by this much on the clocks of a time zone: 10:00 stays 10:00 in summer."""
-    there = ZoneInfo(zone)
+def instant_shifter(zone: str, delta: timedelta) -> Callable[[str], str]:
+    """A function that shifts an RFC 3339 instant by wall-clock time in a time zone: 10:00 stays 10:00 across
+    a daylight saving change."""
+    time_zone = ZoneInfo(zone)
 
     def move(instant: str) -> str:
-        local = datetime.fromisoformat(instant).astimezone(there).replace(tzinfo=None) + by
-        return local.replace(tzinfo=there).isoformat()
+        local = datetime.fromisoformat(instant).astimezone(time_zone).replace(tzinfo=None) + delta
+        return local.replace(tzinfo=time_zone).isoformat()
 
     return move
 
 
-def moved_event(body: Mapping[str, Any], by: timedelta) -> dict[str, Any]:
-    """The request for the same event earlier or later, with all its dates. A time that the clocks skip when
-    summer time begins is that much later, as in calendar programs."""
-    starts, ends = (datetime.fromisoformat(body[name]) + by for name in ("starts_at", "ends_at"))
-    skipped = _skipped(starts, body["time_zone"])
-    starts, ends = starts + skipped, ends + skipped
-    ends += _skipped(ends, body["time_zone"])
-    times = {"starts_at": f"{starts:{_LOCAL}}", "ends_at": f"{ends:{_LOCAL}}"}
-    made: dict[str, Any] = moved(dict(body), mover(body["time_zone"], by))
-    return made | times
+def shift_event(body: Mapping[str, Any], delta: timedelta) -> dict[str, Any]:
+    """The request body with all its times shifted. A time that is skipped when daylight saving time begins
+    moves forward by the gap, as in calendar programs."""
+    starts, ends = (datetime.fromisoformat(body[name]) + delta for name in ("starts_at", "ends_at"))
+    gap = _dst_gap(starts, body["time_zone"])
+    starts, ends = starts + gap, ends + gap
+    ends += _dst_gap(ends, body["time_zone"])
+    times = {"starts_at": f"{starts:{_LOCAL_TIME_FORMAT}}", "ends_at": f"{ends:{_LOCAL_TIME_FORMAT}}"}
+    shifted: dict[str, Any] = shift_instants(dict(body), instant_shifter(body["time_zone"], delta))
+    return shifted | times
 
 
-def _skipped(local: datetime, zone: str) -> timedelta:
-    """By how much the clocks jump over a local time; nothing if they show it."""
-    there = ZoneInfo(zone)
-    return local.replace(tzinfo=there).astimezone(UTC).astimezone(there).replace(tzinfo=None) - local
+def _dst_gap(local: datetime, zone: str) -> timedelta:
+    """The length of the daylight saving gap that contains a local time; zero if that time exists."""
+    time_zone = ZoneInfo(zone)
+    return local.replace(tzinfo=time_zone).astimezone(UTC).astimezone(time_zone).replace(tzinfo=None) - local
 
 
-def planned_messages(listed: Iterable[Mapping[str, Any]], move: Callable[[str], str]) -> list[dict[str, Any]]:
-    """The requests for an event's messages that are sent at a time of their own, also those that were."""
-    found = []
-    for each in listed:
-        if not each["send"] or each["send"]["when"] not in _PLANNED or each["status"] == "stopped":
+def copy_scheduled_messages(
+    messages: Iterable[Mapping[str, Any]], shift: Callable[[str], str]
+) -> list[dict[str, Any]]:
+    """The request bodies that copy an event's scheduled messages, including those already sent but not
+    stopped ones."""
+    bodies = []
+    for message in messages:
+        if not message["send"] or message["send"]["when"] not in _SCHEDULED or message["status"] == "stopped":
             continue
-        send = dict(each["send"])
+        send = dict(message["send"])
         if send.get("time"):
-            send["time"] = move(send["time"])
-        found.append({name: each[name] for name in _OF_MESSAGE} | {"send": send})
-    return found
+            send["time"] = shift(send["time"])
+        bodies.append({name: message[name] for name in _MESSAGE_FIELDS} | {"send": send})
+    return bodies

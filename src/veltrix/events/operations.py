@@ -1,4 +1,9 @@
-"""Events over HTTP: create, read, change, open, close, cancel."""
+"""The event API (/v1/events): create, list, read, change, open, close, cancel and delete events, and read
+free seats.
+
+Changes are validated here and submitted to the log as commands. The module also has the ownership check that
+other organizer operations start with.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +17,7 @@ from veltrix.commands.consistent_reads import wait_for_consistency
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.feature_interfaces import SeriesReader
 from veltrix.commands.settings import LiveSettings
-from veltrix.commands.submitter import CommandSubmitter, content_of
+from veltrix.commands.submitter import CommandSubmitter, fingerprint_content
 from veltrix.domain import limits
 from veltrix.domain.commands import (
     CancelEvent,
@@ -32,54 +37,51 @@ from veltrix.domain.rules.door import CHECK_IN_LISTS
 from veltrix.domain.rules.version_6 import MONEY_SOURCES as NEWEST
 from veltrix.domain.rules.version_7 import VERSION_7
 from veltrix.encoding.encryption import KeyedHashes
-from veltrix.formatting.name_matching import folded
+from veltrix.formatting.name_matching import fold_name
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.queries import EventView, Filter
 from veltrix.ports.registration import Ports
-from veltrix.schemas.events import (
-    EventIn,
-    EventOut,
-    EventPage,
-    Seats,
-    editable,
-    event_out,
-    faults_in_body,
-    seats_of,
-    spec_of,
-)
+from veltrix.schemas.event_parsing import faults_in_body, parse_event_spec
+from veltrix.schemas.events import EventIn, EventOut, EventPage, Seats, editable_fields, event_out, seats_out
 from veltrix.schemas.plausibility import check_plausible
 from veltrix.schemas.required_rules import needs_ticketing, needs_version_7
 from veltrix.web.authentication import has_scope
-from veltrix.web.authorization import Who
-from veltrix.web.cursors import page_size, read_cursor, write_cursor
+from veltrix.web.authorization import Audience
+from veltrix.web.cursors import encode_cursor, page_size, parse_cursor
 from veltrix.web.form_merging import merge_patch
 from veltrix.web.headers import etag
 from veltrix.web.links import Links
-from veltrix.web.metadata_filter import METADATA, wanted_entry
-from veltrix.web.operations import CURSOR, EVENTS, LIMIT, STRONG, Operation, Param, Shape
+from veltrix.web.metadata_filter import METADATA_PARAM, parse_metadata_filter
+from veltrix.web.operations import CURSOR, EVENTS, LIMIT, STRONG, BodySchema, Operation, QueryParam
 from veltrix.web.problems import Problem, invalid_body, invalid_query
-from veltrix.web.requests import Answer, Call, fault_of, json_answer, whole_to_int
+from veltrix.web.requests import (
+    HttpRequest,
+    HttpResponse,
+    json_response,
+    parse_msgspec_error,
+    whole_floats_to_int,
+)
 
 _decoder = msgspec.json.Decoder(EventIn)
 _patch_decoder = msgspec.json.Decoder(dict[str, Any])
-_CREATE: Final = "POST /v1/events"
-_ORDERS: Final = ("id", "start", "-start")
-_STATUS: Final = Param(
+_CREATE_ROUTE: Final = "POST /v1/events"
+_SORT_ORDERS: Final = ("id", "start", "-start")
+_STATUS: Final = QueryParam(
     "status",
     "Only events with this status.",
-    {"type": "string", "enum": [each.value for each in EventStatus]},
+    {"type": "string", "enum": [status.value for status in EventStatus]},
 )
-_ORDER: Final = Param(
+_ORDER: Final = QueryParam(
     "order",
     "`start`: the earliest first; `-start`: the latest first.",
-    {"type": "string", "enum": list(_ORDERS), "default": "id"},
+    {"type": "string", "enum": list(_SORT_ORDERS), "default": "id"},
 )
-_SERIES: Final = Param(
+_SERIES: Final = QueryParam(
     "series",
     "Only dates of the series with this id; `none`: only events that belong to no series.",
     {"type": "string"},
 )
-_CHANGE: Final = "PATCH /v1/events/{event}"
+_CHANGE_ROUTE: Final = "PATCH /v1/events/{event}"
 _EXAMPLE: Final = {
     "slug": "autumn-evening",
     "title": {"default": "en", "values": {"en": "Autumn evening", "de": "Herbstabend"}},
@@ -108,10 +110,11 @@ _EXAMPLE: Final = {
 _EXAMPLE_PATCH: Final = {"venue": "New Town Hall"}
 
 
-def _changed_date(kept: OfSeries, before: EventSpec, after: EventSpec) -> OfSeries:
-    """The series of a date that somebody changed alone."""
-    moved = before.starts_local != after.starts_local
-    return OfSeries(kept.id, moved_from=before.starts_local if moved else kept.moved_from)
+def _edited_occurrence(series: OfSeries, old_spec: EventSpec, new_spec: EventSpec) -> OfSeries:
+    """The series reference of an occurrence that was edited individually. It records the previous start if
+    the occurrence was rescheduled."""
+    moved = old_spec.starts_local != new_spec.starts_local
+    return OfSeries(series.id, moved_from=old_spec.starts_local if moved else series.moved_from)
 
 
 def _status_operation(name: str, summary: str) -> Operation:
@@ -125,7 +128,7 @@ def _status_operation(name: str, summary: str) -> Operation:
         keyed=True,
         waits=True,
         etag=True,
-        answers={200: Shape(EventOut, meaning="The event after the change")},
+        answers={200: BodySchema(EventOut, meaning="The event after the change")},
         problems=("unknown_event", Refusal.EVENT_CANCELLED, Refusal.EVENT_ENDED, Refusal.NOT_OPEN),
     )
 
@@ -137,9 +140,7 @@ class OccurrenceListener(Protocol):
         """Called after an event was changed, opened or cancelled; it may be an occurrence of a series."""
 
 
-class Events:
-    """Handlers of events."""
-
+class EventOperations:
     def __init__(
         self,
         ports: Ports,
@@ -169,40 +170,43 @@ class Events:
         keyed=True,
         waits=True,
         etag=True,
-        body=(Shape(EventIn, example=_EXAMPLE),),
-        answers={201: Shape(EventOut, meaning="The draft")},
+        body=(BodySchema(EventIn, example=_EXAMPLE),),
+        answers={201: BodySchema(EventOut, meaning="The draft")},
         problems=(Refusal.SLUG_TAKEN, Refusal.INVALID_CHANGE, "upgrade_in_progress"),
     )
-    async def create(self, call: Call) -> Answer:
-        """Create a draft."""
+    async def create(self, call: HttpRequest) -> HttpResponse:
         body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        request = self._submitter.request(call, _CREATE)
+        request = self._submitter.request(call, _CREATE_ROUTE)
         organizer = call.organizer_key.organizer
-        command = command_id((organizer, _CREATE, "", request.credential, request.key))
-        printed = self._links.fingerprint(content_of((_CREATE,), body))
-        # With another slug, the request may go to another partition, which does not know the first one.
-        before = await self._submitter.gateway.first_decision(command, printed)
-        if before is not None:
-            return await self._submitter.decided(call, before)
+        create_id = command_id((organizer, _CREATE_ROUTE, "", request.credential, request.key))
+        fingerprint = self._links.fingerprint(fingerprint_content((_CREATE_ROUTE,), body))
+        # A retry with another slug may go to another partition, which does not know the first request.
+        earlier_decision = await self._submitter.gateway.first_decision(create_id, fingerprint)
+        if earlier_decision is not None:
+            return await self._submitter.decided(call, earlier_decision)
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
-        spec, faults = spec_of(body, KeyedHashes(key))
+        spec, faults = parse_event_spec(body, KeyedHashes(key))
         faults += faults_in_body(check_spec(spec), body)
         faults = faults or check_plausible(spec, self._ports.clock.now_ms())
         if faults:
             raise invalid_body(*faults)
         spec = replace(spec, series=call.series)
         # An existing event with this slug decides the partition, also after partitions were added.
-        taken = await self._ports.queries.event_by_slug(organizer, spec.slug)
-        partition = self._partition(organizer, spec.slug) if taken is None else partition_of(taken.event.id)
-        spec = await self._readable(partition, spec)
+        same_slug = await self._ports.queries.event_by_slug(organizer, spec.slug)
+        partition = (
+            self._partition_for_slug(organizer, spec.slug)
+            if same_slug is None
+            else partition_of(same_slug.event.id)
+        )
+        spec = await self._fit_rules_version(partition, spec)
         envelope = Envelope(
-            command,
+            create_id,
             organizer,
             "",
             CreateEvent(spec, key_id),
             request.actor,
             self._ports.clock.now_ms(),
-            printed,
+            fingerprint,
         )
         return await self._submitter.submit(call, request, envelope, partition)
 
@@ -214,69 +218,82 @@ class Events:
         EVENTS,
         scope=Scope.READ,
         by_event=True,
-        query=(CURSOR, LIMIT, _STATUS, _ORDER, METADATA, _SERIES),
-        answers={200: Shape(EventPage, meaning="A page")},
+        query=(CURSOR, LIMIT, _STATUS, _ORDER, METADATA_PARAM, _SERIES),
+        answers={200: BodySchema(EventPage, meaning="A page")},
         problems=("bad_cursor",),
     )
-    async def listed(self, call: Call) -> Answer:
-        """The organizer's events, by id or by their start."""
+    async def list_events(self, call: HttpRequest) -> HttpResponse:
         query = call.query("cursor", "limit", "status", "order", "metadata", "series")
         limit = page_size(query)
         organizer = call.organizer_key.organizer
         if query.keys() & {"status", "order", "metadata", "series"}:
-            return await self._selected(call, query, limit)
-        after = read_cursor(query, "events", organizer, str) or ""
-        views = await self._ports.queries.events(organizer, after, limit + 1)
+            return await self._list_filtered(call, query, limit)
+        after_id = parse_cursor(query, "events", organizer, str) or ""
+        views = await self._ports.queries.events(organizer, after_id, limit + 1)
         page = views[:limit]
-        following = write_cursor("events", organizer, page[-1].event.id) if len(views) > limit else None
-        seen = [self._out(view, full=True) for view in page if call.organizer_key.sees(view.event.id)]
-        return json_answer(EventPage(seen, following))
+        next_cursor = encode_cursor("events", organizer, page[-1].event.id) if len(views) > limit else None
+        visible = [
+            self._event_out(view, full=True) for view in page if call.organizer_key.sees(view.event.id)
+        ]
+        return json_response(EventPage(visible, next_cursor))
 
-    async def _selected(self, call: Call, query: dict[str, str], limit: int) -> Answer:
-        """A page of chosen events, or in another order. Few enough are there to sort them."""
+    async def _list_filtered(self, call: HttpRequest, query: dict[str, str], limit: int) -> HttpResponse:
+        """A filtered or sorted page. An organizer has few enough events to do this in memory."""
         status, order = query.get("status", ""), query.get("order", "id")
-        for name, value, known in (("status", status, [*EventStatus, ""]), ("order", order, _ORDERS)):
-            if value not in known:
+        for name, value, allowed in (("status", status, [*EventStatus, ""]), ("order", order, _SORT_ORDERS)):
+            if value not in allowed:
                 raise invalid_query(name, "no_choice")
-        entry = wanted_entry(query)
+        metadata_filter = parse_metadata_filter(query)
         organizer, series = call.organizer_key.organizer, query.get("series", "")
-        found = await (self._in_series(call.organizer_key, series) if series else self._all(organizer))
+        candidates = await (
+            self._load_by_series(call.organizer_key, series) if series else self._load_all(organizer)
+        )
         views = [
-            each
-            for each in found
-            if status in ("", each.event.status) and call.organizer_key.sees(each.event.id)
+            view
+            for view in candidates
+            if status in ("", view.event.status) and call.organizer_key.sees(view.event.id)
         ]
         if order != "id":
-            views.sort(key=lambda each: each.event.spec.starts_ms(), reverse=order == "-start")
-        if entry is not None:
-            key, text = entry[0], folded(entry[1])
-            views = [each for each in views if folded(dict(each.event.spec.metadata).get(key, "")) == text]
-        chosen = "" if entry is None else hashlib.sha256(query["metadata"].encode()).hexdigest()
-        which = f"{organizer}/{status}/{order}/{chosen}" + (f"/{series}" if series else "")
-        last = read_cursor(query, "events", which, str)
-        ids = [each.event.id for each in views]
-        start = ids.index(last) + 1 if last in ids else 0
-        shown = views[start : start + limit]
-        more = write_cursor("events", which, shown[-1].event.id) if len(views) > start + limit else None
-        return json_answer(EventPage([self._out(each, full=True) for each in shown], more))
+            views.sort(key=lambda view: view.event.spec.starts_ms(), reverse=order == "-start")
+        if metadata_filter is not None:
+            key, text = metadata_filter[0], fold_name(metadata_filter[1])
+            views = [view for view in views if fold_name(dict(view.event.spec.metadata).get(key, "")) == text]
+        metadata_hash = (
+            "" if metadata_filter is None else hashlib.sha256(query["metadata"].encode()).hexdigest()
+        )
+        cursor_scope = f"{organizer}/{status}/{order}/{metadata_hash}" + (f"/{series}" if series else "")
+        last_id = parse_cursor(query, "events", cursor_scope, str)
+        ids = [view.event.id for view in views]
+        start = ids.index(last_id) + 1 if last_id in ids else 0
+        page = views[start : start + limit]
+        next_cursor = (
+            encode_cursor("events", cursor_scope, page[-1].event.id) if len(views) > start + limit else None
+        )
+        return json_response(EventPage([self._event_out(view, full=True) for view in page], next_cursor))
 
-    async def _all(self, organizer: str) -> list[EventView]:
-        views, after = list[EventView](), ""
-        while page := await self._ports.queries.events(organizer, after, limits.PAGE_MAX_ROWS):
-            after = page[-1].event.id
+    async def _load_all(self, organizer: str) -> list[EventView]:
+        views, after_id = list[EventView](), ""
+        while page := await self._ports.queries.events(organizer, after_id, limits.PAGE_MAX_ROWS):
+            after_id = page[-1].event.id
             views += page
         return views
 
-    async def _in_series(self, key: ApiKey, series: str) -> list[EventView]:
-        """The dates of a series; or the events that belong to none that the key sees, without reading all the
-        others."""
+    async def _load_by_series(self, key: ApiKey, series: str) -> list[EventView]:
+        """The occurrences of a series; for "none", the events that are in no series visible to the key. Other
+        events are not loaded."""
         queries, organizer = self._ports.queries, key.organizer
-        dates = await self._series_reader.dates(organizer)
+        series_by_event = await self._series_reader.series_ids_by_event(organizer)
         if series == "none":
-            dates = {event: of for event, of in dates.items() if key.sees(of)}
-        wanted = "" if series == "none" else series
-        ids = [each for each in await queries.event_ids(organizer) if dates.get(each, "") == wanted]
-        return [view for each in ids if (view := await queries.event(each)) is not None]
+            series_by_event = {
+                event: series_id for event, series_id in series_by_event.items() if key.sees(series_id)
+            }
+        wanted_series = "" if series == "none" else series
+        ids = [
+            event_id
+            for event_id in await queries.event_ids(organizer)
+            if series_by_event.get(event_id, "") == wanted_series
+        ]
+        return [view for event_id in ids if (view := await queries.event(event_id)) is not None]
 
     @Operation(
         "GET",
@@ -286,26 +303,28 @@ class Events:
         EVENTS,
         "Only the organizer sees drafts and access codes.",
         scope=Scope.READ,
-        open_to=Who.EVERYBODY,
+        open_to=Audience.EVERYBODY,
         etag=True,
         query=(STRONG,),
-        answers={200: Shape(EventOut, meaning="The event"), 304: None},
+        answers={200: BodySchema(EventOut, meaning="The event"), 304: None},
         problems=("unknown_event",),
     )
-    async def read(self, call: Call) -> Answer:
+    async def read(self, call: HttpRequest) -> HttpResponse:
         """One event; a draft is shown to its organizer only."""
-        view = await self.view(call)
-        own = owns(call.key, view.event)
-        if view.event.status is EventStatus.DRAFT and not own:
+        view = await self.load_view(call)
+        is_organizer = can_read_as_organizer(call.key, view.event)
+        if view.event.status is EventStatus.DRAFT and not is_organizer:
             raise Problem("unknown_event")
         tag = etag(view.event.version)
         headers = [(b"etag", tag), (b"vary", b"Authorization"), (b"cache-control", b"no-cache")]
-        wanted = call.headers.get(b"if-none-match", b"")
-        if wanted == b"*" or tag in [part.strip().removeprefix(b"W/") for part in wanted.split(b",")]:
-            return Answer(304, headers=headers, private=False)
-        answer = json_answer(self._out(view, full=own), headers=headers)
-        answer.private = False
-        return answer
+        if_none_match = call.headers.get(b"if-none-match", b"")
+        if if_none_match == b"*" or tag in [
+            part.strip().removeprefix(b"W/") for part in if_none_match.split(b",")
+        ]:
+            return HttpResponse(304, headers=headers, private=False)
+        response = json_response(self._event_out(view, full=is_organizer), headers=headers)
+        response.private = False
+        return response
 
     @Operation(
         "PATCH",
@@ -320,10 +339,12 @@ class Events:
         etag=True,
         if_match=True,
         body=(
-            Shape(dict[str, Any], "application/merge-patch+json", "The changes", EventIn, _EXAMPLE_PATCH),
-            Shape(dict[str, Any], "application/json", "The changes", EventIn, _EXAMPLE_PATCH),
+            BodySchema(
+                dict[str, Any], "application/merge-patch+json", "The changes", EventIn, _EXAMPLE_PATCH
+            ),
+            BodySchema(dict[str, Any], "application/json", "The changes", EventIn, _EXAMPLE_PATCH),
         ),
-        answers={200: Shape(EventOut, meaning="The event after the change")},
+        answers={200: BodySchema(EventOut, meaning="The event after the change")},
         problems=(
             "unknown_event",
             Refusal.EVENT_CANCELLED,
@@ -332,66 +353,64 @@ class Events:
             "upgrade_in_progress",
         ),
     )
-    async def change(self, call: Call) -> Answer:
-        """Change an event by a merge patch."""
-        patch = whole_to_int(await call.json(_patch_decoder, self._settings.current.body_max_bytes))
-        entry = await owned(self._event_cache, call)
-        request = self._submitter.request(call, _CHANGE)
-        accepted = call.if_match()
-        content = content_of((_CHANGE, *map(str, sorted(accepted or ()))), patch)
-        before = await self._submitter.gateway.first_decision(
-            self._submitter.command_id(request, entry), entry.hashes.request(content)
+    async def change(self, call: HttpRequest) -> HttpResponse:
+        patch = whole_floats_to_int(await call.json(_patch_decoder, self._settings.current.body_max_bytes))
+        cached_event = await load_own_event(self._event_cache, call)
+        request = self._submitter.request(call, _CHANGE_ROUTE)
+        accepted_versions = call.if_match()
+        content = fingerprint_content((_CHANGE_ROUTE, *map(str, sorted(accepted_versions or ()))), patch)
+        earlier_decision = await self._submitter.gateway.first_decision(
+            self._submitter.command_id(request, cached_event), cached_event.hashes.request(content)
         )
-        if before is not None:
-            return await self._submitter.decided(call, before)
-        view = await self.view(call)
+        if earlier_decision is not None:
+            return await self._submitter.decided(call, earlier_decision)
+        view = await self.load_view(call)
         event = view.event
-        if accepted is not None and event.version not in accepted:
+        if accepted_versions is not None and event.version not in accepted_versions:
             raise Problem("precondition_failed")
         try:
-            body = msgspec.convert(merge_patch(editable(event), patch), EventIn)
+            body = msgspec.convert(merge_patch(editable_fields(event), patch), EventIn)
         except msgspec.ValidationError as error:
-            raise invalid_body(fault_of(str(error))) from None
-        spec, faults = spec_of(body, entry.hashes, event.spec)
-        kept = event.spec.series
+            raise invalid_body(parse_msgspec_error(str(error))) from None
+        spec, faults = parse_event_spec(body, cached_event.hashes, event.spec)
+        old_series = event.spec.series
         spec = replace(
-            spec, series=call.series or (None if kept is None else _changed_date(kept, event.spec, spec))
+            spec,
+            series=call.series
+            or (None if old_series is None else _edited_occurrence(old_series, event.spec, spec)),
         )
         published = event.status is not EventStatus.DRAFT
         if published and not faults and "full_refund_until" not in patch:
-            spec = await self._with_full_refund(entry.partition, event, spec)
+            spec = await self._with_full_refund(cached_event.partition, event, spec)
         faults += faults_in_body(check_change(event.spec, spec, published=published), body)
         faults = faults or check_plausible(spec, self._ports.clock.now_ms(), event.spec)
         if faults:
             raise invalid_body(*faults)
-        spec = await self._readable(entry.partition, spec)
-        envelope = self._submitter.envelope(request, entry, ChangeEvent(spec, event.version), content)
-        answer = await self._submitter.submit(call, request, envelope, entry.partition)
-        if kept is not None and call.series is None:
+        spec = await self._fit_rules_version(cached_event.partition, spec)
+        envelope = self._submitter.envelope(request, cached_event, ChangeEvent(spec, event.version), content)
+        response = await self._submitter.submit(call, request, envelope, cached_event.partition)
+        if old_series is not None and call.series is None:
             await self._occurrences.date_changed(replace(event, spec=spec))
-        return answer
+        return response
 
     @_status_operation("open", "Open or reopen registration")
-    async def open(self, call: Call) -> Answer:
-        """Open a draft, or reopen a closed event."""
-        answer = await self._command(call, "open", OpenEvent())
-        if answer.status == 200:
-            await self._occurrences.date_changed((await owned(self._event_cache, call)).event)
-        return answer
+    async def open(self, call: HttpRequest) -> HttpResponse:
+        response = await self._submit_action(call, "open", OpenEvent())
+        if response.status == 200:
+            await self._occurrences.date_changed((await load_own_event(self._event_cache, call)).event)
+        return response
 
     @_status_operation("close", "Close registration")
-    async def close(self, call: Call) -> Answer:
-        """Stop taking registrations."""
-        return await self._command(call, "close", CloseEvent())
+    async def close(self, call: HttpRequest) -> HttpResponse:
+        return await self._submit_action(call, "close", CloseEvent())
 
     @_status_operation("cancel", "Cancel the event and notify everybody")
-    async def cancel(self, call: Call) -> Answer:
-        """Cancel an event."""
-        answer = await self._command(call, "cancel", CancelEvent())
-        if answer.status == 200:
-            event = (await owned(self._event_cache, call)).event
+    async def cancel(self, call: HttpRequest) -> HttpResponse:
+        response = await self._submit_action(call, "cancel", CancelEvent())
+        if response.status == 200:
+            event = (await load_own_event(self._event_cache, call)).event
             await self._occurrences.date_changed(replace(event, status=EventStatus.CANCELLED))
-        return answer
+        return response
 
     @Operation(
         "DELETE",
@@ -406,11 +425,10 @@ class Events:
         answers={204: None},
         problems=("unknown_event", Refusal.NOT_DELETABLE, "upgrade_in_progress"),
     )
-    async def delete(self, call: Call) -> Answer:
-        """Delete an event that nobody needs."""
-        entry = await owned(self._event_cache, call)
-        await self._submitter.rules.require(entry.partition, VERSION_7)
-        return await self._command(call, "delete", DeleteEvent())
+    async def delete(self, call: HttpRequest) -> HttpResponse:
+        cached_event = await load_own_event(self._event_cache, call)
+        await self._submitter.rules.require(cached_event.partition, VERSION_7)
+        return await self._submit_action(call, "delete", DeleteEvent())
 
     @Operation(
         "GET",
@@ -420,53 +438,53 @@ class Events:
         EVENTS,
         "Free seats of each pool, and the number of registrations on the waitlist.",
         scope=Scope.READ,
-        open_to=Who.EVERYBODY,
+        open_to=Audience.EVERYBODY,
         query=(STRONG,),
-        answers={200: Shape(Seats, meaning="Free seats, as of a position in the log")},
+        answers={200: BodySchema(Seats, meaning="Free seats, as of a position in the log")},
         problems=("unknown_event",),
     )
-    async def seats(self, call: Call) -> Answer:
-        """The free seats of an event."""
-        view = await self.view(call)
-        seats, ours = seats_of(view), owns(call.key, view.event)
-        if view.event.status is EventStatus.DRAFT and not ours:
+    async def seats(self, call: HttpRequest) -> HttpResponse:
+        view = await self.load_view(call)
+        seats, is_organizer = seats_out(view), can_read_as_organizer(call.key, view.event)
+        if view.event.status is EventStatus.DRAFT and not is_organizer:
             raise Problem("unknown_event")
-        if ours:
+        if is_organizer:
             seats.in_line = max(0, self._submitter.gateway.progress[view.partition].undecided)
-        return json_answer(seats)
+        return json_response(seats)
 
-    async def view(self, call: Call) -> EventView:
+    async def load_view(self, call: HttpRequest) -> EventView:
         """The event as it is in the ledger. Raises `Problem` unknown_event."""
-        event = call.params["event"]
+        event_id = call.params["event"]
         await wait_for_consistency(self._ports.queries, call.query("consistency"))
-        view = await self._ports.queries.event(event) if is_id(EVENT, event) else None
+        view = await self._ports.queries.event(event_id) if is_id(EVENT, event_id) else None
         if view is None:
             raise Problem("unknown_event")
         return view
 
-    async def _command(self, call: Call, name: str, command: Command) -> Answer:
-        entry = await owned(self._event_cache, call)
-        await call.no_body(self._settings.current.body_max_bytes)
+    async def _submit_action(self, call: HttpRequest, name: str, command: Command) -> HttpResponse:
+        cached_event = await load_own_event(self._event_cache, call)
+        await call.discard_body(self._settings.current.body_max_bytes)
         route = f"POST /v1/events/{{event}}/{name}"
         request = self._submitter.request(call, route)
-        envelope = self._submitter.envelope(request, entry, command, content_of((route,)))
-        return await self._submitter.submit(call, request, envelope, entry.partition)
+        envelope = self._submitter.envelope(request, cached_event, command, fingerprint_content((route,)))
+        return await self._submitter.submit(call, request, envelope, cached_event.partition)
 
-    def _out(self, view: EventView, *, full: bool) -> Any:
+    def _event_out(self, view: EventView, *, full: bool) -> Any:
         url = self._links.event_page(view.event.id)
         return event_out(view.event, url, None if view.code_uses is None else dict(view.code_uses), full=full)
 
-    async def _readable(self, partition: int, spec: EventSpec) -> EventSpec:
-        """The specification as all running processes can read it. Raises `Problem` upgrade_in_progress."""
+    async def _fit_rules_version(self, partition: int, spec: EventSpec) -> EventSpec:
+        """Fit the specification to the partition's rules version, so that all running processes can read it
+        during an upgrade. Optional new features are dropped; others raise `Problem` upgrade_in_progress."""
         questions = spec.form.questions
         if needs_version_7(spec):
             await self._submitter.rules.require(partition, VERSION_7)
-        if any(each.kind is QuestionKind.PERMISSION for each in questions):
+        if any(question.kind is QuestionKind.PERMISSION for question in questions):
             await self._submitter.rules.require(partition, NEWEST)
-        if any(each.former for each in questions) and not await self._submitter.rules.adopted(
+        if any(question.former for question in questions) and not await self._submitter.rules.adopted(
             partition, NEWEST
         ):
-            questions = tuple(replace(each, former=None) for each in questions)
+            questions = tuple(replace(question, former=None) for question in questions)
             spec = replace(spec, form=replace(spec.form, questions=questions))
         if spec.check_in_lists:
             await self._submitter.rules.require(partition, CHECK_IN_LISTS)
@@ -477,34 +495,35 @@ class Events:
         return spec
 
     async def _with_full_refund(self, partition: int, event: Event, spec: EventSpec) -> EventSpec:
-        """The specification. If a paid event is moved after somebody has registered, people can have the full
-        price back for some time."""
-        before = event.spec
-        if spec.payment is None or check_change(before, spec, published=True):
+        """Add a period for full refunds if a paid event that has registrations changes its start or venue."""
+        old_spec = event.spec
+        if spec.payment is None or check_change(old_spec, spec, published=True):
             return spec
         now_ms = self._ports.clock.now_ms()
         until_ms = min(now_ms + limits.FULL_REFUND_DAYS * limits.DAY_MS, spec.starts_ms())
-        moved = spec.starts_ms() != before.starts_ms() or spec.venue != before.venue
+        moved = spec.starts_ms() != old_spec.starts_ms() or spec.venue != old_spec.venue
         if not moved or until_ms <= now_ms or not await self._submitter.rules.adopted(partition, VERSION_7):
             return spec
         if not await self._ports.queries.registrations(Filter(event.id), -1, 1):
             return spec
         return replace(spec, full_refund=FullRefund(until_ms))
 
-    def _partition(self, organizer: str, slug: str) -> int:
-        """The partition for new events with this slug. One decider then sees which came first."""
+    def _partition_for_slug(self, organizer: str, slug: str) -> int:
+        """The partition for new events with this slug, so that a single decider sees which of them came
+        first."""
         digest = hashlib.blake2b(f"{organizer}\0{slug}".encode(), digest_size=8).digest()
         return int.from_bytes(digest, "big") % self._ports.log.identity.partitions
 
 
-async def owned(event_cache: EventCache, call: Call) -> CachedEvent:
-    """The organizer's event, with all changes so far. Raises `Problem` unknown_event for another's."""
-    entry = await event_cache.latest(call.params["event"])
-    if entry.event.organizer != call.organizer_key.organizer:
+async def load_own_event(event_cache: EventCache, call: HttpRequest) -> CachedEvent:
+    """The up-to-date event named in the path. Raises `Problem` unknown_event if it belongs to another
+    organizer."""
+    cached_event = await event_cache.latest(call.params["event"])
+    if cached_event.event.organizer != call.organizer_key.organizer:
         raise Problem("unknown_event")
-    return entry
+    return cached_event
 
 
-def owns(key: ApiKey | None, event: Event) -> bool:
+def can_read_as_organizer(key: ApiKey | None, event: Event) -> bool:
     """Whether the key may read the event as its organizer. A key with only the scope `check-in` may not."""
     return key is not None and key.organizer == event.organizer and has_scope(key, Scope.READ)

@@ -1,1 +1,2 @@
-"""Parses what people type and formats what they read: text, names, addresses, numbers, times."""
+"""Parses user input and formats output: text, names, e-mail addresses, numbers, times, calendar files and QR
+codes."""

@@ -31,8 +31,8 @@ use them."""
 
 
 class InvalidAddress(ValueError):
-    """Mail cannot reach this address. `code` is the fault in registration's texts, `ending` a value for one
-    of them."""
+    """Mail cannot reach this address. `code` names the message in `faults.toml`; `ending` is the top-level
+    domain, for one of the messages."""
 
     def __init__(self, code: str, ending: str = "") -> None:
         super().__init__(code)
@@ -53,7 +53,7 @@ def canonical_email(text: str) -> str | None:
     if len(text) <= _PLAIN_CHARS and _PLAIN.fullmatch(text):
         return text.lower()
     try:
-        return _canonical(*_read(text))
+        return _canonical(*_parse(text))
     except InvalidAddress:
         return None
 
@@ -61,13 +61,13 @@ def canonical_email(text: str) -> str | None:
 def accepted_email(text: str, private: Collection[str] = ()) -> str:
     """The canonical form of an address that mail can reach. Raises `InvalidAddress`.
 
-    `private` are domains of the installation's own network, which may have an ending that the public DNS does
-    not have.
+    `private` are domains of the installation's own network, whose top-level domain need not exist in the
+    public DNS.
     """
     plain = len(text) <= _PLAIN_CHARS and _PLAIN.fullmatch(text)
-    canonical = text.lower() if plain else _canonical(*_read(text))
+    canonical = text.lower() if plain else _canonical(*_parse(text))
     ending = canonical.rpartition(".")[2]
-    if ending in PRIVATE_ENDINGS and not _within(canonical.rpartition("@")[2], private):
+    if ending in PRIVATE_ENDINGS and not _is_private_domain(canonical.rpartition("@")[2], private):
         raise InvalidAddress("email_private", ending)
     return canonical
 
@@ -77,7 +77,7 @@ def cleaned_email(text: str) -> str:
     if len(text) <= _PLAIN_CHARS and _PLAIN.fullmatch(text):
         return text
     try:
-        local, domain, _ = _read(text)
+        local, domain, _ = _parse(text)
     except InvalidAddress:
         return text.strip()
     return f"{local}@{domain}"
@@ -92,13 +92,13 @@ def mailable_email(text: str) -> str | None:
     if len(text) <= _PLAIN_CHARS and _PLAIN.fullmatch(text):
         return text
     try:
-        local, typed, domain = _read(text)
+        local, typed, domain = _parse(text)
     except InvalidAddress:
         return None
     return f"{local}@{typed if typed.isascii() else domain}"
 
 
-def spellings(text: str) -> tuple[str, ...]:
+def stored_email_forms(text: str) -> tuple[str, ...]:
     """The canonical form, then every other form under which release 0.1 may have stored the same address.
 
     That release used IDNA 2003 for domains, where `straße.de` and `strasse.de` are the same. So data found
@@ -109,15 +109,15 @@ def spellings(text: str) -> tuple[str, ...]:
     if len(text) <= _PLAIN_CHARS and _PLAIN.fullmatch(text):
         return (text.lower(),)
     canonical = canonical_email(text)
-    found = [canonical, _released_form(text)]
+    forms = [canonical, _legacy_canonical(text)]
     if canonical is not None and "xn--" in canonical:
-        found.append(_released_form(_readable(canonical)))
-    return tuple(dict.fromkeys(each for each in found if each is not None))
+        forms.append(_legacy_canonical(_with_unicode_domain(canonical)))
+    return tuple(dict.fromkeys(form for form in forms if form is not None))
 
 
-def same_email(one: str, other: str) -> bool:
+def same_email(first: str, second: str) -> bool:
     """Whether two texts are the same address."""
-    return one == other or spellings(one)[:1] == spellings(other)[:1] != ()
+    return first == second or stored_email_forms(first)[:1] == stored_email_forms(second)[:1] != ()
 
 
 # --- parsing ---
@@ -133,13 +133,13 @@ _STRAY_JOINERS: Final = re.compile(
     "(?<![^\x00-\x7f])[\u200c\u200d\ufe00-\ufe0f]+|[\u200c\u200d]+(?![^\x00-\x7f])"
 )
 # Full-width ASCII of East Asian keyboards, and typographic hyphens and apostrophes of text programs.
-_TYPED: Final = {code: chr(code - 0xFEE0) for code in range(0xFF01, 0xFF5F)} | str.maketrans(
+_TO_ASCII: Final = {code: chr(code - 0xFEE0) for code in range(0xFF01, 0xFF5F)} | str.maketrans(
     "\u2010\u2011\u2012\u2013\u2212\u2018\u2019\u3002\uff61\u1e9e", "-----''..\u00df"
 )
 _SPACE: Final = "".join(char for char in map(chr, range(0x3001)) if char.isspace())
-_BEFORE: Final = f"{_SPACE},;\"'\u201a\u201c\u201d\u201e\u00ab\u00bb"
-_BEHIND: Final = f"{_BEFORE}."
-_NAMED: Final = re.compile(r"([^<>]*)<([^<>]*)>")
+_LEADING_PUNCTUATION: Final = f"{_SPACE},;\"'\u201a\u201c\u201d\u201e\u00ab\u00bb"
+_TRAILING_PUNCTUATION: Final = f"{_LEADING_PUNCTUATION}."
+_WITH_DISPLAY_NAME: Final = re.compile(r"([^<>]*)<([^<>]*)>")
 _TYPED_MAX_CHARS: Final = 4 * limits.EMAIL_MAX_CHARS  # with a name and percent-encoding
 
 _ANY_SPACE: Final = re.compile(r"\s")
@@ -152,9 +152,9 @@ _LABEL: Final = re.compile(r"[a-z0-9](?:[a-z0-9-]*[a-z0-9])?")
 _DOTTED_NUMBERS: Final = re.compile(r"\[.*|[0-9]+(?:\.[0-9]+){3}|[0-9a-f]*:[0-9a-f:.]*", re.IGNORECASE)
 
 
-def _read(text: str) -> tuple[str, str, str]:
+def _parse(text: str) -> tuple[str, str, str]:
     """Local part, domain as typed, and domain in ASCII. Raises `InvalidAddress`."""
-    bare = _bare(text)
+    bare = _strip_decoration(text)
     if not bare:
         raise InvalidAddress("no_email")
     local, at, domain = bare.rpartition("@")
@@ -172,34 +172,37 @@ def _read(text: str) -> tuple[str, str, str]:
         raise InvalidAddress("email_name_dots")
     if len(local.encode()) > _LOCAL_MAX_BYTES:
         raise InvalidAddress("email_name_long")
-    name = ascii_domain(domain)
-    if len(local.encode()) + 1 + len(name) > limits.EMAIL_MAX_CHARS:
+    dns_domain = ascii_domain(domain)
+    if len(local.encode()) + 1 + len(dns_domain) > limits.EMAIL_MAX_CHARS:
         raise InvalidAddress("email_long")
-    return local, domain, name
+    return local, domain, dns_domain
 
 
-def _bare(text: str) -> str:
+def _strip_decoration(text: str) -> str:
     """The address without invisible characters, a display name, `mailto:` and surrounding punctuation."""
     if len(text) > _TYPED_MAX_CHARS:
         raise InvalidAddress("email_long")
     if not text.isascii():
-        text = _STRAY_JOINERS.sub("", _INVISIBLE.sub("", text).translate(_TYPED))
-    text = text.lstrip(_BEFORE).rstrip(_BEHIND)
-    named = _NAMED.fullmatch(text)
+        text = _STRAY_JOINERS.sub("", _INVISIBLE.sub("", text).translate(_TO_ASCII))
+    text = text.lstrip(_LEADING_PUNCTUATION).rstrip(_TRAILING_PUNCTUATION)
+    named = _WITH_DISPLAY_NAME.fullmatch(text)
     if named is not None:
-        name, text = named[1].lstrip(_BEFORE).rstrip(_BEHIND), _bare(named[2])
+        name, text = (
+            named[1].lstrip(_LEADING_PUNCTUATION).rstrip(_TRAILING_PUNCTUATION),
+            _strip_decoration(named[2]),
+        )
         if "@" in name and name.lower() != text.lower():
             raise InvalidAddress("email_with_two_ats")  # it is not clear which one is meant
     if text[:7].lower() == "mailto:":
-        return _bare(unquote(text[7:].partition("?")[0]))
+        return _strip_decoration(unquote(text[7:].partition("?")[0]))
     return text
 
 
 def ascii_domain(domain: str) -> str:
-    """A domain in the form of the DNS. Raises `InvalidAddress`."""
+    """A domain in lower-case ASCII (Punycode). Raises `InvalidAddress`."""
     if _DOTTED_NUMBERS.fullmatch(domain):
         raise InvalidAddress("email_ip_address")
-    labels = (domain.lower() if domain.isascii() else _mapped(domain)).split(".")
+    labels = (domain.lower() if domain.isascii() else _map_domain(domain)).split(".")
     if "" in labels:
         raise InvalidAddress("email_domain_dots" if len(labels) > 1 else "email_without_domain")
     labels = [label if label.isascii() else _ascii_label(label) for label in labels]
@@ -218,19 +221,17 @@ _SYMBOLS: Final = re.compile("[\u2190-\u2bff\U0001f000-\U0001faff]")
 
 
 def _ascii_label(label: str) -> str:
-    """A non-ASCII label in the form of the DNS (IDNA 2008). Joiners are removed unless the script needs
-    them."""
-    for each in (label, re.sub("[\u200c\u200d]", "", label)):
+    """A non-ASCII label in Punycode (IDNA 2008). Joiners are removed unless the script needs them."""
+    for candidate in (label, re.sub("[\u200c\u200d]", "", label)):
         try:
-            idna.check_label(_SYMBOLS.sub("x", each))
+            idna.check_label(_SYMBOLS.sub("x", candidate))
         except idna.IDNAError:
             continue
-        return each if each.isascii() else f"xn--{each.encode('punycode').decode('ascii')}"
+        return candidate if candidate.isascii() else f"xn--{candidate.encode('punycode').decode('ascii')}"
     raise InvalidAddress("email_domain_characters")
 
 
-def _readable(canonical: str) -> str:
-    """A canonical address with its domain in Unicode."""
+def _with_unicode_domain(canonical: str) -> str:
     local, _, domain = canonical.rpartition("@")
     labels = []
     for label in domain.split("."):
@@ -241,8 +242,10 @@ def _readable(canonical: str) -> str:
     return f"{local}@{'.'.join(labels)}"
 
 
-def _within(domain: str, private: Collection[str]) -> bool:
-    return any(domain == each or domain.endswith(f".{each}") for each in private)
+def _is_private_domain(domain: str, private: Collection[str]) -> bool:
+    return any(
+        domain == private_domain or domain.endswith(f".{private_domain}") for private_domain in private
+    )
 
 
 # --- canonical form ---
@@ -251,13 +254,13 @@ def _within(domain: str, private: Collection[str]) -> bool:
 def _canonical(local: str, _: str, domain: str) -> str:
     if "." not in domain:
         raise InvalidAddress("email_domain_undotted")
-    return f"{local.lower() if local.isascii() else _settled(local, _fold)}@{domain}"
+    return f"{local.lower() if local.isascii() else _apply_until_stable(local, _fold)}@{domain}"
 
 
-def _mapped(domain: str) -> str:
+def _map_domain(domain: str) -> str:
     """A domain mapped by UTS 46 (non-transitional): in lower case, and ß, final sigma and joiners are
     kept."""
-    return _settled(re.sub("[\ufe00-\ufe0f]", "", domain), _map)
+    return _apply_until_stable(re.sub("[\ufe00-\ufe0f]", "", domain), _map)
 
 
 def _fold(text: str) -> str:
@@ -272,12 +275,12 @@ def _map(text: str) -> str:
     return unicodedata.normalize("NFKC", "".join(lower))
 
 
-def _settled(text: str, change: Callable[[str], str]) -> str:
+def _apply_until_stable(text: str, change: Callable[[str], str]) -> str:
     """Apply `change` to the characters of Unicode 3.2 until nothing changes, because folding and normalizing
     may undo each other."""
     while True:
-        runs = [(known, "".join(run)) for known, run in groupby(text, _in_unicode_3_2)]
-        changed = "".join(change(run) if known else run for known, run in runs)
+        runs = [(is_stable, "".join(run)) for is_stable, run in groupby(text, _in_unicode_3_2)]
+        changed = "".join(change(run) if is_stable else run for is_stable, run in runs)
         if changed == text:
             return text
         text = changed
@@ -289,16 +292,16 @@ def _in_unicode_3_2(char: str) -> bool:
 
 # --- the form of release 0.1 ---
 
-_RELEASED: Final = re.compile(
+_LEGACY_ADDRESS: Final = re.compile(
     r"[^\s\x00-\x1f\x7f()<>\[\]:;@\\,\"]{1,64}"
     r"@(?:[^\W_](?:[\w-]{0,61}[^\W_])?\.)+[^\W_](?:[\w-]{0,61}[^\W_])?"
 )
 
 
-def _released_form(text: str) -> str | None:
+def _legacy_canonical(text: str) -> str | None:
     """The canonical form of release 0.1. Hashes of it are stored, so this must never change."""
     text = text.strip()
-    if len(text) > limits.EMAIL_MAX_CHARS or not _RELEASED.fullmatch(text):
+    if len(text) > limits.EMAIL_MAX_CHARS or not _LEGACY_ADDRESS.fullmatch(text):
         return None
     if text.isascii():
         local = text.lower()
@@ -309,7 +312,12 @@ def _released_form(text: str) -> str | None:
     except UnicodeError:
         return None
     canonical = f"{local}@{domain}"
-    if ".." in local or local.startswith(".") or local.endswith(".") or not _RELEASED.fullmatch(canonical):
+    if (
+        ".." in local
+        or local.startswith(".")
+        or local.endswith(".")
+        or not _LEGACY_ADDRESS.fullmatch(canonical)
+    ):
         return None
     return canonical if len(canonical) <= limits.EMAIL_MAX_CHARS else None
 

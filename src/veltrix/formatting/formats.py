@@ -1,6 +1,7 @@
-"""Formats times and prices for people, as `formats.toml` of their language says.
+"""Formats amounts, numbers, days and times for display, by the patterns in each language's `formats.toml`.
 
-That is much faster than a locale library, and `Europe/Berlin, UTC+02:00` or a free ticket are in none.
+That is much faster than a locale library, and none has `Europe/Berlin, UTC+02:00` or a word for a free
+ticket. Instants are in ms since the epoch, amounts in minor units.
 """
 
 from __future__ import annotations
@@ -19,8 +20,8 @@ from veltrix.domain.languages import best_tag
 from veltrix.texts import LANGUAGES, texts
 
 NO_BREAK: Final = "\u00a0"
-# Only signs that mean the same currency everywhere.
-_SIGNS: Final = {"EUR": "€", "GBP": "£"}
+# Only symbols that mean the same currency everywhere.
+_CURRENCY_SYMBOLS: Final = {"EUR": "€", "GBP": "£"}
 _NIGHT: Final = timedelta(hours=16)
 _MORNING_H: Final = 9
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=ZoneInfo("UTC"))
@@ -31,161 +32,173 @@ def language_of(*tags: str) -> str:
     return best_tag(tags, LANGUAGES) or LANGUAGES[0]
 
 
-def money(minor: int, currency: str, language: str) -> str:
-    """An amount in minor units, e.g. `€1,234.50` or `1.234,50 €`; zero is a word."""
-    return amount(minor, currency, language) if minor else str(_forms(language)["free"])
+def format_price(minor: int, currency: str, language: str) -> str:
+    """A price in minor units, e.g. `€1,234.50` or `1.234,50 €`; zero is the word for "free" in the
+    language."""
+    return amount(minor, currency, language) if minor else str(_patterns(language)["free"])
 
 
 def amount(minor: int, currency: str, language: str) -> str:
-    """Like `money`, but zero is a number."""
-    forms, digits, sign = _forms(language), MINOR_DIGITS.get(currency, 2), _SIGNS.get(currency)
-    whole, rest = divmod(abs(minor), 10**digits)
-    number = f"{whole:,}".replace(",", forms["group"])
+    """Like `format_price`, but zero is a number."""
+    patterns, digits, symbol = (
+        _patterns(language),
+        MINOR_DIGITS.get(currency, 2),
+        _CURRENCY_SYMBOLS.get(currency),
+    )
+    units, fraction = divmod(abs(minor), 10**digits)
+    number = f"{units:,}".replace(",", patterns["group"])
     if digits:
-        number += f"{forms['point']}{rest:0{digits}d}"
-    form = forms["amount"] if sign else forms["amount_by_code"]
-    return str(form.format(minus="-" if minor < 0 else "", number=number, sign=sign, code=currency))
+        number += f"{patterns['point']}{fraction:0{digits}d}"
+    pattern = patterns["amount"] if symbol else patterns["amount_by_code"]
+    return str(pattern.format(minus="-" if minor < 0 else "", number=number, sign=symbol, code=currency))
 
 
-def round_amount(minor: int, currency: str, language: str) -> str:
-    """Like `amount`, without the digits after the point if all are zero: `€24,310`."""
+def format_round_amount(minor: int, currency: str, language: str) -> str:
+    """Like `format_amount`, without the decimals if all are zero: `€24,310`."""
     digits = MINOR_DIGITS.get(currency, 2)
     text = amount(minor, currency, language)
     return text if not digits or minor % 10**digits else re.sub(rf"[.,]0{{{digits}}}(?=\D*$)", "", text)
 
 
-def plain_amount(minor: int, currency: str, language: str) -> str:
-    """An amount for a field to type in: `1234.50` or `1234,50`."""
+def format_amount_input(minor: int, currency: str, language: str) -> str:
+    """An amount for an input field: `1234.50` or `1234,50`."""
     digits = MINOR_DIGITS.get(currency, 2)
-    return plain_number(Decimal(minor).scaleb(-digits), digits, language)
+    return format_number_input(Decimal(minor).scaleb(-digits), digits, language)
 
 
-def whole(value: int, language: str) -> str:
-    """A number of things, e.g. `3,206`."""
-    return f"{value:,}".replace(",", _forms(language)["group"])
+def format_count(value: int, language: str) -> str:
+    """An integer with thousands separators, e.g. `3,206`."""
+    return f"{value:,}".replace(",", _patterns(language)["group"])
 
 
-def plain_number(value: Decimal, digits: int, language: str) -> str:
-    """A number as somebody may type it, without a separator of thousands."""
-    return f"{value:.{digits}f}".replace(".", _forms(language)["point"])
+def format_number_input(value: Decimal, digits: int, language: str) -> str:
+    """A number for an input field, without thousands separators."""
+    return f"{value:.{digits}f}".replace(".", _patterns(language)["point"])
 
 
-def percent(basis_points: int, language: str) -> str:
+def format_percent(basis_points: int, language: str) -> str:
     """A rate in hundredths of a percent, e.g. `7.5%` or `7,5 %`."""
-    whole, rest = divmod(basis_points, 100)
-    number = f"{whole}.{rest:02d}".rstrip("0").rstrip(".") if rest else str(whole)
-    forms = _forms(language)
-    return str(forms["percent"].format(number=number.replace(".", forms["point"])))
+    units, fraction = divmod(basis_points, 100)
+    number = f"{units}.{fraction:02d}".rstrip("0").rstrip(".") if fraction else str(units)
+    patterns = _patterns(language)
+    return str(patterns["percent"].format(number=number.replace(".", patterns["point"])))
 
 
-def percents(rates_bp: Iterable[int], language: str) -> str:
+def format_percents(rates_bp: Iterable[int], language: str) -> str:
     """Some rates, e.g. `19% / 7%`."""
-    return " / ".join(percent(each, language) for each in rates_bp)
+    return " / ".join(format_percent(rate_bp, language) for rate_bp in rates_bp)
 
 
 @lru_cache(maxsize=2_048)
-def minute(ms: int, zone: str, language: str) -> str:
+def format_instant(ms: int, zone: str, language: str) -> str:
     """An instant to the minute in a time zone, with its offset, because the reader may be in another zone."""
-    moment = _moment(ms, zone)
-    return f"{_at(_day(moment, language), _clock(moment, language), language)} ({_offset(moment)})"
+    moment = _local_datetime(ms, zone)
+    day_and_time = _join_day_and_time(_weekday_and_day(moment, language), _clock(moment, language), language)
+    return f"{day_and_time} ({_offset(moment)})"
 
 
-def short_minute(ms: int, zone: str, language: str) -> str:
+def format_short_instant(ms: int, zone: str, language: str) -> str:
     """An instant for lists: `7 Mar 2030, 18:00` or `7.3.2030, 18:00`; in UTC it says so."""
-    moment = _moment(ms, zone)
-    forms = _forms(language)
-    month = forms["months"][moment.month - 1]
-    day = forms["short_day"].format(day=moment.day, month=month, number=moment.month, year=moment.year)
+    moment = _local_datetime(ms, zone)
+    patterns = _patterns(language)
+    month = patterns["months"][moment.month - 1]
+    day = patterns["short_day"].format(day=moment.day, month=month, number=moment.month, year=moment.year)
     return f"{day}, {moment:%H:%M}" + (f"{NO_BREAK}UTC" if zone == "UTC" else "")
 
 
-def clock_time(ms: int, zone: str, language: str) -> str:
+def format_time_of_day(ms: int, zone: str, language: str) -> str:
     """The time of day of an instant: `18:00`."""
-    return _clock(_moment(ms, zone), language)
+    return _clock(_local_datetime(ms, zone), language)
 
 
-def day_near(
+def format_relative_day(
     ms: int, now_ms: int, zone: str, language: str, *, ends: bool = False, dated: bool = False
 ) -> str:
-    """A day and time as people say it now: `tomorrow`, `Sunday, 18:00`, `1 March`, `1 March 2030`.
+    """A day and time relative to now: `tomorrow`, `Sunday, 18:00`, `1 March`, `1 March 2030`.
 
     Midnight is left out. With `ends` it is the end of the day before. `dated`: always with the date, for
     readers in other time zones, whose today may be another day.
     """
-    moment, now, forms = _moment(ms, zone), _moment(now_ms, zone), _forms(language)
+    moment, now, patterns = _local_datetime(ms, zone), _local_datetime(now_ms, zone), _patterns(language)
     last_minute = moment.hour == 23 and moment.minute == 59
     clock = _clock(moment, language) if moment.hour or moment.minute else ""
     if ends and (last_minute or not clock):
-        moment, clock = _moment(ms - 60_000, zone) if not clock else moment, ""
+        moment, clock = _local_datetime(ms - 60_000, zone) if not clock else moment, ""
     days = (moment.date() - now.date()).days
     if dated:
         days = -1
-    if 0 <= days < len(forms["near"]):
-        day = forms["near"][days]
-    elif 0 <= days < len(forms["weekdays"]):
-        day = forms["weekdays"][moment.weekday()]
+    if 0 <= days < len(patterns["near"]):
+        day = patterns["near"][days]
+    elif 0 <= days < len(patterns["weekdays"]):
+        day = patterns["weekdays"][moment.weekday()]
     else:
-        day = _date(moment, language) if moment.year == now.year else calendar_day(moment, language)
-    return _at(day, clock, language) if clock else str(day)
+        day = _day_and_month(moment, language) if moment.year == now.year else format_day(moment, language)
+    return _join_day_and_time(day, clock, language) if clock else str(day)
 
 
-def calendar_day(day: date, language: str) -> str:
+def format_day(day: date, language: str) -> str:
     """A day without its weekday: `1 March 2030`."""
-    return str(_forms(language)["with_year"].format(day=_date(day, language), year=day.year))
+    return str(_patterns(language)["with_year"].format(day=_day_and_month(day, language), year=day.year))
 
 
-def day_and_time(local: str, language: str) -> str:
+def format_local_datetime(local: str, language: str) -> str:
     """A local time such as `2030-03-01T18:00`: `Friday, 1 March 2030, 18:00`."""
     moment = datetime.fromisoformat(local)
-    return _at(_day(moment, language), _clock(moment, language), language)
+    return _join_day_and_time(_weekday_and_day(moment, language), _clock(moment, language), language)
 
 
-def short_day_and_time(at_ms: int, zone: str, language: str) -> str:
-    """An instant for a list to choose from on a phone: `Fri, 1 Mar 2030, 18:00`."""
-    forms = _forms(language)
-    weekday = forms["weekdays"][_moment(at_ms, zone).weekday()]
-    return str(forms["short_weekday"].format(weekday=weekday, day=short_minute(at_ms, zone, language)))
+def format_short_weekday_instant(at_ms: int, zone: str, language: str) -> str:
+    """An instant for a selection list on a phone: `Fri, 1 Mar 2030, 18:00`."""
+    patterns = _patterns(language)
+    weekday = patterns["weekdays"][_local_datetime(at_ms, zone).weekday()]
+    return str(
+        patterns["short_weekday"].format(weekday=weekday, day=format_short_instant(at_ms, zone, language))
+    )
 
 
-def month_name(day: date, language: str) -> str:
+def format_month(day: date, language: str) -> str:
     """A month with its year: `March 2030`."""
-    return f"{_forms(language)['months'][day.month - 1]} {day.year}"
+    return f"{_patterns(language)['months'][day.month - 1]} {day.year}"
 
 
-def long_day(day: date, language: str) -> str:
+def format_long_day(day: date, language: str) -> str:
     """A day with its weekday: `Friday, 1 March 2030`."""
-    return _day(datetime(day.year, day.month, day.day), language)  # noqa: DTZ001 - only its day matters
+    return _weekday_and_day(datetime(day.year, day.month, day.day), language)  # noqa: DTZ001 - only its day matters
 
 
 @lru_cache(maxsize=2_048)
-def span(starts_ms: int, ends_ms: int, zone: str, language: str) -> str:
+def format_time_span(starts_ms: int, ends_ms: int, zone: str, language: str) -> str:
     """The time of an event in its own zone, with the day only once if it is one day.
 
     If the offset changes during the event, both ends have theirs; else `zone_label` has it.
     """
-    starts, ends = _moment(starts_ms, zone), _moment(ends_ms, zone)
+    starts, ends = _local_datetime(starts_ms, zone), _local_datetime(ends_ms, zone)
     one_day, one_offset = starts.date() == ends.date(), starts.utcoffset() == ends.utcoffset()
     if one_day and one_offset:
-        forms = _forms(language)
-        return str(forms["span"].format(day=_day(starts, language), hours=_hours(starts, ends, language)))
+        patterns = _patterns(language)
+        return str(
+            patterns["span"].format(
+                day=_weekday_and_day(starts, language), hours=_hours(starts, ends, language)
+            )
+        )
     first, last = _clock(starts, language), _clock(ends, language)
     if not one_offset:
         first, last = f"{first} ({_offset(starts)})", f"{last} ({_offset(ends)})"
-    until = last if one_day else _at(_day(ends, language), last, language)
-    return f"{_at(_day(starts, language), first, language)} – {until}"
+    until = last if one_day else _join_day_and_time(_weekday_and_day(ends, language), last, language)
+    return f"{_join_day_and_time(_weekday_and_day(starts, language), first, language)} – {until}"
 
 
-def day_and_hours(starts_ms: int, ends_ms: int, zone: str, language: str) -> tuple[str, str]:
-    """The time of an event in two lines: its day and its hours, or else its begin and its end.
+def format_day_and_hours(starts_ms: int, ends_ms: int, zone: str, language: str) -> tuple[str, str]:
+    """The time of an event in two lines: its day and its hours, or else its start and its end.
 
-    A night belongs to the day on which it begins.
+    An overnight event belongs to the day on which it starts.
     """
-    starts, ends = _moment(starts_ms, zone), _moment(ends_ms, zone)
+    starts, ends = _local_datetime(starts_ms, zone), _local_datetime(ends_ms, zone)
     if starts.utcoffset() == ends.utcoffset() and (
         starts.date() == ends.date() or (ends - starts < _NIGHT and ends.hour < _MORNING_H)
     ):
-        return _day(starts, language), _hours(starts, ends, language)
-    first, _, last = span(starts_ms, ends_ms, zone, language).partition(" – ")
+        return _weekday_and_day(starts, language), _hours(starts, ends, language)
+    first, _, last = format_time_span(starts_ms, ends_ms, zone, language).partition(" – ")
     return first, f"– {last}"
 
 
@@ -193,64 +206,66 @@ def day_and_hours(starts_ms: int, ends_ms: int, zone: str, language: str) -> tup
 def zone_label(starts_ms: int, ends_ms: int, zone: str) -> str:
     """The zone's name with its offset, e.g. `Europe/Berlin, UTC+02:00`; only the name if the offset
     changes."""
-    offset, later = _offset(_moment(starts_ms, zone)), _offset(_moment(ends_ms, zone))
+    offset, end_offset = _offset(_local_datetime(starts_ms, zone)), _offset(_local_datetime(ends_ms, zone))
     name = zone.replace("_", " ")
     if name in ("UTC", "Etc/UTC"):
         return offset
-    return f"{name}, {offset}" if offset == later else name
+    return f"{name}, {offset}" if offset == end_offset else name
 
 
 def short_month(ms: int, zone: str, language: str) -> tuple[str, int]:
-    """The month of an instant in few letters, and its day, as on a leaf of a calendar."""
-    moment, months = _moment(ms, zone), _forms(language)["months"]
+    """The abbreviated month and the day of an instant, for a calendar icon."""
+    moment, months = _local_datetime(ms, zone), _patterns(language)["months"]
     month = months[moment.month - 1]
-    alone = sum(each.startswith(month[:3]) for each in months) == 1  # not so in French: juin, juillet
-    return month[: 3 if alone else 4], moment.day
+    is_unambiguous = (
+        sum(name.startswith(month[:3]) for name in months) == 1
+    )  # not so in French: juin, juillet
+    return month[: 3 if is_unambiguous else 4], moment.day
 
 
 @lru_cache(maxsize=2_048)
-def local_time(ms: int, zone: str) -> str:
+def format_iso_local(ms: int, zone: str) -> str:
     """An instant in a time zone as ISO 8601 with its offset: `2027-05-01T10:00:00+02:00`."""
-    return _moment(ms, zone).isoformat(timespec="seconds")
+    return _local_datetime(ms, zone).isoformat(timespec="seconds")
 
 
 def local_day(ms: int, zone: str) -> date:
     """The day of an instant in a time zone."""
-    return _moment(ms, zone).date()
+    return _local_datetime(ms, zone).date()
 
 
-def _moment(ms: int, zone: str) -> datetime:
+def _local_datetime(ms: int, zone: str) -> datetime:
     return (_EPOCH + timedelta(milliseconds=ms)).astimezone(ZoneInfo(zone))
 
 
-def _forms(language: str) -> Mapping[str, Any]:
+def _patterns(language: str) -> Mapping[str, Any]:
     return texts(language, "formats")
 
 
-def _date(day: date, language: str) -> str:
+def _day_and_month(day: date, language: str) -> str:
     """`1 March`."""
-    forms = _forms(language)
-    number = forms["first_day"] if day.day == 1 else day.day
-    return str(forms["day"].format(day=number, month=forms["months"][day.month - 1]))
+    patterns = _patterns(language)
+    number = patterns["first_day"] if day.day == 1 else day.day
+    return str(patterns["day"].format(day=number, month=patterns["months"][day.month - 1]))
 
 
-def _day(moment: datetime, language: str) -> str:
+def _weekday_and_day(moment: datetime, language: str) -> str:
     """`Friday, 1 March 2030`."""
-    forms = _forms(language)
-    weekday = forms["weekdays"][moment.weekday()]
-    return str(forms["with_weekday"].format(weekday=weekday, day=calendar_day(moment, language)))
+    patterns = _patterns(language)
+    weekday = patterns["weekdays"][moment.weekday()]
+    return str(patterns["with_weekday"].format(weekday=weekday, day=format_day(moment, language)))
 
 
 def _clock(moment: datetime, language: str) -> str:
-    return str(_forms(language)["clock"].format(time=f"{moment:%H:%M}"))
+    return str(_patterns(language)["clock"].format(time=f"{moment:%H:%M}"))
 
 
 def _hours(starts: datetime, ends: datetime, language: str) -> str:
-    return str(_forms(language)["hours"].format(starts=f"{starts:%H:%M}", ends=f"{ends:%H:%M}"))
+    return str(_patterns(language)["hours"].format(starts=f"{starts:%H:%M}", ends=f"{ends:%H:%M}"))
 
 
-def _at(day: str, clock: str, language: str) -> str:
-    return str(_forms(language)["moment"].format(day=day, clock=clock))
+def _join_day_and_time(day: str, clock: str, language: str) -> str:
+    return str(_patterns(language)["moment"].format(day=day, clock=clock))
 
 
 def _offset(moment: datetime) -> str:
@@ -261,13 +276,13 @@ def _offset(moment: datetime) -> str:
     return f"UTC{'-' if offset < timedelta() else '+'}{minutes // 60:02d}:{minutes % 60:02d}"
 
 
-def grouped(iban: str) -> str:
+def format_iban(iban: str) -> str:
     """An IBAN in groups of four, as banks print it."""
-    plain = "".join(iban.split())
-    return " ".join(plain[at : at + 4] for at in range(0, len(plain), 4))
+    compact = "".join(iban.split())
+    return " ".join(compact[start : start + 4] for start in range(0, len(compact), 4))
 
 
-def when(spec: EventSpec, language: str) -> str:
+def format_event_time(spec: EventSpec, language: str) -> str:
     """Start and end, in the event's time zone."""
     times = spec.starts_ms(), spec.ends_ms(), spec.time_zone
-    return f"{span(*times, language)} ({zone_label(*times)})"
+    return f"{format_time_span(*times, language)} ({zone_label(*times)})"

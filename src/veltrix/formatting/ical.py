@@ -1,4 +1,4 @@
-"""Entries of events in calendar files (RFC 5545), for mails and for feeds.
+"""Builds iCalendar files (RFC 5545) and their entries, for mail attachments and calendar feeds.
 
 Times are in UTC, so a file needs no time zone rules.
 """
@@ -15,8 +15,7 @@ CANCELLED: Final = "CANCELLED"
 CONFIRMED: Final = "CONFIRMED"
 
 
-def calendar_of(method: str) -> icalendar.Calendar:
-    """An empty calendar."""
+def new_calendar(method: str) -> icalendar.Calendar:
     calendar = icalendar.Calendar()
     calendar.add("prodid", "-//Veltrix//Veltrix//EN")
     calendar.add("version", "2.0")
@@ -25,22 +24,21 @@ def calendar_of(method: str) -> icalendar.Calendar:
     return calendar
 
 
-def entry_of(
+def build_calendar_entry(
     title: str, venue: str | None, times_ms: tuple[int, int], url: str, *, cancelled: bool
 ) -> icalendar.Event:
-    """The entry of an event. A cancelled one leaves the time free."""
+    """The VEVENT of an event; `times_ms` is its start and end. A cancelled one does not block the time."""
     entry = icalendar.Event()
     entry.add("summary", title)
     if venue is not None:
         entry.add("location", venue)
-    entry.add("dtstart", utc(times_ms[0]))
-    entry.add("dtend", utc(times_ms[1]))
+    entry.add("dtstart", utc_datetime(times_ms[0]))
+    entry.add("dtend", utc_datetime(times_ms[1]))
     entry.add("status", CANCELLED if cancelled else CONFIRMED)
     entry.add("transp", "TRANSPARENT" if cancelled else "OPAQUE")
     entry.add("url", url)
     return entry
 
 
-def utc(ms: int) -> datetime:
-    """An instant."""
+def utc_datetime(ms: int) -> datetime:
     return _EPOCH + timedelta(milliseconds=ms)

@@ -1,8 +1,8 @@
-"""Formatted text: the part of Markdown that organizers use in descriptions.
+"""Renders the subset of Markdown that organizers use in descriptions, as HTML or plain text, in linear time.
 
-Paragraphs, line breaks, `**bold**`, `*italic*`, lists with `-` or `1.`, `# headings` and `[links](https://…)`.
-Web and e-mail addresses become links by themselves. Everything else stays as it was typed: HTML, indentation,
-and the star in "Besucher*innen", which Markdown would take for italics. The time grows with the length alone.
+Paragraphs, line breaks, `**bold**`, `*italic*`, lists with `-` or `1.`, `# headings` and
+`[links](https://…)`. URLs and e-mail addresses are linked automatically. Everything else stays as typed:
+HTML, indentation, and the star in "Besucher*innen", which Markdown would take for italics.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 from markupsafe import Markup, escape
 
-_KEPT: Final = 500
+_CACHE_SIZE: Final = 500
 _HEADING: Final = re.compile(r"\s*#{1,4}\s+(\S.*)")
 _ITEM: Final = re.compile(r"\s*(?:[-*\u2022\u2013]|(\d{1,3})[.)])\s+(\S.*)")
 _INLINE: Final = re.compile(
@@ -27,8 +27,8 @@ _INLINE: Final = re.compile(
     """,
     re.VERBOSE,
 )
-_AFTER: Final = ".,;:!?'\u2019\u201c\u201d\u00bb\u2026"
-"""What follows an address in a sentence, and is no part of it."""
+_TRAILING_PUNCTUATION: Final = ".,;:!?'\u2019\u201c\u201d\u00bb\u2026"
+"""Punctuation that may follow a URL in a sentence, and is not part of it."""
 
 
 class _Block(NamedTuple):
@@ -38,40 +38,40 @@ class _Block(NamedTuple):
     lines: list[str]
 
 
-@lru_cache(maxsize=_KEPT)
-def as_html(text: str) -> Markup:
-    """A text as HTML. Its headings are below those of a section."""
-    return Markup("\n").join(map(_html, _blocks(text)))
+@lru_cache(maxsize=_CACHE_SIZE)
+def markdown_to_html(text: str) -> Markup:
+    """Render as HTML. All headings become `h3`, below the heading of the page's section."""
+    return Markup("\n").join(map(_block_to_html, _blocks(text)))
 
 
-def as_plain(text: str) -> str:
-    """A text without its marks, for calendars, mails and previews."""
-    return "\n\n".join(map(_plain, _blocks(text)))
+def markdown_to_text(text: str) -> str:
+    """Render without markup, for calendars, mails and previews."""
+    return "\n\n".join(map(_block_to_text, _blocks(text)))
 
 
 def _blocks(text: str) -> Iterator[_Block]:
     block = _Block("", [])
     for line in text.splitlines():
         heading, item = _HEADING.fullmatch(line), _ITEM.fullmatch(line)
-        kind, shown = "p" if line.strip() else "", line.strip()
+        kind, content = "p" if line.strip() else "", line.strip()
         if heading is not None:
-            kind, shown = "h3", heading[1]
+            kind, content = "h3", heading[1]
         elif item is not None and item[1] is None:
-            kind, shown = "ul", item[2]
+            kind, content = "ul", item[2]
         elif item is not None and int(item[1]) == (len(block.lines) if block.kind == "ol" else 0) + 1:
-            kind, shown = "ol", item[2]  # other numbers are part of the text: "3. October"
+            kind, content = "ol", item[2]  # other numbers are part of the text: "3. October"
         if kind == block.kind != "h3":
-            block.lines.append(shown)
+            block.lines.append(content)
             continue
         if block.kind:
             yield block
-        block = _Block(kind, [shown])
+        block = _Block(kind, [content])
     if block.kind:
         yield block
 
 
-def _html(block: _Block) -> Markup:
-    lines = [_shown(line, _marked) for line in block.lines]
+def _block_to_html(block: _Block) -> Markup:
+    lines = [_render_inline(line, _inline_to_html) for line in block.lines]
     if block.kind in ("ul", "ol"):
         inside = Markup("").join(Markup("<li>{}</li>").format(line) for line in lines)
     else:
@@ -79,8 +79,8 @@ def _html(block: _Block) -> Markup:
     return Markup("<{0}>{1}</{0}>").format(block.kind, inside)
 
 
-def _plain(block: _Block) -> str:
-    lines = [str(_shown(line, _unmarked).unescape()) for line in block.lines]
+def _block_to_text(block: _Block) -> str:
+    lines = [str(_render_inline(line, _inline_to_text).unescape()) for line in block.lines]
     if block.kind == "ul":
         lines = [f"- {line}" for line in lines]
     elif block.kind == "ol":
@@ -88,42 +88,42 @@ def _plain(block: _Block) -> str:
     return "\n".join(lines)
 
 
-def _shown(line: str, marked: Callable[[re.Match[str]], Markup]) -> Markup:
-    """A line, with what `marked` makes of each mark and address in it."""
-    made, end = [], 0
-    for found in _INLINE.finditer(line):
-        made += [escape(line[end : found.start()]), marked(found)]
-        end = found.end()
-    return Markup("").join([*made, escape(line[end:])])
+def _render_inline(line: str, render: Callable[[re.Match[str]], Markup]) -> Markup:
+    """Escape a line, and convert its inline markup and addresses with `render`."""
+    parts, end = [], 0
+    for match in _INLINE.finditer(line):
+        parts += [escape(line[end : match.start()]), render(match)]
+        end = match.end()
+    return Markup("").join([*parts, escape(line[end:])])
 
 
-def _marked(found: re.Match[str]) -> Markup:
-    """What a mark or an address becomes on a page."""
-    if found["to"]:
-        return _link(found["to"], found["text"].strip("*"))
-    if found["mail"]:
-        return _link(f"mailto:{found['mail']}", found["mail"])
-    if found["url"]:
-        address = found["url"].rstrip(_AFTER)
+def _inline_to_html(match: re.Match[str]) -> Markup:
+    if match["to"]:
+        return _link(match["to"], match["text"].strip("*"))
+    if match["mail"]:
+        return _link(f"mailto:{match['mail']}", match["mail"])
+    if match["url"]:
+        address = match["url"].rstrip(_TRAILING_PUNCTUATION)
         if "(" not in address:
-            address = address.rstrip(f"){_AFTER}")
-        whole = address if address.startswith("http") else f"https://{address}"
-        return _link(whole, address) + found["url"][len(address) :]
-    kind = "b" if found["bold"] else "i"
-    return Markup("<{0}>{1}</{0}>").format(kind, _shown(found["bold"] or found["italic"], _marked))
+            address = address.rstrip(f"){_TRAILING_PUNCTUATION}")
+        url = address if address.startswith("http") else f"https://{address}"
+        return _link(url, address) + match["url"][len(address) :]
+    tag = "b" if match["bold"] else "i"
+    return Markup("<{0}>{1}</{0}>").format(
+        tag, _render_inline(match["bold"] or match["italic"], _inline_to_html)
+    )
 
 
-def _unmarked(found: re.Match[str]) -> Markup:
-    """What a mark or an address becomes in plain text."""
-    if found["to"]:
+def _inline_to_text(match: re.Match[str]) -> Markup:
+    if match["to"]:
         return escape(
-            f"{found['text'].strip('*')} ({found['to'].removeprefix('mailto:').removeprefix('tel:')})"
+            f"{match['text'].strip('*')} ({match['to'].removeprefix('mailto:').removeprefix('tel:')})"
         )
-    if found["bold"] or found["italic"]:
-        return _shown(found["bold"] or found["italic"], _unmarked)
-    return escape(found[0])
+    if match["bold"] or match["italic"]:
+        return _render_inline(match["bold"] or match["italic"], _inline_to_text)
+    return escape(match[0])
 
 
 def _link(address: str, text: str) -> Markup:
-    """A link that opens beside the page, so that a form on it stays."""
+    """A link that opens in a new tab, so that a half-filled form on the page is kept."""
     return Markup('<a href="{}" target="_blank" rel="noopener nofollow">{}</a>').format(address, text)

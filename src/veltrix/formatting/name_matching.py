@@ -1,8 +1,8 @@
-"""Compares names and other words as people write them: one rule for search, door, lists and duplicates.
+"""Normalizes names for comparison: one rule for search, the door, sorted lists and duplicate detection.
 
-`folded` ignores what keyboards and countries write differently: case, accents, quotes, dashes. `sounding`
-also ignores spellings that are mixed up when somebody says a name: Müller and Mueller, Schmitt and Schmidt.
-The door's `console/door/assets/names.js` does the same; `tests/support/names.json` has examples for both.
+`fold_name` ignores case, accents, quotes and dashes. `phonetic_key` also ignores spellings that sound alike:
+Müller and Mueller, Schmitt and Schmidt. The door's `console/door/assets/names.js` does the same;
+`tests/support/names.json` has examples for both.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ _MARKS: Final = re.compile(
 )
 """Accents, once they are separate characters."""
 _GAPS: Final = re.compile(r"(?:[-\u2010-\u2015\u2212,;()\s]|\.(?=\s|$))+")
-_AFTER_NAMES: Final = frozenset({"jr", "sr", "ii", "iii", "phd", "ph.d", "md", "msc", "bsc", "mba"})
+_NAME_SUFFIXES: Final = frozenset({"jr", "sr", "ii", "iii", "phd", "ph.d", "md", "msc", "bsc", "mba"})
 _SOUNDS: Final = tuple(
     (re.compile(spelling), sound)
     for spelling, sound in (
@@ -45,48 +45,49 @@ _SOUNDS: Final = tuple(
 )
 
 
-def folded(text: str) -> str:
-    """A text for comparison. Words are separated by one space."""
+def fold_name(text: str) -> str:
+    """The text without case, accents, quotes and dashes. Words are separated by one space."""
     if not text.isascii():
         text = unicodedata.normalize("NFKD", _REMOVED.sub("", text).lower().translate(_LETTERS))
         text = _MARKS.sub("", text)  # and quotes again, because some letters contain one
     return _GAPS.sub(" ", _REMOVED.sub("", text).lower()).strip()
 
 
-def sounding(text: str) -> str:
-    """A text for comparison by its sound, as far as the spelling tells it."""
-    text = folded(text)
+def phonetic_key(text: str) -> str:
+    """Like `fold_name`, and letters that sound alike are unified."""
+    text = fold_name(text)
     for spelling, sound in _SOUNDS:
         text = spelling.sub(sound, text)
     return text
 
 
-def same(name: str) -> str:
+def name_key(name: str) -> str:
     """A key that is the same for a name in all its spellings: `Wolf, Sarah` and `sarah wolf`."""
-    return " ".join(sorted(sounding(name).split()))
+    return " ".join(sorted(phonetic_key(name).split()))
 
 
-def spelled_out(text: str) -> str:
-    """A text for sorting and addresses, with umlauts in two letters: `Müller` is `mueller`."""
-    return folded(unicodedata.normalize("NFC", text).lower().translate(_UMLAUTS))
+def fold_with_umlauts(text: str) -> str:
+    """Like `fold_name`, with umlauts as two letters, for sorting and addresses: `Müller` is `mueller`."""
+    return fold_name(unicodedata.normalize("NFC", text).lower().translate(_UMLAUTS))
 
 
-def by_last_name(name: str) -> tuple[str, str]:
+def last_name_sort_key(name: str) -> tuple[str, str]:
     """A key that sorts people by their last name: `Ludwig van Beethoven` and `Wolf, Sarah` under b and w."""
-    last, comma, _ = name.partition(",")
+    last_name, comma, _ = name.partition(",")
     words = name.split()
     if not comma and words:
-        while len(words) > 1 and words[-1].rstrip(".").lower() in _AFTER_NAMES:
+        while len(words) > 1 and words[-1].rstrip(".").lower() in _NAME_SUFFIXES:
             words.pop()
-        start, last_one = 1, len(words) - 1
-        while start < last_one and not words[start].islower():
+        start, last_index = 1, len(words) - 1
+        while start < last_index and not words[start].islower():
             start += 1
-        while start < last_one and words[start].islower():
+        while start < last_index and words[start].islower():
             start += 1
-        last = " ".join(words[start:]) or name
-    return spelled_out(last), spelled_out(name)
+        last_name = " ".join(words[start:]) or name
+    return fold_with_umlauts(last_name), fold_with_umlauts(name)
 
 
 def search_words(text: str) -> list[tuple[str, str]]:
-    """The words of a search, each as `folded` and as `sounding`. A text has it if it has either."""
-    return [(word, sounding(word)) for word in folded(text).split()]
+    """The words of a search query, each folded and as its phonetic key. A text matches a word if it has
+    either form."""
+    return [(word, phonetic_key(word)) for word in fold_name(text).split()]

@@ -1,8 +1,8 @@
-"""Reads numbers, percentages and amounts of money as people type them and as files have them.
+"""Parses numbers, percentages and amounts of money from forms and imported files; `formats.py` formats them.
 
-`formats.py` writes them. `1.250` is more than a thousand in Germany, and little more than one in England. So
-a text has up to two readings: one with each decimal sign. The language of the page decides between them, or
-all rows of a file together. If that would be a guess, the caller gets an `Unread` with both, to ask.
+`1.250` is 1250 in Germany and 1.25 in England, so a text has up to two readings, one for each decimal
+separator. The page's language decides between them, or all rows of a file together. If it stays ambiguous,
+the caller gets a `ParseFailure` with both readings, to show to the user.
 """
 
 from __future__ import annotations
@@ -18,13 +18,12 @@ from typing import Any, Final
 
 from veltrix.domain import limits
 from veltrix.domain.currencies import MINOR_DIGITS
-from veltrix.formatting.formats import amount, plain_number
+from veltrix.formatting.formats import amount, format_number_input
 from veltrix.texts import texts
 
-POINTS: Final = (".", ",")
-"""The decimal signs."""
+DECIMAL_SEPARATORS: Final = (".", ",")
 _CHARS_MAX: Final = 60
-_SAME: Final = str.maketrans(
+_TO_ASCII: Final = str.maketrans(
     dict.fromkeys("\u2010\u2011\u2012\u2013\u2014\u2212\ufe63\uff0d", "-")
     | dict.fromkeys("’‘`´ʼ\u02b9\uff07\u066c", "'")
     | {
@@ -52,11 +51,11 @@ def _pattern(point: str) -> re.Pattern[str]:
     return re.compile(rf"(?P<whole>\d+|{three}|{two})?(?:{re.escape(point)}(?P<rest>\d*))?")
 
 
-_PATTERNS: Final = {point: _pattern(point) for point in POINTS}
+_PATTERNS: Final = {point: _pattern(point) for point in DECIMAL_SEPARATORS}
 
 # What people write beside an amount, and the currencies that it may mean. Codes of ISO 4217 need no entry.
 _DOLLARS: Final = "USD AUD CAD NZD SGD HKD MXN ARS CLP COP TWD BBD BMD BSD BZD FJD JMD TTD XCD"
-_SIGNS: Final[Mapping[str, tuple[str, ...]]] = {
+_CURRENCY_SYMBOLS: Final[Mapping[str, tuple[str, ...]]] = {
     sign: tuple(codes.split())
     for signs, codes in {
         "€ euro euros eur": "EUR",
@@ -102,10 +101,11 @@ _PERCENT: Final = frozenset({"%", "percent", "prozent", "pct"})
 _FREE: Final = frozenset({"free", "gratis", "frei"})
 
 
-class Unread:
-    """Why a text is no number: the code of the error text, and its parameters.
+class ParseFailure:
+    """Why a text is not a valid number: the code of the error message, and its parameters.
 
-    Forms put it in the place of the number; the console's `MemberApi` refuses it there.
+    It is returned, not raised. Forms put it in place of the number, and the console reports it as that
+    field's error.
     """
 
     def __init__(self, code: str, **params: Any) -> None:
@@ -117,16 +117,15 @@ class Unread:
 
 
 @dataclass(frozen=True, slots=True)
-class Number:
-    """A number in a text: its value for each decimal sign with which it can be read, and the words beside
-    it."""
+class ParsedNumber:
+    """A number in a text: its value for each decimal separator that fits, and the words beside it."""
 
     readings: Mapping[str, Decimal]
     words: tuple[str, ...] = ()
 
     @property
     def point(self) -> str | None:
-        """Its decimal sign, if only one is possible."""
+        """The decimal separator, if only one is possible."""
         return next(iter(self.readings)) if len(self.readings) == 1 else None
 
     @property
@@ -135,34 +134,34 @@ class Number:
         return len(set(self.readings.values())) == 1
 
 
-def parse_number(text: str) -> Number | None:
+def parse_number(text: str) -> ParsedNumber | None:
     """The number in a text such as `CHF 1'250.-` or `(5,00 €)`; None if there is none, or more than one."""
     return _parsed(text) if len(text) <= _CHARS_MAX else None
 
 
 @lru_cache(maxsize=8_192)
-def _parsed(text: str) -> Number | None:
-    text = _NO_CENTS.sub("", "".join(map(_plain, text.translate(_SAME))))
+def _parsed(text: str) -> ParsedNumber | None:
+    text = _NO_CENTS.sub("", "".join(map(_normalize_char, text.translate(_TO_ASCII))))
     match = _DIGITS.search(text)
     if match is None:
         return None
-    digits, before, after = match.group().rstrip(" '"), text[: match.start()], text[match.end() :]
-    words = (before + " " + after).casefold()
-    negative = "-" in words or ("(" in before and ")" in after)
+    digits, prefix, suffix = match.group().rstrip(" '"), text[: match.start()], text[match.end() :]
+    words = (prefix + " " + suffix).casefold()
+    negative = "-" in words or ("(" in prefix and ")" in suffix)
     if re.search(r"\d", words) or words.count("-") > 1:
         return None
     readings = {}
     for point, pattern in _PATTERNS.items():
-        found = pattern.fullmatch(digits)
-        if found is not None:
-            whole, rest = re.sub(r"\D", "", found["whole"] or ""), found["rest"] or ""
-            value = Decimal(f"{whole or '0'}.{rest or '0'}")
+        reading = pattern.fullmatch(digits)
+        if reading is not None:
+            whole, fraction = re.sub(r"\D", "", reading["whole"] or ""), reading["rest"] or ""
+            value = Decimal(f"{whole or '0'}.{fraction or '0'}")
             readings[point] = -value if negative else value
-    left = [word.strip(".:") for word in re.split(r"[-+() ]+", words)]
-    return Number(readings, tuple(filter(None, left))) if readings else None
+    other_words = [word.strip(".:") for word in re.split(r"[-+() ]+", words)]
+    return ParsedNumber(readings, tuple(filter(None, other_words))) if readings else None
 
 
-def _plain(char: str) -> str:
+def _normalize_char(char: str) -> str:
     """The character, or what it stands for in a number: digits of all scripts, spaces, nothing."""
     if char <= "~":
         return max(char, " ")
@@ -172,62 +171,62 @@ def _plain(char: str) -> str:
     return " " if char.isspace() else "" if unicodedata.category(char) == "Cf" else char
 
 
-def read_whole(text: str) -> int | Unread:
+def parse_count(text: str) -> int | ParseFailure:
     """A count, such as `1.000` or `1,000` seats."""
     number = parse_number(text)
     if number is None or number.words:
-        return Unread("no_whole")
+        return ParseFailure("no_whole")
     whole = {value for value in number.readings.values() if value == value.to_integral_value()}
-    return int(max(whole)) if whole else Unread("no_whole")
+    return int(max(whole)) if whole else ParseFailure("no_whole")
 
 
-def read_percent(text: str, language: str) -> int | Unread:
+def parse_percent(text: str, language: str) -> int | ParseFailure:
     """A percentage in hundredths of a percent: 750 for `7.5`, `7,5 %` or `7.50`."""
     number = parse_number(text)
     if number is None or not set(number.words) <= _PERCENT:
-        return Unread("no_number", example=plain_number(Decimal("7.5"), 1, language))
+        return ParseFailure("no_number", example=format_number_input(Decimal("7.5"), 1, language))
     hundredths = min(number.readings.values(), key=abs) * 100  # nobody gives 7,500 percent
     if hundredths != hundredths.to_integral_value():
-        return Unread("many_decimals", most=2)
+        return ParseFailure("many_decimals", most=2)
     return int(hundredths)
 
 
-def read_amount(text: str, currency: str, language: str) -> int | Unread:
+def parse_amount(text: str, currency: str, language: str) -> int | ParseFailure:
     """An amount in minor units of the currency, typed on a page in this language."""
     point, free = (texts(language, "formats")[name] for name in ("point", "free"))
     if text.strip().casefold() in {*_FREE, free}:
         return 0
     number = parse_number(text)
     digits = MINOR_DIGITS.get(currency, 2)
-    if number is None or any(not _means_money(word) for word in number.words):
-        return Unread("no_number", example=plain_number(Decimal("12.5"), digits, language))
-    if any(not _means(word, currency) for word in number.words):
-        return Unread("other_currency", currency=currency)
+    if number is None or any(not _is_currency(word) for word in number.words):
+        return ParseFailure("no_number", example=format_number_input(Decimal("12.5"), digits, language))
+    if any(not _denotes_currency(word, currency) for word in number.words):
+        return ParseFailure("other_currency", currency=currency)
     if number.sure or digits == 0:
         value = max(number.readings.values(), key=abs)
     else:
         value = number.readings[point]
         if value != max(number.readings.values(), key=abs) and digits != _FRACTION_OF_THREE:
-            return _both(number, currency, digits, language)
+            return _ambiguous_amount(number, currency, digits, language)
     minor = value.scaleb(digits)
     if minor != minor.to_integral_value():
-        return Unread("many_decimals", most=digits)
+        return ParseFailure("many_decimals", most=digits)
     if abs(minor) > limits.PRICE_MAX_MINOR:
-        return Unread("too_large", most=amount(limits.PRICE_MAX_MINOR, currency, language))
+        return ParseFailure("too_large", most=amount(limits.PRICE_MAX_MINOR, currency, language))
     return int(minor)
 
 
-def decimal_sign(texts: Iterable[str], digits: int) -> str | None:
-    """The decimal sign of the amounts in a file: of all that can only be read with one; None if they do not
-    say.
+def detect_decimal_separator(texts: Iterable[str], digits: int) -> str | None:
+    """The decimal separator of the amounts in a file, by majority of those that allow only one; None if that
+    is inconclusive.
 
     `digits`: the decimals of the currency. If it has three, banks write all of them; if it has none, none.
     """
     numbers = [number for number in map(parse_number, texts) if number is not None]
     votes = Counter(number.point for number in numbers if number.point is not None)
     if votes:
-        (point, most), *others = votes.most_common()
-        return point if not others or others[0][1] < most else None
+        (point, top_votes), *others = votes.most_common()
+        return point if not others or others[0][1] < top_votes else None
     if digits not in (0, _FRACTION_OF_THREE):
         return None
     pick = max if digits == 0 else min
@@ -240,30 +239,30 @@ def decimal_sign(texts: Iterable[str], digits: int) -> str | None:
 
 
 def currency_of(word: str, usual: str) -> str:
-    """The currency that a code or a sign means; empty for other words. `usual` goes before others with its
-    sign."""
+    """The currency that a code or symbol means; empty for other words. `usual` wins if the symbol is
+    shared."""
     if word.upper() in MINOR_DIGITS:
         return word.upper()
-    currencies = _SIGNS.get(word.casefold(), ("",))
+    currencies = _CURRENCY_SYMBOLS.get(word.casefold(), ("",))
     return usual if usual in currencies else currencies[0]
 
 
-def _both(number: Number, currency: str, digits: int, language: str) -> Unread:
-    """A question with both readings, and how to type each of them."""
+def _ambiguous_amount(number: ParsedNumber, currency: str, digits: int, language: str) -> ParseFailure:
+    """The error for an ambiguous amount: both readings, and how to type each of them."""
     small, large = sorted(number.readings.values(), key=abs)
     small = round(small, digits)
-    return Unread(
+    return ParseFailure(
         "two_amounts",
-        large=plain_number(large, 0, language),
+        large=format_number_input(large, 0, language),
         large_amount=amount(int(large.scaleb(digits)), currency, language),
-        small=plain_number(small, digits, language),
+        small=format_number_input(small, digits, language),
         small_amount=amount(int(small.scaleb(digits)), currency, language),
     )
 
 
-def _means(word: str, currency: str) -> bool:
-    return word.upper() == currency or currency in _SIGNS.get(word, ())
+def _denotes_currency(word: str, currency: str) -> bool:
+    return word.upper() == currency or currency in _CURRENCY_SYMBOLS.get(word, ())
 
 
-def _means_money(word: str) -> bool:
-    return word.upper() in MINOR_DIGITS or word in _SIGNS
+def _is_currency(word: str) -> bool:
+    return word.upper() in MINOR_DIGITS or word in _CURRENCY_SYMBOLS

@@ -1,4 +1,4 @@
-"""Says in words what comes back for tickets that are given back: on pages, and in mails."""
+"""Describes the refund terms of cancelled tickets in translated sentences, for pages and mails."""
 
 from __future__ import annotations
 
@@ -7,47 +7,57 @@ from collections.abc import Sequence
 from veltrix.domain.event import EventSpec
 from veltrix.domain.money.refunds import may_return_moved, promised_to
 from veltrix.domain.registration import PromisedRefund, Registration
-from veltrix.formatting.formats import amount, minute, percent
+from veltrix.formatting.formats import amount, format_instant, format_percent
 from veltrix.texts import texts
 
-_ALL = 100
+_FULL_PERCENT = 100
 
 
 def refund_terms(promised: Sequence[PromisedRefund], now_ms: int, zone: str, language: str) -> str:
-    """What comes back from now on, and until when. Empty if nothing was promised."""
-    words = texts(language, "pages")
-    left = [each for each in promised if now_ms < each.until_ms]
-    if not left:
-        return str(words["refund_steps_over"]) if promised else ""
+    """The refund steps that still apply, each with its deadline. Empty if no refund was promised."""
+    page_texts = texts(language, "pages")
+    remaining = [step for step in promised if now_ms < step.until_ms]
+    if not remaining:
+        return str(page_texts["refund_steps_over"]) if promised else ""
     steps = [
-        words["refund_step_all" if each.percent == _ALL else "refund_step"].format(
-            percent=percent(each.percent * 100, language), time=minute(each.until_ms, zone, language)
+        page_texts["refund_step_all" if step.percent == _FULL_PERCENT else "refund_step"].format(
+            percent=format_percent(step.percent * 100, language),
+            time=format_instant(step.until_ms, zone, language),
         )
-        for each in left
+        for step in remaining
     ]
-    return str(words["refund_steps"].format(steps=", ".join(steps)))
+    return str(page_texts["refund_steps"].format(steps=", ".join(steps)))
 
 
-def terms_for(spec: EventSpec, found: Registration, now_ms: int, language: str) -> str:
-    """The same for one registration. After its event was moved, the full price comes first, and then what
-    holds for longer."""
-    promised, zone = promised_to(spec, found) if found.payment else (), spec.time_zone
+def refund_terms_for(spec: EventSpec, registration: Registration, now_ms: int, language: str) -> str:
+    """The refund terms of one registration. After its event was moved, the offer of a full refund comes
+    first, then the steps that last longer."""
+    promised, zone = promised_to(spec, registration) if registration.payment else (), spec.time_zone
     offer = spec.full_refund
-    if offer is None or not may_return_moved(spec, found, now_ms):
+    if offer is None or not may_return_moved(spec, registration, now_ms):
         return refund_terms(promised, now_ms, zone, language)
-    name = "full_refund_giver" if found.payment and found.payment.goes_to_giver() else "full_refund"
-    words = texts(language, "pages")
-    moved: str = words[name].format(time=minute(offer.until_ms, zone, language))
-    later = [each for each in promised if offer.until_ms < each.until_ms]
-    if not later:
-        return moved
-    return f"{moved} {words['full_refund_later']} {refund_terms(later, now_ms, zone, language)}"
+    text_key = (
+        "full_refund_giver"
+        if registration.payment and registration.payment.goes_to_giver()
+        else "full_refund"
+    )
+    page_texts = texts(language, "pages")
+    full_refund_text: str = page_texts[text_key].format(time=format_instant(offer.until_ms, zone, language))
+    later_steps = [step for step in promised if offer.until_ms < step.until_ms]
+    if not later_steps:
+        return full_refund_text
+    later_terms = refund_terms(later_steps, now_ms, zone, language)
+    return f"{full_refund_text} {page_texts['full_refund_later']} {later_terms}"
 
 
-def to_giver(giver_minor: int, back_minor: int, currency: str, language: str) -> str:
-    """That so much of what comes back goes to whoever paid and passed the ticket on. Empty if nothing
-    does."""
-    if giver_minor <= 0:
+def refund_to_previous_holder_text(
+    previous_holder_minor: int, refund_minor: int, currency: str, language: str
+) -> str:
+    """The sentence that says how much of a refund goes to the previous holder, who paid for the ticket and
+    transferred it. Empty if nothing does."""
+    if previous_holder_minor <= 0:
         return ""
-    name = "back_part_to_giver" if giver_minor < back_minor else "back_to_giver"
-    return str(texts(language, "pages")[name].format(amount=amount(giver_minor, currency, language)))
+    text_key = "back_part_to_giver" if previous_holder_minor < refund_minor else "back_to_giver"
+    return str(
+        texts(language, "pages")[text_key].format(amount=amount(previous_holder_minor, currency, language))
+    )

@@ -1,4 +1,4 @@
-"""Cleans text that people enter: removes invisible characters that have no effect, and keeps those that do.
+"""Sanitizes user input: removes invisible characters that have no effect, and keeps those that do.
 
 Copied text contains zero-width characters, soft hyphens, byte-order marks and direction marks. Most have no
 effect. Some do: a joiner shapes emoji and Persian words, a direction mark keeps an Arabic line in order. An
@@ -29,7 +29,7 @@ _BREAKS: Final = "\t\n\x0b\x0c\r\x85\u2028\u2029"
 _NOT_USUAL: Final = re.compile(
     "[^ -\\[\\]-~\u00a1-\u00ac\u00ae-\u034e\u0370-\u058f\u3041-\u30ff\u4e00-\u9fff\uac00-\ud7a3]"
 )
-_RUN: Final = re.compile(f"[{_INVISIBLE}]+")
+_INVISIBLE_RUN: Final = re.compile(f"[{_INVISIBLE}]+")
 _UNUSUAL: Final = re.compile(f"[{_INVISIBLE}{_BREAKS}]")
 _GAP: Final = re.compile(f"[ {_BREAKS}]+")
 _LINE_END: Final = re.compile("\r\n|[\x0b\x0c\r\x85\u2028\u2029]")
@@ -78,24 +78,24 @@ _TYPESET: Final = (("ae", "ä"), ("oe", "ö"), ("ue", "ü"), ("'", "\u2019"))
 _DIRECTION_MARKS: Final = "\u061c\u200e\u200f"
 
 
-def line(text: str, *, hyphens: bool = False) -> str:
-    """Clean a single line: line ends and tabs become spaces, and surrounding spaces are removed. See
-    `prose`."""
+def sanitize_line(text: str, *, hyphens: bool = False) -> str:
+    """Sanitize a single line: line ends and tabs become spaces, and surrounding spaces are removed.
+    `hyphens`: see `sanitize_multiline`."""
     if text.isascii() and text.isprintable():  # most are; in ASCII every version of Python agrees
         return text.strip()
     if _UNUSUAL.search(text):
-        text = _GAP.sub(_one_space, _cleaned(text, hyphens))
+        text = _GAP.sub(_one_space, _strip_invisible(text, hyphens))
     return text.strip()
 
 
-def prose(text: str, *, hyphens: bool = False) -> str:
-    """Clean a text of several lines, with line feeds between them.
+def sanitize_multiline(text: str, *, hyphens: bool = False) -> str:
+    """Sanitize a text of several lines; line ends become line feeds.
 
     `hyphens` keeps soft hyphens, which break an organizer's long words on narrow screens.
     """
     if not _UNUSUAL.search(text):
         return text
-    return _LINE_END.sub("\n", _cleaned(text, hyphens))
+    return _LINE_END.sub("\n", _strip_invisible(text, hyphens))
 
 
 def is_clean_json(content: bytes) -> bool:
@@ -108,31 +108,29 @@ def is_clean_json(content: bytes) -> bool:
     return _NOT_USUAL.search(content.decode()) is None
 
 
-def shows(text: str) -> bool:
-    """Whether a text has a visible character."""
+def has_visible_text(text: str) -> bool:
     if text[:1].isascii() and text[:1].isalnum():  # as nearly always
         return True
-    return _BLANK.fullmatch(line(text)) is None
+    return _BLANK.fullmatch(sanitize_line(text)) is None
 
 
-def is_broken(text: str) -> bool:
+def has_encoding_error(text: str) -> bool:
     """Whether it has a NUL or half of a surrogate pair, which a decoding error causes."""
     return _BROKEN.search(text) is not None
 
 
 def is_right_to_left(text: str) -> bool:
-    """Whether it has a right-to-left character."""
     return not text.isascii() and _RIGHT_TO_LEFT.search(text) is not None
 
 
 def code_spellings(code: str) -> tuple[str, ...]:
-    """The possible originals of a code that somebody typed or copied; new codes are stored under the first.
+    """The normalized spellings of an entered access code; new codes are stored under the first.
 
-    Letter case, the hyphens of word processors and extra spaces are ignored.
+    Letter case, typographic hyphens and extra spaces are ignored.
     """
-    shown = line(code)
-    usual = folded(shown.translate(_HYPHENS))
-    return tuple(dict.fromkeys((usual, "".join(usual.split()), folded(shown))))
+    sanitized = sanitize_line(code)
+    normalized = fold_case(sanitized.translate(_HYPHENS))
+    return tuple(dict.fromkeys((normalized, "".join(normalized.split()), fold_case(sanitized))))
 
 
 def code_variants(code: str) -> Iterator[str]:
@@ -140,10 +138,10 @@ def code_variants(code: str) -> Iterator[str]:
     and the other way round."""
     for pairs in (_TYPEWRITTEN, _TYPESET):
         variant = code
-        for written, other in pairs:
-            variant = variant.replace(written, other)
-            if written in code:
-                yield code.replace(written, other)
+        for old, new in pairs:
+            variant = variant.replace(old, new)
+            if old in code:
+                yield code.replace(old, new)
         yield variant
 
 
@@ -152,15 +150,15 @@ def composed(text: str) -> str:
     return text if text.isascii() else unicodedata.ucd_3_2_0.normalize("NFC", text)
 
 
-def folded(text: str) -> str:
+def fold_case(text: str) -> str:
     """A text for comparisons that ignore letter case and the encoding of accents."""
     if text.isascii():
         return text.lower()
     while True:  # folding may separate an accent, and combining it may give a letter to fold
-        after = composed("".join(map(_folded_char, composed(text))))
-        if after == text:
-            return after
-        text = after
+        result = composed("".join(map(_folded_char, composed(text))))
+        if result == text:
+            return result
+        text = result
 
 
 @lru_cache(maxsize=4_096)
@@ -173,76 +171,84 @@ def _one_space(gap: re.Match[str]) -> str:
     return " " if _UNUSUAL.search(gap[0]) else gap[0]
 
 
-def _cleaned(text: str, hyphens: bool) -> str:
-    """Without the invisible characters that have no effect at their place."""
-    directed = _balanced(text) if is_right_to_left(text) else None
+def _strip_invisible(text: str, hyphens: bool) -> str:
+    """The text without the invisible characters that have no effect where they are."""
+    bidi_positions = _balanced_bidi_positions(text) if is_right_to_left(text) else None
 
     def kept(run: re.Match[str]) -> str:
-        before = text[run.start() - 1] if run.start() else ""
-        return "".join(_kept(run, before, text[run.end() : run.end() + 1], directed, hyphens))
+        previous_char = text[run.start() - 1] if run.start() else ""
+        return "".join(
+            _effective_chars(run, previous_char, text[run.end() : run.end() + 1], bidi_positions, hyphens)
+        )
 
-    return _RUN.sub(kept, text)
+    return _INVISIBLE_RUN.sub(kept, text)
 
 
-def _kept(
-    run: re.Match[str], before: str, after: str, directed: frozenset[int] | None, hyphens: bool
+def _effective_chars(
+    run: re.Match[str],
+    previous_char: str,
+    next_char: str,
+    bidi_positions: frozenset[int] | None,
+    hyphens: bool,
 ) -> Iterator[str]:
-    """The characters of an invisible run that have an effect between `before` and `after`."""
+    """The characters of an invisible run that have an effect between `previous_char` and `next_char`."""
     text, last, tags_end = run[0], "", 0
-    if before == _FLAG and (tags := _FLAG_TAGS.match(text)):
+    if previous_char == _FLAG and (tags := _FLAG_TAGS.match(text)):
         yield tags[0]
         last, tags_end = _FLAG, tags.end()
     joined = False
-    for at, char in enumerate(text[tags_end:], start=run.start() + tags_end):
+    for position, char in enumerate(text[tags_end:], start=run.start() + tags_end):
         if char in _DIRECTION_MARKS:
-            keep = directed is not None and char != last
+            keep = bidi_positions is not None and char != last
         elif char in _OPENING or char in (_POP, _POP_ISOLATE):
-            keep = directed is not None and at in directed
+            keep = bidi_positions is not None and position in bidi_positions
         elif char in "\u200c\u200d":
-            keep = not joined and _joins(char, before, after)
+            keep = not joined and _joiner_has_effect(char, previous_char, next_char)
             joined = joined or keep
         else:
             alone = not last or ("\u180b" <= last <= "\u180f" and char != last)
-            keep = alone and _means(char, before, after, hyphens)
+            keep = alone and _has_effect(char, previous_char, next_char, hyphens)
         if keep:
             yield char
             last = char
 
 
-def _joins(char: str, before: str, after: str) -> bool:
+def _joiner_has_effect(char: str, previous_char: str, next_char: str) -> bool:
     """Whether a joiner or non-joiner changes the look of its neighbours."""
     if char == "\u200c":
-        return bool(_SHAPED.match(before) and _SHAPED.match(after))
+        return bool(_SHAPED.match(previous_char) and _SHAPED.match(next_char))
     return bool(
-        _SHAPED.match(before) or _SHAPED.match(after) or (_EMOJI.match(before) and _EMOJI.match(after))
+        _SHAPED.match(previous_char)
+        or _SHAPED.match(next_char)
+        or (_EMOJI.match(previous_char) and _EMOJI.match(next_char))
     )
 
 
-def _means(char: str, before: str, after: str, hyphens: bool) -> bool:
+def _has_effect(char: str, previous_char: str, next_char: str, hyphens: bool) -> bool:
     """Whether another invisible character has an effect between these two."""
     if char == SOFT_HYPHEN:
-        return hyphens and bool(before.strip() and after.strip())
+        return hyphens and bool(previous_char.strip() and next_char.strip())
     if char == "\u200b":
-        return bool(_UNSPACED.match(before) and _UNSPACED.match(after))
+        return bool(_UNSPACED.match(previous_char) and _UNSPACED.match(next_char))
     if "\ufe00" <= char <= "\ufe0f" or "\U000e0100" <= char <= "\U000e01ef":
-        return bool(_VARIED.match(before))
+        return bool(_VARIED.match(previous_char))
     if "\u180b" <= char <= "\u180f":
-        return bool(_MONGOLIAN.match(before))
+        return bool(_MONGOLIAN.match(previous_char))
     if char == "\u034f":
-        return bool(_HEBREW_POINT.match(before))
-    return char in "\u115f\u1160" and bool(_JAMO.match(before) or _JAMO.match(after))
+        return bool(_HEBREW_POINT.match(previous_char))
+    return char in "\u115f\u1160" and bool(_JAMO.match(previous_char) or _JAMO.match(next_char))
 
 
-def _balanced(text: str) -> frozenset[int]:
+def _balanced_bidi_positions(text: str) -> frozenset[int]:
     """The positions of isolates and embeddings that are opened and closed in the same paragraph (Unicode
     Annex 9).
 
     Overrides are left out, because they show letters in a misleading order.
     """
-    found: list[int] = []
+    positions: list[int] = []
     opened: list[tuple[int, str]] = []
     isolates = 0  # among what is open
-    for match in _DIRECTED.finditer(text):
+    for match in _BIDI_CONTROLS.finditer(text):
         char = match[0]
         if char in _OPENING:
             opened.append((match.start(), char))
@@ -250,16 +256,16 @@ def _balanced(text: str) -> frozenset[int]:
         elif char == _POP_ISOLATE and isolates:
             while _OPENING[opened[-1][1]] != char:  # it also closes everything opened inside
                 opened.pop()
-            found += opened.pop()[0], match.start()
+            positions += opened.pop()[0], match.start()
             isolates -= 1
         elif char == _POP and opened and _OPENING[opened[-1][1]] == char:
             start, opening = opened.pop()
             if opening not in _OVERRIDES:
-                found += start, match.start()
+                positions += start, match.start()
         elif char in _BREAKS:
             opened.clear()
             isolates = 0
-    return frozenset(found)
+    return frozenset(positions)
 
 
-_DIRECTED: Final = re.compile("[\u202a-\u202e\u2066-\u2069\n\x0b\x0c\r\x85\u2028\u2029]")
+_BIDI_CONTROLS: Final = re.compile("[\u202a-\u202e\u2066-\u2069\n\x0b\x0c\r\x85\u2028\u2029]")

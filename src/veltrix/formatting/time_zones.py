@@ -1,4 +1,5 @@
-"""Finds the IANA time zone that somebody means: `America/New York`, `europe/berlin`, `Berlin`."""
+"""Resolves an entered time zone to its IANA name; `America/New York`, `europe/berlin` and `Berlin` all
+work."""
 
 from __future__ import annotations
 
@@ -13,8 +14,8 @@ _GAP: Final = re.compile(r"[\s_]+")
 _SLASH: Final = re.compile(r"[\s_]*/[\s_]*")
 
 
-def time_zone_of(text: str) -> str:
-    """The name of the zone, or the text as it is if none is meant."""
+def resolve_time_zone(text: str) -> str:
+    """The IANA name, or the unchanged text if no zone matches."""
     return _zones().get(_folded(text), text)
 
 
@@ -28,5 +29,5 @@ def _zones() -> Mapping[str, str]:
     names = (files("tzdata") / "zones").read_text("ascii").split()
     cities = Counter(_folded(name.rpartition("/")[2]) for name in names)
     by_city = {_folded(name.rpartition("/")[2]): name for name in names if "/" in name}
-    alone = {city: name for city, name in by_city.items() if cities[city] == 1}
-    return alone | {_folded(name): name for name in names}
+    by_unique_city = {city: name for city, name in by_city.items() if cities[city] == 1}
+    return by_unique_city | {_folded(name): name for name in names}

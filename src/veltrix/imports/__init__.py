@@ -1,1 +1,1 @@
-"""Imports registrations from lists of people."""
+"""Imports registrations from spreadsheets, CSV or NDJSON files, in one request or as a background job."""

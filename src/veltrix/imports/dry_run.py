@@ -1,4 +1,5 @@
-"""Dry run of an import: decides its rows by the real rules, on a temporary copy of the event."""
+"""The dry run of an import: decides its rows with the real decider on an in-memory copy of the event, so
+capacity, waitlist and per-person limits apply but nothing is stored."""
 
 from __future__ import annotations
 
@@ -11,71 +12,76 @@ from veltrix.domain.decider import NEWEST_RULES, judge
 from veltrix.domain.outcomes import Decision
 from veltrix.domain.registration import ACTIVE, EncryptedPayload, Registration, RegistrationStatus, Source
 from veltrix.domain.state import EventState, PartitionState, Person, Pool
-from veltrix.imports.duplicates import Wanted
+from veltrix.imports.duplicates import RowIdentity
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.system import Clock
 from veltrix.web.problems import Problem
 
-_NOTHING: Final = EncryptedPayload("", "", 1, b"")
+_EMPTY_PAYLOAD: Final = EncryptedPayload("", "", 1, b"")
 
 
 class DryRun:
     """A copy of the event's state, changed by each row that is decided."""
 
     def __init__(
-        self, queries: Queries, clock: Clock, entry: CachedEvent, state: PartitionState, event: EventState
+        self,
+        queries: Queries,
+        clock: Clock,
+        cached_event: CachedEvent,
+        state: PartitionState,
+        event: EventState,
     ) -> None:
         self._queries = queries
         self._clock = clock
-        self._entry = entry
+        self._entry = cached_event
         self._state = state
         self._event = event
 
     @staticmethod
-    async def of(queries: Queries, clock: Clock, entry: CachedEvent) -> DryRun:
+    async def load(queries: Queries, clock: Clock, cached_event: CachedEvent) -> DryRun:
         """Load the event with its waitlist."""
-        view, head = await queries.event(entry.event.id), await queries.head(entry.partition)
+        view, head = await queries.event(cached_event.event.id), await queries.head(cached_event.partition)
         if view is None:
             raise Problem("unknown_event")
         pools = {pool.key: Pool(pool.capacity, pool.taken) for pool in view.pools}
         event = EventState(view.event, pools, code_uses=dict(view.code_uses or {}))
         waitlisted = Filter(view.event.id, frozenset({RegistrationStatus.WAITLISTED}))
-        for waiting, line_up in (
+        for row_filter, enqueue in (
             (waitlisted, event.line_up),
             (Filter(view.event.id, waiting_addons=True), event.line_up_addons),
         ):
-            after = -1
-            while page := await queries.registrations(waiting, after, limits.PAGE_MAX_ROWS):
-                line_up(page)
-                after = page[-1].arrival
+            after_arrival = -1
+            while page := await queries.registrations(row_filter, after_arrival, limits.PAGE_MAX_ROWS):
+                enqueue(page)
+                after_arrival = page[-1].arrival
         state = PartitionState(
-            entry.partition,
+            cached_event.partition,
             next_offset=view.next_offset,
             log_time_ms=0 if head is None else head.log_time_ms,
             rules_version=NEWEST_RULES if head is None else head.rules_version,
             events={view.event.id: event},
         )
-        return DryRun(queries, clock, entry, state, event)
+        return DryRun(queries, clock, cached_event, state, event)
 
-    async def decide(self, row: Wanted, form_version: int) -> tuple[Decision, Registration | None]:
+    async def decide(self, row: RowIdentity, form_version: int) -> tuple[Decision, Registration | None]:
         """The decision about a row, and its registration if accepted."""
         if row.person not in self._event.people:
-            self._event.people[row.person] = await self._has(row.person)
+            self._event.people[row.person] = await self._load_person(row.person)
         event, now_ms = self._entry.event, self._clock.now_ms()
-        body = Register(row.person, _NOTHING, row.categories, form_version, None, Source.IMPORT)
+        body = Register(row.person, _EMPTY_PAYLOAD, row.categories, form_version, None, Source.IMPORT)
         envelope = Envelope(
             row.command, event.organizer, event.id, body, Actor.ORGANIZER, now_ms, row.command
         )
-        judged = judge(self._state, envelope, self._state.next_offset, now_ms)
-        decision = judged.decision
+        result = judge(self._state, envelope, self._state.next_offset, now_ms)
+        decision = result.decision
         if decision.own_seq is None:
             return decision, None
-        return decision, judged.facts[decision.own_seq - decision.first_seq].registration
+        return decision, result.facts[decision.own_seq - decision.first_seq].registration
 
-    async def _has(self, person: str) -> Person:
-        """A person's present registrations and seats; read only if the event limits them."""
+    async def _load_person(self, person: str) -> Person:
+        """A person's current numbers of registrations and seats; loaded only if the event limits them."""
         if not self._event.event.spec.limits_people:
             return Person()
-        of_person = Filter(self._event.event.id, frozenset(ACTIVE), person)
-        found = await self._queries.registrations(of_person, -1, limits.PAGE_MAX_ROWS)
-        return Person(len(found), sum(len(each.tickets()) for each in found))
+        row_filter = Filter(self._event.event.id, frozenset(ACTIVE), person)
+        registrations = await self._queries.registrations(row_filter, -1, limits.PAGE_MAX_ROWS)
+        return Person(len(registrations), sum(len(registration.tickets()) for registration in registrations))

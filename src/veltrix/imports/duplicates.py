@@ -1,4 +1,5 @@
-"""Finds rows of an import that are registered already, from whichever file or request."""
+"""Detects rows of an import that are already registered, by an earlier import or in any other way, so that
+importing a file again registers nobody twice."""
 
 from __future__ import annotations
 
@@ -16,20 +17,20 @@ from veltrix.domain import limits
 from veltrix.domain.identifiers import REGISTRATION
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
-from veltrix.formatting.name_matching import same
+from veltrix.formatting.name_matching import name_key
 from veltrix.ports.queries import Filter
 from veltrix.ports.registration import Ports
 from veltrix.schemas.personal_data import decrypt_payloads
 from veltrix.web.problems import Problem
 
-_LOOK_AGAIN_S: Final = 0.05
+_POLL_S: Final = 0.05
 _REGISTER: Final = "register"
 
 
 @dataclass(frozen=True, slots=True)
-class Wanted:
-    """The content of a row. `person`: the keyed hash of the address. `command`: the id of the command for
-    it."""
+class RowIdentity:
+    """What identifies a row. `person`: the keyed hash of the e-mail address. `name` is normalized and
+    `categories` are sorted. `command`: the id of the row's command."""
 
     person: str
     name: str
@@ -38,7 +39,7 @@ class Wanted:
 
 
 @dataclass(slots=True)
-class _Earlier:
+class _ExistingRegistration:
     command: str
     name: str | None
     """None if it was erased."""
@@ -46,7 +47,7 @@ class _Earlier:
     registration: Registration
 
 
-class EarlierRegistrations:
+class DuplicateFinder:
     """Compares rows with the event's registrations as they were when created.
 
     A row matches a registration with the same address, name and tickets. So two people may share an address,
@@ -54,17 +55,17 @@ class EarlierRegistrations:
     """
 
     def __init__(
-        self, ports: Ports, gateway: CommandGateway, entry: CachedEvent, wanted: Iterable[Wanted]
+        self, ports: Ports, gateway: CommandGateway, cached_event: CachedEvent, rows: Iterable[RowIdentity]
     ) -> None:
         self._ports = ports
         self._gateway = gateway
-        self._entry = entry
-        self._groups: dict[str, list[Wanted]] = defaultdict(list)
-        for each in wanted:
-            self._groups[each.person].append(each)
-        self._found: dict[str, asyncio.Task[dict[str, Registration]]] = {}
+        self._entry = cached_event
+        self._rows_by_person: dict[str, list[RowIdentity]] = defaultdict(list)
+        for row in rows:
+            self._rows_by_person[row.person].append(row)
+        self._searches: dict[str, asyncio.Task[dict[str, Registration]]] = {}
 
-    async def caught_up(self) -> None:
+    async def wait_until_decided(self) -> None:
         """Wait until everything appended so far is decided. Raises `Problem` when that takes too long."""
         partition = self._entry.partition
         _, end_offset = await self._ports.log.bounds(partition)
@@ -75,56 +76,64 @@ class EarlierRegistrations:
                 return
             if self._ports.clock.monotonic_s() >= until_s:
                 raise Problem("event_busy")
-            await asyncio.sleep(_LOOK_AGAIN_S)
+            await asyncio.sleep(_POLL_S)
 
-    def look_up(self, rows: Iterable[Wanted]) -> None:
+    def prefetch(self, rows: Iterable[RowIdentity]) -> None:
         """Start the searches for these rows in advance."""
         for row in rows:
-            if row.person not in self._found:
-                self._found[row.person] = asyncio.create_task(self._match(row.person))
+            if row.person not in self._searches:
+                self._searches[row.person] = asyncio.create_task(self._match_rows(row.person))
 
-    async def of(self, row: Wanted) -> Registration | None:
-        """The present state of the registration that matches a row. None without one, or if this command made
-        it."""
-        self.look_up([row])
-        return (await asyncio.shield(self._found[row.person])).get(row.command)
+    async def find_match(self, row: RowIdentity) -> Registration | None:
+        """The current state of the registration that matches a row. None if there is none, or if the row's
+        own command created it."""
+        self.prefetch([row])
+        return (await asyncio.shield(self._searches[row.person])).get(row.command)
 
-    async def named(self, registration: str) -> Registration | None:
-        """The registration of this event with the id in a list that we exported."""
-        if not registration.startswith(REGISTRATION):
+    async def find_by_id(self, registration_id: str) -> Registration | None:
+        """This event's registration with the id that a row of a re-imported export carries."""
+        if not registration_id.startswith(REGISTRATION):
             return None
-        found = await self._ports.queries.registration(registration)
-        return found if found is not None and found.event == self._entry.event.id else None
+        registration = await self._ports.queries.registration(registration_id)
+        return (
+            registration if registration is not None and registration.event == self._entry.event.id else None
+        )
 
     def close(self) -> None:
         """Cancel all searches."""
-        for task in self._found.values():
+        for task in self._searches.values():
             task.cancel()
 
-    async def _match(self, person: str) -> dict[str, Registration]:
+    async def _match_rows(self, person: str) -> dict[str, Registration]:
         """The matching registrations of a person's rows, by the rows' commands. Each matches one row at
         most."""
-        left = await self._earlier(person)
-        made = {each.command for each in left}
-        left = [each for each in left if each.command not in {row.command for row in self._groups[person]}]
-        found: dict[str, Registration] = {}
-        for row in self._groups[person]:
-            if row.command in made:
+        unmatched = await self._load_existing(person)
+        existing_commands = {existing.command for existing in unmatched}
+        unmatched = [
+            existing
+            for existing in unmatched
+            if existing.command not in {row.command for row in self._rows_by_person[person]}
+        ]
+        matches: dict[str, Registration] = {}
+        for row in self._rows_by_person[person]:
+            if row.command in existing_commands:
                 continue
-            same = [
-                each for each in left if each.categories == row.categories and each.name in (row.name, None)
+            candidates = [
+                existing
+                for existing in unmatched
+                if existing.categories == row.categories and existing.name in (row.name, None)
             ]
-            if same:
-                left.remove(same[0])
-                found[row.command] = same[0].registration
-        return found
+            if candidates:
+                unmatched.remove(candidates[0])
+                matches[row.command] = candidates[0].registration
+        return matches
 
-    async def _earlier(self, person: str) -> list[_Earlier]:
+    async def _load_existing(self, person: str) -> list[_ExistingRegistration]:
         """The person's registrations, active ones first. Expired holds do not count."""
         queries, event = self._ports.queries, self._entry.event.id
-        facts, after = [], -1
+        facts, after_offset = [], -1
         while True:
-            page = await queries.history(event, person, after, limits.PAGE_MAX_ROWS)
+            page = await queries.history(event, person, after_offset, limits.PAGE_MAX_ROWS)
             facts += [
                 (decision.command, fact.fact.registration)
                 for decision, fact in page
@@ -135,21 +144,25 @@ class EarlierRegistrations:
             ]
             if len(page) < limits.PAGE_MAX_ROWS:
                 break
-            after = page[-1][0].offset
+            after_offset = page[-1][0].offset
         if not facts:
             return []
-        boxes = [first.box for _, first in facts]
+        boxes = [original.box for _, original in facts]
         people = await decrypt_payloads(self._ports.vault, event, boxes)
-        has = await queries.registrations(Filter(event, None, person), -1, limits.PAGE_MAX_ROWS)
-        now = {registration.id: registration for registration in has}
-        found = [
-            _Earlier(
+        registrations = await queries.registrations(Filter(event, None, person), -1, limits.PAGE_MAX_ROWS)
+        current_by_id = {registration.id: registration for registration in registrations}
+        existing = [
+            _ExistingRegistration(
                 command,
-                None if known is None else same(known.name),
-                tuple(sorted(seat.category for seat in first.seats if seat.addon is UNSET)),
-                now.get(first.id) or await queries.registration(first.id) or first,
+                None if contact is None else name_key(contact.name),
+                tuple(sorted(seat.category for seat in original.seats if seat.addon is UNSET)),
+                current_by_id.get(original.id) or await queries.registration(original.id) or original,
             )
-            for (command, first), known in zip(facts, people, strict=True)
+            for (command, original), contact in zip(facts, people, strict=True)
         ]
-        counted = [each for each in found if each.registration.status is not RegistrationStatus.EXPIRED]
-        return sorted(counted, key=lambda each: each.registration.status not in ACTIVE)
+        counted = [
+            candidate
+            for candidate in existing
+            if candidate.registration.status is not RegistrationStatus.EXPIRED
+        ]
+        return sorted(counted, key=lambda candidate: candidate.registration.status not in ACTIVE)

@@ -1,4 +1,5 @@
-"""Reads the rows of an uploaded import file: NDJSON here, spreadsheets and CSV in a separate process."""
+"""Parses an import file into rows. NDJSON is parsed in this process; workbooks and CSV are untrusted input
+for complex parsers, so they are parsed in a separate process with memory and time limits."""
 
 from __future__ import annotations
 
@@ -15,19 +16,19 @@ from veltrix.observability.logging import get_logger
 from veltrix.ports.isolation import Isolation, Limit, Limits, Task, TaskFailed
 from veltrix.schemas.countries import country_names, frozen_country_name
 from veltrix.schemas.registration_requests import RegisterBody
-from veltrix.spreadsheets.list_reader import look_at_people, read_people
+from veltrix.spreadsheets.list_reader import inspect_import_file, read_import_file
 from veltrix.spreadsheets.reader_protocol import (
+    FileOverview,
     FileReport,
-    Head,
-    Overview,
-    Question,
-    ReadOrder,
-    ReadRow,
+    ImportQuestion,
+    ParsedRow,
+    ReadOptions,
+    ResultHeader,
 )
 from veltrix.spreadsheets.workbook_reader import is_workbook
 from veltrix.texts import LANGUAGES
-from veltrix.web.problems import FaultAt, Problem, invalid_body
-from veltrix.web.requests import decode
+from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.requests import decode_body
 
 _log = get_logger("registration")
 
@@ -39,19 +40,20 @@ _LIMITS: Final = Limits(
     limits.SPREADSHEET_READ_CPU_S,
     limits.SPREADSHEET_READ_TOTAL_S,
 )
-_TOO_MUCH: Final = {
+_FAULT_BY_LIMIT: Final = {
     Limit.MEMORY: "large_workbook",
     Limit.SIZE: "large_workbook",
     Limit.TIME: "large_workbook",
     Limit.CRASHED: "no_workbook",
 }
-_body = msgspec.json.Decoder(RegisterBody)
-_row = msgspec.json.Decoder(ReadRow)
+_body_decoder = msgspec.json.Decoder(RegisterBody)
+_row_decoder = msgspec.json.Decoder(ParsedRow)
 
 
 @dataclass(slots=True)
 class ImportRow:
-    """One row, not decoded yet. `sheet_row` is 0 for NDJSON. `registration` and `ended`: see `ReadRow`."""
+    """One row, not decoded yet. `sheet_row` is 0 for NDJSON. In a re-imported export, `registration` is the
+    row's registration id, and `ended` whether it was cancelled, expired or refused."""
 
     number: int
     raw: bytes
@@ -65,7 +67,7 @@ class ImportRow:
         """The row as a registration request. Raises `Problem`."""
         if self.problem is not None:
             raise self.problem
-        return decode(_body, self.raw)
+        return decode_body(_body_decoder, self.raw)
 
 
 @dataclass(slots=True)
@@ -91,7 +93,7 @@ def read_ndjson(raw: bytes, rows_max: int) -> ImportList:
     try:
         text = raw.decode("utf-8-sig")
     except UnicodeDecodeError:
-        raise invalid_body(FaultAt("", "no_utf8")) from None
+        raise invalid_body(FieldFault("", "no_utf8")) from None
     rows = []
     for number, line in enumerate(text.split("\n"), start=1):
         if not line.strip():
@@ -101,36 +103,41 @@ def read_ndjson(raw: bytes, rows_max: int) -> ImportList:
             row.problem = Problem("body_too_large", params={"most_bytes": _LINE_MAX_CHARS})
         rows.append(row)
     if len(rows) > rows_max:
-        raise invalid_body(FaultAt("", "too_many", {"most": rows_max}))
+        raise invalid_body(FieldFault("", "too_many", {"most": rows_max}))
     return ImportList(rows)
 
 
-def read_order(
+def build_read_options(
     spec: EventSpec, rows_max: int, charset: str = "", unknown_columns: str = "", dates: str = ""
-) -> ReadOrder:
-    """How to read a list for an event."""
-    return ReadOrder(
+) -> ReadOptions:
+    """The options for the reader process, with the event's categories and questions in all their
+    languages."""
+    return ReadOptions(
         {category.key: list(category.title.values.values()) for category in spec.categories},
         [
-            Question(
+            ImportQuestion(
                 question.key,
                 question.kind.value,
                 question.scope is QuestionScope.SEAT,
                 list(question.label.values.values()),
-                _choices(question),
+                _choice_texts(question),
             )
             for question in spec.form.questions
         ],
         rows_max,
         charset,
         unknown_columns,
-        addons={each.key: list(each.addon_to) for each in spec.categories if each.addon_to is not None},
+        addons={
+            category.key: list(category.addon_to)
+            for category in spec.categories
+            if category.addon_to is not None
+        },
         starts=spec.starts_local[:10],
         dates=dates,
     )
 
 
-def _choices(question: AskedQuestion) -> dict[str, list[str]]:
+def _choice_texts(question: AskedQuestion) -> dict[str, list[str]]:
     """The texts of the choices by their keys."""
     if question.kind is QuestionKind.COUNTRY:
         return {
@@ -141,27 +148,27 @@ def _choices(question: AskedQuestion) -> dict[str, list[str]]:
     return {key: list(text.values.values()) for key, text in question.known_choices.items()}
 
 
-async def look_at_spreadsheet(isolation: Isolation, raw: bytes, order: ReadOrder) -> Overview:
+async def inspect_spreadsheet(isolation: Isolation, raw: bytes, options: ReadOptions) -> FileOverview:
     """The columns of a workbook or CSV file, read in a separate process. Raises `Problem`."""
-    with await _isolated(isolation, look_at_people, raw, order) as output:
-        seen = msgspec.json.decode(output.read(), type=Overview)
-    if seen.faults:
-        raise invalid_body(*(FaultAt(fault.field, fault.code, fault.params) for fault in seen.faults))
-    return seen
+    with await _run_isolated(isolation, inspect_import_file, raw, options) as output:
+        overview = msgspec.json.decode(output.read(), type=FileOverview)
+    if overview.faults:
+        raise invalid_body(*(FieldFault(fault.field, fault.code, fault.params) for fault in overview.faults))
+    return overview
 
 
-async def read_spreadsheet(isolation: Isolation, raw: bytes, order: ReadOrder) -> ImportList:
+async def read_spreadsheet(isolation: Isolation, raw: bytes, options: ReadOptions) -> ImportList:
     """Read a workbook or CSV file in a separate process. Raises `Problem`."""
-    with await _isolated(isolation, read_people, raw, order) as output:
-        head = msgspec.json.decode(output.readline(), type=Head)
+    with await _run_isolated(isolation, read_import_file, raw, options) as output:
+        head = msgspec.json.decode(output.readline(), type=ResultHeader)
         if head.faults:
-            raise invalid_body(*(FaultAt(fault.field, fault.code, fault.params) for fault in head.faults))
+            raise invalid_body(*(FieldFault(fault.field, fault.code, fault.params) for fault in head.faults))
         return ImportList([_import_row(line) for line in output], head.file)
 
 
-async def _isolated(isolation: Isolation, task: Task, raw: bytes, order: ReadOrder) -> BinaryIO:
+async def _run_isolated(isolation: Isolation, task: Task, raw: bytes, options: ReadOptions) -> BinaryIO:
     async def content() -> AsyncIterator[bytes]:
-        yield msgspec.json.encode(order) + b"\n"
+        yield msgspec.json.encode(options) + b"\n"
         for start in range(0, len(raw), _CHUNK_BYTES):
             yield raw[start : start + _CHUNK_BYTES]
 
@@ -169,15 +176,15 @@ async def _isolated(isolation: Isolation, task: Task, raw: bytes, order: ReadOrd
         return await isolation.run(task, content(), _LIMITS)
     except TaskFailed as error:
         _log.warning("spreadsheet_not_read", error=str(error), bytes=len(raw))
-        raise invalid_body(FaultAt("", _TOO_MUCH[error.limit])) from None
+        raise invalid_body(FieldFault("", _FAULT_BY_LIMIT[error.limit])) from None
 
 
 def _import_row(line: bytes) -> ImportRow:
-    read = _row.decode(line)
-    made = ImportRow(read.row, bytes(read.body), read.sheet_row, read.unknown_categories)
-    made.registration, made.ended = read.registration, read.ended
-    if read.faults:
-        made.problem = invalid_body(
-            *(FaultAt(fault.field, fault.code, fault.params) for fault in read.faults)
+    parsed = _row_decoder.decode(line)
+    row = ImportRow(parsed.row, bytes(parsed.body), parsed.sheet_row, parsed.unknown_categories)
+    row.registration, row.ended = parsed.registration, parsed.ended
+    if parsed.faults:
+        row.problem = invalid_body(
+            *(FieldFault(fault.field, fault.code, fault.params) for fault in parsed.faults)
         )
-    return made
+    return row

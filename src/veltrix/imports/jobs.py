@@ -1,7 +1,8 @@
-"""Imports in the background: upload a list, say what its columns are, see a preview, and begin.
+"""Imports as background jobs: upload a file, map its columns to fields, review a preview (a dry run), then
+begin the job.
 
-The list is stored encrypted for a day. A row becomes an ordinary registration whose command id is made of the
-job and the row, so an import that was interrupted continues from the start without registering anybody twice.
+The file is stored encrypted for a day. Each row's command id is derived from the job and the row, so an
+interrupted import restarts from the first row without registering anybody twice.
 """
 
 from __future__ import annotations
@@ -15,40 +16,40 @@ from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.settings import LiveSettings
-from veltrix.commands.submitter import Request
+from veltrix.commands.submitter import RequestIdentity
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, QuestionKind
 from veltrix.domain.registration import RegistrationStatus
-from veltrix.events.operations import owned
-from veltrix.imports.file_reader import ImportList, look_at_spreadsheet, read_order, read_spreadsheet
-from veltrix.imports.operations import NDJSON, ROUTE, TYPES
+from veltrix.events.operations import load_own_event
+from veltrix.imports.file_reader import ImportList, build_read_options, inspect_spreadsheet, read_spreadsheet
+from veltrix.imports.operations import IMPORT_MEDIA_TYPES, IMPORT_ROUTE, NDJSON
 from veltrix.imports.report import RowReport
-from veltrix.imports.run import Importer, ImportOrder, Options
-from veltrix.jobs.api_requests import JobRequests
-from veltrix.jobs.files import Files, StoredFile, files_of
-from veltrix.jobs.runner import PREVIEWED, JobContext, JobKind, Jobs
+from veltrix.imports.run import Importer, ImportOptions, ImportSpec
+from veltrix.jobs.api_requests import JobApiClient
+from veltrix.jobs.files import StoredFile, TemporaryFiles, event_files_subject
+from veltrix.jobs.runner import PREVIEWED, JobContext, JobKind, JobRunner
 from veltrix.organizers.bulk.job_operations import JobOut, job_out
-from veltrix.organizers.bulk.job_reports import JobReports, ReportProgress, Result
+from veltrix.organizers.bulk.job_reports import ItemResult, JobReports, ReportProgress
 from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
 from veltrix.ports.registration import Ports
-from veltrix.records.store import Records
+from veltrix.records.store import RecordStore
 from veltrix.spreadsheets.date_parsing import DayMonth
-from veltrix.spreadsheets.reader_protocol import Overview, SeenColumn
-from veltrix.web.disconnects import unless_gone
-from veltrix.web.operations import ORGANIZER, Operation, Shape
-from veltrix.web.problems import FaultAt, Problem, invalid_body
-from veltrix.web.requests import Answer, Call, json_answer, require_type
+from veltrix.spreadsheets.reader_protocol import FileOverview, SeenColumn
+from veltrix.web.disconnects import cancel_on_disconnect
+from veltrix.web.operations import ORGANIZER, BodySchema, Operation
+from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response, require_media_type
 
-UPLOAD: Final = "upl_"
+UPLOAD_PREFIX: Final = "upl_"
 _BODY_TIMEOUT_S: Final = 600.0
-_AGAIN_MAX: Final = 4
-_TYPES: Final = tuple(each for each in TYPES if each != NDJSON)
+_RETRIES_MAX: Final = 4
+_TYPES: Final = tuple(media_type for media_type in IMPORT_MEDIA_TYPES if media_type != NDJSON)
 _FIELDS: Final = ("name", "first", "last", "email", "categories", "locale", "form_version")
-_METADATA: Final = "metadata."
-_SUMMARY: Final = b'{"summary":'
+_METADATA_PREFIX: Final = "metadata."
+_SUMMARY_PREFIX: Final = b'{"summary":'
 _UNSETTLED: Final = ("undecided", "failed")
 
 
@@ -67,11 +68,11 @@ class UploadOut(msgspec.Struct):
 
 
 class ImportBody(msgspec.Struct, forbid_unknown_fields=True):
-    """What the columns of a list are, by their letters. Others are ignored.
+    """The field of each column, by column letter. Other columns are ignored.
 
     `category` is the ticket of rows that name none. `again`: also register people whose registration was
-    cancelled. `dates`: what comes first in dates such as 3/10/2031, if the list does not tell. `incomplete`:
-    also register people who lack answers to required questions.
+    cancelled. `dates`: whether day or month comes first in dates such as 3/10/2031, if the file does not show
+    it. `incomplete`: also register people who lack answers to required questions.
     """
 
     columns: Annotated[
@@ -97,20 +98,20 @@ class ImportProgress(ReportProgress):
     mails: int | UnsetType = UNSET
 
 
-class _Upload(msgspec.Struct):
-    """What is stored about a list."""
+class _StoredUpload(msgspec.Struct):
+    """The stored record of an upload: the encrypted file, and the overview of its columns."""
 
     file: StoredFile
-    seen: Overview
+    seen: FileOverview
 
 
 _Context = JobContext[ImportParams, ImportProgress]
 _decoder = msgspec.json.Decoder(ImportBody)
-_row = msgspec.json.Decoder(RowReport)
+_row_decoder = msgspec.json.Decoder(RowReport)
 
 
 class ImportJobs:
-    """Takes lists, and imports them."""
+    """The upload and preview operations, and the step of the import job."""
 
     def __init__(
         self,
@@ -118,10 +119,10 @@ class ImportJobs:
         settings: LiveSettings,
         signer: Signer,
         event_cache: EventCache,
-        jobs: Jobs,
-        files: Files,
+        jobs: JobRunner,
+        files: TemporaryFiles,
         reports: JobReports,
-        requests: JobRequests,
+        requests: JobApiClient,
         isolation: Isolation,
         importer: Importer,
     ) -> None:
@@ -134,7 +135,7 @@ class ImportJobs:
         self._requests = requests
         self._isolation = isolation
         self._importer = importer
-        self._uploads = Records(ports.documents, signer, ports.entropy, "upload", _Upload)
+        self._uploads = RecordStore(ports.documents, signer, ports.entropy, "upload", _StoredUpload)
         self.job_kind = JobKind("import", ImportParams, ImportProgress, self.step)
 
     @Operation(
@@ -146,31 +147,31 @@ class ImportJobs:
         "A spreadsheet (.xlsx, .ods, .xls) or CSV. The answer has its columns, and what each probably is."
         " Nobody is registered before `importUpload`. The list is deleted after a day.",
         scope=Scope.WRITE,
-        body=tuple(Shape(None, media_type, "The list") for media_type in _TYPES),
-        answers={201: Shape(UploadOut, meaning="The list's columns")},
+        body=tuple(BodySchema(None, media_type, "The list") for media_type in _TYPES),
+        answers={201: BodySchema(UploadOut, meaning="The list's columns")},
         problems=("unknown_event",),
     )
-    async def upload(self, call: Call) -> Answer:
-        """Store a list and look at its columns."""
+    async def upload(self, call: HttpRequest) -> HttpResponse:
+        """Store a file and detect its columns."""
         organizer = call.organizer_key.organizer
-        kind = require_type(call.headers.get(b"content-type"), _TYPES)
-        event = (await owned(self._event_cache, call)).event
+        media_type = require_media_type(call.headers.get(b"content-type"), _TYPES)
+        event = (await load_own_event(self._event_cache, call)).event
         raw = await call.body(self._settings.current.import_max_bytes, _BODY_TIMEOUT_S)
-        order = read_order(event.spec, self._settings.current.import_max_rows)
-        seen = await unless_gone(call, look_at_spreadsheet(self._isolation, raw, order))
+        read_options = build_read_options(event.spec, self._settings.current.import_max_rows)
+        overview = await cancel_on_disconnect(call, inspect_spreadsheet(self._isolation, raw, read_options))
 
         async def content() -> AsyncIterator[bytes]:
             yield raw
 
-        file = await self._files.write(organizer, event.id, "list", kind, content())
-        upload, now_ms = UPLOAD + self._ports.entropy.token(16).hex(), self._ports.clock.now_ms()
+        file = await self._files.write(organizer, event.id, "list", media_type, content())
+        upload_id, now_ms = UPLOAD_PREFIX + self._ports.entropy.token(16).hex(), self._ports.clock.now_ms()
         record = self._uploads.new(
-            organizer, upload, _Upload(file, seen), now_ms,
-            event=event.id, about=files_of(event.id), expires_ms=file.expires_ms,
+            organizer, upload_id, _StoredUpload(file, overview), now_ms,
+            event=event.id, about=event_files_subject(event.id), expires_ms=file.expires_ms,
         )  # fmt: skip
         await self._uploads.add(record)
-        path = f"/v1/events/{event.id}/uploads/{upload}"
-        return json_answer(_out(upload, seen, event), 201, [(b"location", path.encode())])
+        path = f"/v1/events/{event.id}/uploads/{upload_id}"
+        return json_response(_upload_out(upload_id, overview, event), 201, [(b"location", path.encode())])
 
     @Operation(
         "GET",
@@ -179,14 +180,13 @@ class ImportJobs:
         "Read the columns of an uploaded list",
         ORGANIZER,
         scope=Scope.WRITE,
-        answers={200: Shape(UploadOut, meaning="The list's columns")},
+        answers={200: BodySchema(UploadOut, meaning="The list's columns")},
         problems=("unknown_event", "unknown_file"),
     )
-    async def read(self, call: Call) -> Answer:
-        """The columns again."""
-        event = (await owned(self._event_cache, call)).event
-        found = await self._find(event.organizer, event.id, call.params["upload"])
-        return json_answer(_out(call.params["upload"], found.seen, event))
+    async def read(self, call: HttpRequest) -> HttpResponse:
+        event = (await load_own_event(self._event_cache, call)).event
+        upload = await self._load_upload(event.organizer, event.id, call.params["upload"])
+        return json_response(_upload_out(call.params["upload"], upload.seen, event))
 
     @Operation(
         "POST",
@@ -198,123 +198,144 @@ class ImportJobs:
         " of each row, and `beginJob` imports them.",
         scope=Scope.WRITE,
         keyed=True,
-        body=(Shape(ImportBody, example={"columns": {"A": "name", "B": "email"}, "category": "regular"}),),
-        answers={201: Shape(JobOut, meaning="The job, with the status `preview` when it is ready")},
+        body=(
+            BodySchema(ImportBody, example={"columns": {"A": "name", "B": "email"}, "category": "regular"}),
+        ),
+        answers={201: BodySchema(JobOut, meaning="The job, with the status `preview` when it is ready")},
         problems=("unknown_event", "unknown_file"),
     )
-    async def preview(self, call: Call) -> Answer:
-        """Start a job that checks the rows and waits for its beginning."""
+    async def preview(self, call: HttpRequest) -> HttpResponse:
+        """Start a job that does a dry run and then waits until the organizer begins it."""
         body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        event = (await owned(self._event_cache, call)).event
-        upload = call.params["upload"]
-        found = await self._find(event.organizer, event.id, upload)
-        if faults := list(_faults(body, event, found.seen)):
+        event = (await load_own_event(self._event_cache, call)).event
+        upload_id = call.params["upload"]
+        upload = await self._load_upload(event.organizer, event.id, upload_id)
+        if faults := list(_mapping_faults(body, event, upload.seen)):
             raise invalid_body(*faults)
-        params = ImportParams(**msgspec.structs.asdict(body), upload=upload)
+        params = ImportParams(**msgspec.structs.asdict(body), upload=upload_id)
         started = await self._jobs.start(
             call.organizer_key, self.job_kind, params,
-            event=event.id, total=found.seen.rows, once=call.idempotency_key() or "", language=call.language,
+            event=event.id, total=upload.seen.rows, once=call.idempotency_key() or "", language=call.language,
         )  # fmt: skip
-        job = await self._jobs.rested(started, limits.JOB_PREVIEW_WAIT_S)
-        return json_answer(job_out(job, call.language), 201, [(b"location", f"/v1/jobs/{job.id}".encode())])
+        job = await self._jobs.wait_for(started, limits.JOB_PREVIEW_WAIT_S)
+        return json_response(job_out(job, call.language), 201, [(b"location", f"/v1/jobs/{job.id}".encode())])
 
     async def step(self, context: _Context) -> int | None:
-        """Check all rows, or import them."""
+        """Process all rows from the start: as a dry run until the job is begun, then for real."""
         job, reports = context.job, self._reports
         params = context.params
-        reports.begin_again(context)
-        found = await self._list(context)
-        job.total = len(found.rows)
-        entry, path = await self._event_cache.latest(context.event), f"/v1/events/{context.event}/imports"
-        call = self._requests.call(context, "POST", path, b"", {"accept-language": job.language})
-        request = Request(ROUTE, job.by, context.id, False, Actor.ORGANIZER)
-        options = Options(
+        reports.reset(context)
+        import_list = await self._read_rows(context)
+        job.total = len(import_list.rows)
+        cached_event, path = (
+            await self._event_cache.latest(context.event),
+            f"/v1/events/{context.event}/imports",
+        )
+        call = self._requests.build_call(context, "POST", path, b"", {"accept-language": job.language})
+        request = RequestIdentity(IMPORT_ROUTE, job.by, context.id, False, Actor.ORGANIZER)
+        options = ImportOptions(
             not job.begun,
             again=params.again,
             incomplete=params.incomplete is True,
             quiet=params.quiet is True,
         )
-        importing = self._importer.prepare(ImportOrder(call, entry, request, found, options))
-        self._jobs.requests += self._settings.current.import_in_flight
-        rows: list[Result] = []
+        import_run = self._importer.prepare(ImportSpec(call, cached_event, request, import_list, options))
+        self._jobs.open_requests += self._settings.current.import_in_flight
+        results: list[ItemResult] = []
         try:
-            async with aclosing(importing.report()) as lines:
+            async with aclosing(import_run.report()) as lines:
                 async for line in lines:
                     if context.stopping:
                         return 0
-                    if len(rows) == limits.JOB_CHUNK:
-                        await reports.add(context, rows)
+                    if len(results) == limits.JOB_CHUNK:
+                        await reports.add(context, results)
                         await context.give_way()
-                        rows = []
-                    if not line.startswith(_SUMMARY):
-                        rows.append(_result(_row.decode(line)))
+                        results = []
+                    if not line.startswith(_SUMMARY_PREFIX):
+                        results.append(_job_result(_row_decoder.decode(line)))
         finally:
-            self._jobs.requests -= self._settings.current.import_in_flight
-            await reports.add(context, rows)
-        context.progress.mails = importing.mails
-        if any(each in job.counts for each in _UNSETTLED) and job.attempts <= _AGAIN_MAX:
+            self._jobs.open_requests -= self._settings.current.import_in_flight
+            await reports.add(context, results)
+        context.progress.mails = import_run.mail_count
+        if any(outcome in job.counts for outcome in _UNSETTLED) and job.attempts <= _RETRIES_MAX:
             raise Problem("overloaded")  # rows that are decided keep their result when the step is repeated
         return None if job.begun else PREVIEWED
 
-    async def _list(self, context: _Context) -> ImportList:
-        """The rows of the list. Raises `Problem`."""
+    async def _read_rows(self, context: _Context) -> ImportList:
+        """Parse the uploaded file with the job's column mapping. Raises `Problem`."""
         params = context.params
-        upload = await self._find(context.organizer, context.event, params.upload)
+        upload = await self._load_upload(context.organizer, context.event, params.upload)
         raw = b"".join([part async for part in self._files.read(context.organizer, upload.file)])
-        entry = await self._event_cache.latest(context.event)
-        reading = read_order(entry.event.spec, self._settings.current.import_max_rows)
-        reading.columns, reading.category, reading.dates = params.columns, params.category, params.dates or ""
-        return await read_spreadsheet(self._isolation, raw, reading)
+        cached_event = await self._event_cache.latest(context.event)
+        read_options = build_read_options(cached_event.event.spec, self._settings.current.import_max_rows)
+        read_options.columns, read_options.category, read_options.dates = (
+            params.columns,
+            params.category,
+            params.dates or "",
+        )
+        return await read_spreadsheet(self._isolation, raw, read_options)
 
-    async def _find(self, organizer: str, event: str, upload: str) -> _Upload:
-        """An uploaded list. Raises `Problem` unknown_file."""
-        found = await self._uploads.get(organizer, upload)
-        if found is None or found.document.event != event:
+    async def _load_upload(self, organizer: str, event: str, upload_id: str) -> _StoredUpload:
+        """Raises `Problem` unknown_file if the event has no such upload."""
+        record = await self._uploads.get(organizer, upload_id)
+        if record is None or record.document.event != event:
             raise Problem("unknown_file")
-        return found.value
+        return record.value
 
 
-def _out(upload: str, seen: Overview, event: Event) -> UploadOut:
-    return UploadOut(upload, seen.rows, seen.file.sheet, seen.file.other_sheets, seen.columns, _fields(event))
+def _upload_out(upload_id: str, overview: FileOverview, event: Event) -> UploadOut:
+    return UploadOut(
+        upload_id,
+        overview.rows,
+        overview.file.sheet,
+        overview.file.other_sheets,
+        overview.columns,
+        _mappable_fields(event),
+    )
 
 
-def _fields(event: Event) -> list[str]:
-    """What a column can be."""
-    return [*_FIELDS, *(f"answers.{each.key}" for each in event.spec.form.questions)]
+def _mappable_fields(event: Event) -> list[str]:
+    return [*_FIELDS, *(f"answers.{question.key}" for question in event.spec.form.questions)]
 
 
-def _faults(body: ImportBody, event: Event, seen: Overview) -> Iterator[FaultAt]:
-    """What is wrong with the chosen columns."""
-    known, chosen = _fields(event), list(body.columns.values())
+def _mapping_faults(body: ImportBody, event: Event, overview: FileOverview) -> Iterator[FieldFault]:
+    """The validation errors in a column mapping."""
+    allowed, mapped = _mappable_fields(event), list(body.columns.values())
     for column, field in body.columns.items():
-        if field not in known and not (field.startswith(_METADATA) and field != _METADATA):
-            yield FaultAt(f"/columns/{column}", "wrong_value", {"expected": ", ".join(known)})
-        elif chosen.count(field) > 1:
-            yield FaultAt(f"/columns/{column}", "twice")
-    categories = [each.key for each in event.spec.categories if each.addon_to is None]
+        if field not in allowed and not (field.startswith(_METADATA_PREFIX) and field != _METADATA_PREFIX):
+            yield FieldFault(f"/columns/{column}", "wrong_value", {"expected": ", ".join(allowed)})
+        elif mapped.count(field) > 1:
+            yield FieldFault(f"/columns/{column}", "twice")
+    categories = [category.key for category in event.spec.categories if category.addon_to is None]
     if body.category and body.category not in categories:
-        yield FaultAt("/category", "wrong_value", {"expected": ", ".join(categories)})
-    if not {"name", "first", "last"} & set(chosen):
-        yield FaultAt("/name", "not_chosen")
-    if "email" not in chosen:
-        yield FaultAt("/email", "not_chosen")
-    if "categories" not in chosen and not body.category and len(categories) > 1:
-        yield FaultAt("/category", "not_chosen")
-    dates = {f"answers.{each.key}" for each in event.spec.form.questions if each.kind is QuestionKind.DATE}
+        yield FieldFault("/category", "wrong_value", {"expected": ", ".join(categories)})
+    if not {"name", "first", "last"} & set(mapped):
+        yield FieldFault("/name", "not_chosen")
+    if "email" not in mapped:
+        yield FieldFault("/email", "not_chosen")
+    if "categories" not in mapped and not body.category and len(categories) > 1:
+        yield FieldFault("/category", "not_chosen")
+    date_fields = {
+        f"answers.{question.key}"
+        for question in event.spec.form.questions
+        if question.kind is QuestionKind.DATE
+    }
     if body.dates is UNSET and any(
-        each.ambiguous_dates and body.columns.get(each.column) in dates for each in seen.columns
+        seen_column.ambiguous_dates and body.columns.get(seen_column.column) in date_fields
+        for seen_column in overview.columns
     ):
-        yield FaultAt("/dates", "not_chosen")
+        yield FieldFault("/dates", "not_chosen")
 
 
-def _result(row: RowReport) -> Result:
-    """A row of the report. Who would only wait is counted apart."""
+def _job_result(row: RowReport) -> ItemResult:
+    """Convert a row's report to a row of the job's report. Waitlisted rows are counted separately from
+    accepted ones."""
     texts = [row.explanation or ""] if row.errors is UNSET else []
-    found = (*(row.errors or ()), *(row.warnings or ()))
-    texts += [f"{each.column or each.field}: {each.fault}, {each.remedy}." for each in found]
-    waits = row.result == "accepted" and row.status == RegistrationStatus.WAITLISTED
-    return Result(
-        RegistrationStatus.WAITLISTED.value if waits else row.result,
+    faults = (*(row.errors or ()), *(row.warnings or ()))
+    texts += [f"{fault.column or fault.field}: {fault.fault}, {fault.remedy}." for fault in faults]
+    is_waitlisted = row.result == "accepted" and row.status == RegistrationStatus.WAITLISTED
+    return ItemResult(
+        RegistrationStatus.WAITLISTED.value if is_waitlisted else row.result,
         row.registration or "",
         row.sheet_row or row.row,
         " ".join(filter(None, texts)),

@@ -1,4 +1,8 @@
-"""Imports lists of people: POST /v1/events/{event}/imports. Each row becomes an ordinary registration."""
+"""Imports a file of attendees in one request: POST /v1/events/{event}/imports.
+
+Each row becomes an ordinary registration, and the report is streamed as rows are decided. The number of
+concurrent imports is limited. `jobs.py` has the background variant.
+"""
 
 from __future__ import annotations
 
@@ -9,23 +13,29 @@ from typing import Final
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter
-from veltrix.events.operations import owned
-from veltrix.imports.file_reader import ImportList, is_ndjson, read_ndjson, read_order, read_spreadsheet
+from veltrix.events.operations import load_own_event
+from veltrix.imports.file_reader import (
+    ImportList,
+    build_read_options,
+    is_ndjson,
+    read_ndjson,
+    read_spreadsheet,
+)
 from veltrix.imports.report import RowReport
-from veltrix.imports.run import Importer, ImportOrder, Options
+from veltrix.imports.run import Importer, ImportOptions, ImportSpec
 from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
 from veltrix.spreadsheets.date_parsing import DayMonth
 from veltrix.spreadsheets.xlsx_export import XLSX
-from veltrix.web.disconnects import unless_gone
+from veltrix.web.disconnects import cancel_on_disconnect
 from veltrix.web.meters import Meters
-from veltrix.web.operations import ORGANIZER, Operation, Param, Shape
+from veltrix.web.operations import ORGANIZER, BodySchema, Operation, QueryParam
 from veltrix.web.problems import Problem, invalid_query
-from veltrix.web.requests import Call, StreamedAnswer, require_type
+from veltrix.web.requests import HttpRequest, StreamingResponse, require_media_type
 
-ROUTE: Final = "POST /v1/events/{event}/imports"
+IMPORT_ROUTE: Final = "POST /v1/events/{event}/imports"
 NDJSON: Final = "application/x-ndjson"
-TYPES: Final = (
+IMPORT_MEDIA_TYPES: Final = (
     NDJSON,
     "text/csv",
     XLSX,
@@ -38,9 +48,9 @@ _EXAMPLES: Final = {
     '"seats": [{"category": "regular"}]}\n',
     "text/csv": "name,email,categories\r\nAlan Turing,alan@example.org,regular\r\n",
 }
-_ALSO_TAKEN: Final = "application/ndjson"
+_NDJSON_ALIAS: Final = "application/ndjson"
 _BODY_TIMEOUT_S: Final = 600.0
-_CHOICES: Final = {
+_QUERY_VALUES: Final = {
     "dry_run": ("false", "true"),
     "unknown_columns": ("refuse", "ignore"),
     "again": ("cancelled",),
@@ -50,9 +60,7 @@ _CHOICES: Final = {
 }
 
 
-class Imports:
-    """The handler for imports."""
-
+class ImportOperations:
     def __init__(
         self,
         settings: LiveSettings,
@@ -83,87 +91,96 @@ class Imports:
         keyed=True,
         problems=("unknown_event", "imports_busy"),
         query=(
-            Param(
+            QueryParam(
                 "dry_run",
                 "`true`: check everything, but register nobody.",
                 {"type": "string", "enum": ["false", "true"], "default": "false"},
             ),
-            Param(
+            QueryParam(
                 "unknown_columns",
                 "What to do with unknown columns. By default they are ignored and listed in the "
                 "summary, except that CSV with the headings `name,email,categories` is refused.",
                 {"type": "string", "enum": ["refuse", "ignore"]},
             ),
-            Param(
+            QueryParam(
                 "again",
                 "`cancelled`: register people again whose registration was cancelled.",
                 {"type": "string", "enum": ["cancelled"]},
             ),
-            Param(
+            QueryParam(
                 "dates",
                 "What comes first in dates such as 3/10/2031, if the list does not tell.",
                 {"type": "string", "enum": list(DayMonth)},
             ),
-            Param(
+            QueryParam(
                 "unanswered",
                 "`accept`: also register people who lack answers to required questions.",
                 {"type": "string", "enum": ["accept"]},
             ),
-            Param(
+            QueryParam(
                 "mail",
                 "`false`: register people without a mail about it.",
                 {"type": "string", "enum": ["true", "false"], "default": "true"},
             ),
         ),
         body=tuple(
-            Shape(None, media_type, "The rows", example=_EXAMPLES.get(media_type)) for media_type in TYPES
+            BodySchema(None, media_type, "The rows", example=_EXAMPLES.get(media_type))
+            for media_type in IMPORT_MEDIA_TYPES
         ),
-        answers={200: Shape(RowReport, "application/x-ndjson", "The report")},
+        answers={200: BodySchema(RowReport, "application/x-ndjson", "The report")},
     )
-    async def run(self, call: Call) -> StreamedAnswer:
-        """Read the file, then register row by row. The report is streamed as decisions come."""
+    async def run(self, call: HttpRequest) -> StreamingResponse:
         settings = self._settings.current
-        options = _options(call)
-        kind = require_type(call.headers.get(b"content-type"), (*TYPES, _ALSO_TAKEN))
-        entry = await owned(self._event_cache, call)
-        request = self._submitter.request(call, ROUTE)
-        organizer, most = entry.event.organizer, settings.imports_at_once
+        options = _parse_options(call)
+        media_type = require_media_type(
+            call.headers.get(b"content-type"), (*IMPORT_MEDIA_TYPES, _NDJSON_ALIAS)
+        )
+        cached_event = await load_own_event(self._event_cache, call)
+        request = self._submitter.request(call, IMPORT_ROUTE)
+        organizer, slots = cached_event.event.organizer, settings.imports_at_once
         # One organizer cannot use all slots.
-        if self._running.total() >= most or (most > 1 and self._running[organizer] >= most - 1):
+        if self._running.total() >= slots or (slots > 1 and self._running[organizer] >= slots - 1):
             self._meters.turned_away("imports_busy")
             raise Problem("imports_busy").retry_after(5)
         self._running[organizer] += 1
 
-        def ended() -> None:
+        def release_slot() -> None:
             self._running[organizer] -= 1
             if not self._running[organizer]:
                 del self._running[organizer]
 
         try:
             raw = await call.body(settings.import_max_bytes, _BODY_TIMEOUT_S)
-            found = await self._read(call, raw, kind, entry, options)
+            import_list = await self._parse_file(call, raw, media_type, cached_event, options)
         except BaseException:
-            ended()
+            release_slot()
             raise
-        importing = self._importer.prepare(ImportOrder(call, entry, request, found, options))
-        return StreamedAnswer(importing.report, NDJSON.encode(), closed=ended)
+        import_run = self._importer.prepare(ImportSpec(call, cached_event, request, import_list, options))
+        return StreamingResponse(import_run.report, NDJSON.encode(), closed=release_slot)
 
-    async def _read(
-        self, call: Call, raw: bytes, kind: str, entry: CachedEvent, options: Options
+    async def _parse_file(
+        self,
+        call: HttpRequest,
+        raw: bytes,
+        media_type: str,
+        cached_event: CachedEvent,
+        options: ImportOptions,
     ) -> ImportList:
-        most = self._settings.current.import_max_rows
-        if is_ndjson(raw, labelled=kind in (NDJSON, _ALSO_TAKEN)):
-            return read_ndjson(raw, most)
-        order = read_order(entry.event.spec, most, _charset(call), options.unknown_columns, options.dates)
-        return await unless_gone(call, read_spreadsheet(self._isolation, raw, order))
+        rows_max = self._settings.current.import_max_rows
+        if is_ndjson(raw, labelled=media_type in (NDJSON, _NDJSON_ALIAS)):
+            return read_ndjson(raw, rows_max)
+        read_options = build_read_options(
+            cached_event.event.spec, rows_max, _charset(call), options.unknown_columns, options.dates
+        )
+        return await cancel_on_disconnect(call, read_spreadsheet(self._isolation, raw, read_options))
 
 
-def _options(call: Call) -> Options:
-    query = call.query(*_CHOICES)
+def _parse_options(call: HttpRequest) -> ImportOptions:
+    query = call.query(*_QUERY_VALUES)
     for name, value in query.items():
-        if value not in _CHOICES[name]:
-            raise invalid_query(name, "wrong_value", expected=", ".join(_CHOICES[name]))
-    return Options(
+        if value not in _QUERY_VALUES[name]:
+            raise invalid_query(name, "wrong_value", expected=", ".join(_QUERY_VALUES[name]))
+    return ImportOptions(
         query.get("dry_run") == "true",
         query.get("unknown_columns", ""),
         "again" in query,
@@ -173,7 +190,7 @@ def _options(call: Call) -> Options:
     )
 
 
-def _charset(call: Call) -> str:
+def _charset(call: HttpRequest) -> str:
     """The encoding in the Content-Type, if any."""
     header = Message()
     header["content-type"] = call.headers.get(b"content-type", b"").decode("latin-1")

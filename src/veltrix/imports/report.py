@@ -1,4 +1,4 @@
-"""The response to an import: a line for each row, and a summary."""
+"""The NDJSON report of an import: one line for each row, and a summary as the last line."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from veltrix.spreadsheets.reader_protocol import FileReport
-from veltrix.web.problems import DecisionRef, Explained, FaultAt, Problem, explain
+from veltrix.web.problems import DecisionRef, Explained, FieldFault, Problem, translate_faults
 
 
 class CellFault(Explained, frozen=True):
@@ -18,11 +18,11 @@ class CellFault(Explained, frozen=True):
 
 
 class RowReport(msgspec.Struct, kw_only=True):
-    """The result of a row: accepted, refused, undecided (still in line), invalid (not sent) or failed.
+    """The result of a row: accepted, refused, undecided (still queued), invalid (not submitted) or failed.
 
     `row` counts from 1 and includes empty rows; `sheet_row` counts from the top of the sheet. In a dry run,
     accepted and refused say what would happen. `warnings` are possible mistakes that do not prevent a
-    registration: answers that are missing, and people who are listed twice.
+    registration: missing answers, and people who are listed twice.
     """
 
     row: int
@@ -64,12 +64,20 @@ class ImportSummary(msgspec.Struct):
     file: FileReport | UnsetType = UNSET
 
 
-def explain_cells(faults: Iterable[FaultAt], language: str, headings: Mapping[str, str]) -> list[CellFault]:
-    """Explain faults in the reader's language, with column headings. `headings` has them by field."""
+def explain_cells(
+    faults: Iterable[FieldFault], language: str, headings: Mapping[str, str]
+) -> list[CellFault]:
+    """Explain validation errors in the reader's language, each with its column heading. `headings` maps
+    fields to headings."""
     faults = list(faults)
     return [
-        CellFault(words.field, words.fault, words.remedy, _heading(fault.field, headings) or UNSET)
-        for fault, words in zip(faults, explain(faults, language), strict=True)
+        CellFault(
+            explained.field,
+            explained.fault,
+            explained.remedy,
+            _heading_for_pointer(fault.field, headings) or UNSET,
+        )
+        for fault, explained in zip(faults, translate_faults(faults, language), strict=True)
     ]
 
 
@@ -85,7 +93,7 @@ def problem_report(number: int, problem: Problem, language: str, headings: Mappi
     )
 
 
-def _heading(pointer: str, headings: Mapping[str, str]) -> str | None:
+def _heading_for_pointer(pointer: str, headings: Mapping[str, str]) -> str | None:
     """The column heading for a JSON pointer into a registration request body."""
     first, _, rest = pointer.removeprefix("/").partition("/")
     if first == "seats":

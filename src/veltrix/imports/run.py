@@ -1,4 +1,8 @@
-"""Runs an import: validates its rows, skips those that are registered already, and registers the others."""
+"""Runs one import: validates its rows, skips those that are already registered, and registers the others.
+
+The import request and the import job both use it. A row's command id is derived from the import's idempotency
+key and the row number, so an interrupted import can be run again from the start.
+"""
 
 from __future__ import annotations
 
@@ -12,16 +16,16 @@ import msgspec
 from msgspec import UNSET
 
 from veltrix.commands.event_cache import CachedEvent
-from veltrix.commands.gateway import Queued, Settled
+from veltrix.commands.gateway import DecidedCommand, QueuedCommand
 from veltrix.commands.service_state import ServiceState
 from veltrix.commands.settings import LiveSettings
-from veltrix.commands.submitter import CommandSubmitter, Request
+from veltrix.commands.submitter import CommandSubmitter, RequestIdentity
 from veltrix.domain.commands import Envelope
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import Registration, RegistrationStatus, Source
-from veltrix.formatting.name_matching import same
+from veltrix.formatting.name_matching import name_key
 from veltrix.imports.dry_run import DryRun
-from veltrix.imports.duplicates import EarlierRegistrations, Wanted
+from veltrix.imports.duplicates import DuplicateFinder, RowIdentity
 from veltrix.imports.file_reader import ImportList, ImportRow
 from veltrix.imports.report import (
     ImportSummary,
@@ -33,32 +37,32 @@ from veltrix.imports.report import (
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
 from veltrix.ports.registration import Ports
-from veltrix.records.locks import Turn, Turns
-from veltrix.registrations.register import RegisterHandler, validated
+from veltrix.records.locks import HeldLock, Locks
+from veltrix.registrations.register import RegisterHandler, validate_registration
 from veltrix.schemas.registration_requests import UNANSWERED, RegisterBody, check_answers
 from veltrix.schemas.registration_responses import arrival_text, decision_ref
 from veltrix.web.links import Links
-from veltrix.web.problem_codes import problem_words
-from veltrix.web.problems import FaultAt, Problem
+from veltrix.web.problem_codes import problem_text
+from veltrix.web.problems import FieldFault, Problem
 from veltrix.web.public_path import PublicPath
-from veltrix.web.requests import Call, cleaned
+from veltrix.web.requests import HttpRequest, sanitize_body
 
 _log = get_logger("registration")
 
 _RETRY_MAX_S: Final = 8.0
 _RETRY_S: Final = 0.5
-_AT_A_TIME: Final = 100
+_BATCH_SIZE: Final = 100
 """Rows that are validated without a pause for other requests."""
-_LOOKED_AHEAD: Final = 32
+_PREFETCH_ROWS: Final = 32
 _encoder = msgspec.json.Encoder()
 
 
 @dataclass(frozen=True, slots=True)
-class Options:
-    """Query parameters of an import.
+class ImportOptions:
+    """The options of an import.
 
-    `again`: also register people whose registration was cancelled. `incomplete`: also people without answers
-    to required questions. `quiet`: without a mail.
+    `again`: also register people whose registration was cancelled. `dates`: whether day or month comes first.
+    `incomplete`: accept rows without answers to required questions. `quiet`: send no mails.
     """
 
     dry_run: bool = False
@@ -70,29 +74,30 @@ class Options:
 
 
 @dataclass(slots=True)
-class _Checked:
-    """A validated row: with a problem, or with its content."""
+class _ValidatedRow:
+    """A row after validation: with a `problem`, or with its body, its identity (`wanted`) and its form
+    `version`."""
 
     row: ImportRow
     problem: Problem | None = None
     body: RegisterBody | None = None
-    wanted: Wanted | None = None
+    wanted: RowIdentity | None = None
     version: int = 0
-    warnings: list[FaultAt] = field(default_factory=list)
+    warnings: list[FieldFault] = field(default_factory=list)
 
 
-class ImportOrder(NamedTuple):
-    """What to import into which event, and the request that asks for it."""
+class ImportSpec(NamedTuple):
+    """What to import into which event, and the request that started the import."""
 
-    call: Call
+    call: HttpRequest
     entry: CachedEvent
-    request: Request
+    request: RequestIdentity
     rows: ImportList
-    options: Options
+    options: ImportOptions
 
 
 class Importer:
-    """Makes the run of each import, for a request or a job."""
+    """Creates an `ImportRun` for each import, whether a request or a job starts it."""
 
     def __init__(
         self,
@@ -100,7 +105,7 @@ class Importer:
         settings: LiveSettings,
         links: Links,
         submitter: CommandSubmitter,
-        locks: Turns,
+        locks: Locks,
         state: ServiceState,
         intake: RegisterHandler,
     ) -> None:
@@ -112,7 +117,7 @@ class Importer:
         self._state = state
         self._intake = intake
 
-    def prepare(self, order: ImportOrder) -> ImportRun:
+    def prepare(self, import_spec: ImportSpec) -> ImportRun:
         """Nothing is imported until the run's report is read."""
         return ImportRun(
             self._ports,
@@ -122,25 +127,23 @@ class Importer:
             self._locks,
             self._state,
             self._intake,
-            order,
+            import_spec,
         )
 
 
 class ImportRun:
-    """One import."""
-
     def __init__(
         self,
         ports: Ports,
         settings: LiveSettings,
         links: Links,
         submitter: CommandSubmitter,
-        locks: Turns,
+        locks: Locks,
         state: ServiceState,
         intake: RegisterHandler,
-        order: ImportOrder,
+        import_spec: ImportSpec,
     ) -> None:
-        call, entry, request, found, options = order
+        call, cached_event, request, import_list, options = import_spec
         self._ports = ports
         self._settings = settings
         self._links = links
@@ -149,81 +152,86 @@ class ImportRun:
         self._state = state
         self._intake = intake
         self._call = call
-        self._entry = entry
+        self._entry = cached_event
         self._request = request
-        self._list = found
+        self._file = import_list
         self._options = options
-        self._headings = found.headings
-        if found.file is not None:  # questions without a column are named too
-            asked = {
-                f"answers.{each.key}": each.label.best(call.language)
-                for each in entry.event.spec.form.questions
+        self._headings = import_list.headings
+        if import_list.file is not None:  # errors also name questions that have no column
+            question_labels = {
+                f"answers.{question.key}": question.label.best(call.language)
+                for question in cached_event.event.spec.form.questions
             }
-            self._headings = asked | self._headings
-        self._form = entry.event.spec.form.with_choices()
-        self.mails = 0
-        """How many people get a mail."""
+            self._headings = question_labels | self._headings
+        self._form = cached_event.event.spec.form.with_choices()
+        self.mail_count = 0
+        """The number of recipients of the accepted rows."""
         self._dry_run: DryRun | None = None
         self._public_path = PublicPath(settings.current.base_url).path
 
     async def report(self) -> AsyncGenerator[bytes, None]:
-        """A line for each row, in order, then the summary.
+        """Run the import and yield the report: a line for each row, in order, then the summary.
 
-        Imports of an event take turns, because each must see whom the previous one registered.
+        Imports of one event are serialized by a lock, because each must see the registrations of the previous
+        one.
         """
-        summary, event = Summary(len(self._list.rows)), self._entry.event
-        async with self._locks.take(event.organizer, f"import {event.id}") as turn:
-            rows = await self._checked()
-            earlier = EarlierRegistrations(
+        summary, event = Summary(len(self._file.rows)), self._entry.event
+        async with self._locks.hold(event.organizer, f"import {event.id}") as lock:
+            rows = await self._validate_rows()
+            duplicates = DuplicateFinder(
                 self._ports,
                 self._submitter.gateway,
                 self._entry,
                 [row.wanted for row in rows if row.wanted is not None],
             )
             try:
-                async for report in self._reports(rows, earlier, turn):
+                async for report in self._process_rows(rows, duplicates, lock):
                     setattr(summary, report.result, getattr(summary, report.result) + 1)
                     yield _encoder.encode(report) + b"\n"
             finally:
-                earlier.close()
-        last = ImportSummary(summary, self._request.key)
+                duplicates.close()
+        summary_line = ImportSummary(summary, self._request.key)
         if self._options.dry_run:
-            last.dry_run = True
-        if self._list.file is not None:
-            last.file = self._list.file
-        yield _encoder.encode(last) + b"\n"
+            summary_line.dry_run = True
+        if self._file.file is not None:
+            summary_line.file = self._file.file
+        yield _encoder.encode(summary_line) + b"\n"
 
-    async def _checked(self) -> list[_Checked]:
-        """All rows, validated."""
+    async def _validate_rows(self) -> list[_ValidatedRow]:
         rows = []
-        seen: dict[tuple[str, str], int] = {}
-        for number, row in enumerate(self._list.rows):
-            if number % _AT_A_TIME == 0:
+        first_rows: dict[tuple[str, str], int] = {}
+        for index, row in enumerate(self._file.rows):
+            if index % _BATCH_SIZE == 0:
                 await asyncio.sleep(0)
-            made = _Checked(row)
+            checked = _ValidatedRow(row)
             try:
-                made.body = row.body()
-                body = cleaned(row.body())  # a copy, because the fingerprint is made of the original
+                checked.body = row.body()
+                body = sanitize_body(row.body())  # a copy, because the fingerprint is made of the original
                 form, private_domains = self._form, self._settings.current.private_domains
-                email, made.version, categories = validated(
+                email, checked.version, categories = validate_registration(
                     body, form, private_domains, incomplete=self._options.incomplete
                 )
-                made.wanted = Wanted(
+                checked.wanted = RowIdentity(
                     self._entry.hashes.person(email),
-                    same(body.contact.name),
+                    name_key(body.contact.name),
                     tuple(sorted(categories)),
                     self._submitter.command_id(self._request_of(row), self._entry),
                 )
-                made.warnings = self._missing(body, made.version)
-                who, at = (made.wanted.person, made.wanted.name), row.sheet_row or row.number
-                if seen.setdefault(who, at) != at:
-                    made.warnings.append(FaultAt("/contact/name", "listed_before", {"row": seen[who]}))
+                checked.warnings = self._missing_answers(body, checked.version)
+                person_key, row_number = (
+                    (checked.wanted.person, checked.wanted.name),
+                    row.sheet_row or row.number,
+                )
+                if first_rows.setdefault(person_key, row_number) != row_number:
+                    checked.warnings.append(
+                        FieldFault("/contact/name", "listed_before", {"row": first_rows[person_key]})
+                    )
             except Problem as problem:
-                made.problem = problem
-            rows.append(made)
+                checked.problem = problem
+            rows.append(checked)
         return rows
 
-    def _missing(self, body: RegisterBody, version: int) -> list[FaultAt]:
+    def _missing_answers(self, body: RegisterBody, version: int) -> list[FieldFault]:
         """The required questions that a row does not answer."""
         form = self._form
         if not self._options.incomplete or version != form.version:
@@ -232,31 +240,37 @@ class ImportRun:
         faults = check_answers(form, body.answers, [seat.answers or {} for seat in body.seats], chosen)
         return [fault for fault in faults if fault.code in UNANSWERED]
 
-    def _request_of(self, row: ImportRow) -> Request:
+    def _request_of(self, row: ImportRow) -> RequestIdentity:
         return replace(self._request, key=f"{self._request.key}/{row.number}")
 
-    async def _reports(
-        self, rows: list[_Checked], earlier: EarlierRegistrations, turn: Turn
+    async def _process_rows(
+        self, rows: list[_ValidatedRow], duplicates: DuplicateFinder, lock: HeldLock
     ) -> AsyncGenerator[RowReport, None]:
-        """The result of each row. Rows are appended in order, with a limit on undecided ones."""
-        blocked = await self._prepare(earlier) if any(row.wanted is not None for row in rows) else None
-        at_once = 1 if self._options.dry_run else self._settings.current.import_in_flight
-        in_flight = asyncio.Semaphore(at_once)
+        """Yield the result of each row. Rows are submitted in order, with a limit on undecided ones."""
+        blocking_problem = (
+            await self._prepare(duplicates) if any(row.wanted is not None for row in rows) else None
+        )
+        concurrency = 1 if self._options.dry_run else self._settings.current.import_in_flight
+        in_flight = asyncio.Semaphore(concurrency)
         tasks: deque[asyncio.Task[RowReport]] = deque()
         try:
             for index, row in enumerate(rows):
-                if index % _LOOKED_AHEAD == 0 and blocked is None:
-                    earlier.look_up(
-                        each.wanted for each in rows[index : index + 2 * _LOOKED_AHEAD] if each.wanted
+                if index % _PREFETCH_ROWS == 0 and blocking_problem is None:
+                    duplicates.prefetch(
+                        upcoming.wanted
+                        for upcoming in rows[index : index + 2 * _PREFETCH_ROWS]
+                        if upcoming.wanted
                     )
                 await in_flight.acquire()
-                before = None
+                existing = None
                 if row.wanted is not None:
-                    blocked = blocked or (Problem("unavailable") if turn.lost else None)
-                    row.problem, before = (
-                        (blocked, None) if blocked else await self._before(earlier, row.wanted, row.row)
+                    blocking_problem = blocking_problem or (Problem("unavailable") if lock.lost else None)
+                    row.problem, existing = (
+                        (blocking_problem, None)
+                        if blocking_problem
+                        else await self._find_duplicate(duplicates, row.wanted, row.row)
                     )
-                task = asyncio.create_task(self._row(row, before))
+                task = asyncio.create_task(self._process_row(row, existing))
                 task.add_done_callback(lambda _: in_flight.release())
                 tasks.append(task)
                 while tasks and tasks[0].done():
@@ -268,12 +282,12 @@ class ImportRun:
             for task in tasks:
                 task.cancel()
 
-    async def _prepare(self, earlier: EarlierRegistrations) -> Problem | None:
+    async def _prepare(self, duplicates: DuplicateFinder) -> Problem | None:
         """Wait until earlier registrations are visible. Returns a problem if that fails."""
         try:
-            await earlier.caught_up()
+            await duplicates.wait_until_decided()
             if self._options.dry_run:
-                self._dry_run = await DryRun.of(self._ports.queries, self._ports.clock, self._entry)
+                self._dry_run = await DryRun.load(self._ports.queries, self._ports.clock, self._entry)
         except PortError as error:
             _log.warning("port_failed", route=self._request.route, error=str(error))
             return Problem("unavailable")
@@ -281,35 +295,35 @@ class ImportRun:
             return problem
         return None
 
-    async def _before(
-        self, earlier: EarlierRegistrations, wanted: Wanted, row: ImportRow
+    async def _find_duplicate(
+        self, duplicates: DuplicateFinder, identity: RowIdentity, row: ImportRow
     ) -> tuple[Problem | None, Registration | None]:
-        """The earlier registration that matches a row, unless it is to be registered again; or a problem."""
+        """A problem if the lookup fails, and the existing registration that matches a row, unless the row is
+        to be registered again."""
         try:
-            before = await earlier.of(wanted) or await earlier.named(row.registration)
+            existing = await duplicates.find_match(identity) or await duplicates.find_by_id(row.registration)
         except PortError as error:
             _log.warning("port_failed", route=self._request.route, error=str(error))
             return Problem("unavailable"), None
-        if before is not None and before.status is RegistrationStatus.CANCELLED and self._options.again:
+        if existing is not None and existing.status is RegistrationStatus.CANCELLED and self._options.again:
             return None, None
-        return None, before
+        return None, existing
 
-    async def _row(self, checked_row: _Checked, before: Registration | None) -> RowReport:
-        """Process one row."""
+    async def _process_row(self, checked_row: _ValidatedRow, existing: Registration | None) -> RowReport:
         row, call = checked_row.row, self._call
         try:
             if row.unknown_categories:
-                report = self._unknown_category(row)
-            elif row.ended and before is None and not self._options.again:
-                report = self._refused(row, None, [FaultAt("/status", "had_ended")])
+                report = self._unknown_category_report(row)
+            elif row.ended and existing is None and not self._options.again:
+                report = self._refusal_report(row, None, [FieldFault("/status", "had_ended")])
             elif checked_row.problem is not None:
                 raise checked_row.problem
-            elif before is not None:
-                report = self._registered_before(row, before)
+            elif existing is not None:
+                report = self._duplicate_report(row, existing)
             elif self._dry_run is not None:
-                report = await self._tried(self._dry_run, checked_row)
+                report = await self._simulate_row(self._dry_run, checked_row)
             else:
-                report = await self._registered(checked_row)
+                report = await self._register_row(checked_row)
         except Problem as problem:
             report = problem_report(row.number, problem, call.language, self._headings)
         except Exception:
@@ -319,22 +333,26 @@ class ImportRun:
             report.sheet_row = row.sheet_row
         if report.result == "accepted" and checked_row.body is not None:
             seats = checked_row.body.seats
-            own = {seat.attendee.email for seat in seats if seat.attendee is not None and seat.attendee.email}
-            self.mails += len(own | {checked_row.body.contact.email})
+            attendee_emails = {
+                seat.attendee.email for seat in seats if seat.attendee is not None and seat.attendee.email
+            }
+            self.mail_count += len(attendee_emails | {checked_row.body.contact.email})
         if checked_row.warnings and report.result == "accepted":
             report.warnings = explain_cells(checked_row.warnings, call.language, self._headings)
         return report
 
-    async def _registered(self, row: _Checked) -> RowReport:
+    async def _register_row(self, row: _ValidatedRow) -> RowReport:
         assert row.body is not None, "a row without a problem has a body"
-        call, entry = self._call, self._entry
-        locale = entry.event.spec.title.default  # the request's language is the importer's, not the guests'
-        envelope = await self._intake.envelope(
-            self._request_of(row.row), entry, row.body, Source.IMPORT, locale,
+        call, cached_event = self._call, self._entry
+        locale = (
+            cached_event.event.spec.title.default
+        )  # the request's language is the importer's, not the guests'
+        envelope = await self._intake.build_envelope(
+            self._request_of(row.row), cached_event, row.body, Source.IMPORT, locale,
             incomplete=self._options.incomplete, quiet=self._options.quiet,
         )  # fmt: skip
-        outcome = await self._ask(envelope)
-        if isinstance(outcome, Queued):
+        outcome = await self._submit(envelope)
+        if isinstance(outcome, QueuedCommand):
             path = self._links.decision_path(
                 envelope.id, outcome.partition, outcome.offset, envelope.fingerprint
             )
@@ -360,8 +378,9 @@ class ImportRun:
             replayed=outcome.replayed,
         )
 
-    async def _ask(self, envelope: Envelope) -> Settled | Queued:
-        """Append a command. When too many are undecided, retry later, as any client would."""
+    async def _submit(self, envelope: Envelope) -> DecidedCommand | QueuedCommand:
+        """Submit a command and wait for its decision. Retries with exponential backoff after a 503, as any
+        client would."""
         delay_s = _RETRY_S
         while True:
             if self._state.stopping:
@@ -376,8 +395,7 @@ class ImportRun:
             await asyncio.sleep(delay_s)
             delay_s *= 2
 
-    async def _tried(self, dry_run: DryRun, row: _Checked) -> RowReport:
-        """The result of a row in a dry run."""
+    async def _simulate_row(self, dry_run: DryRun, row: _ValidatedRow) -> RowReport:
         assert row.wanted is not None, "a row without a problem is complete"
         decision, registration = await dry_run.decide(row.wanted, row.version)
         if decision.refusal is not None or registration is None:
@@ -387,33 +405,33 @@ class ImportRun:
             )
         return RowReport(row=row.row.number, result="accepted", status=registration.status.value)
 
-    def _registered_before(self, row: ImportRow, before: Registration) -> RowReport:
-        cancelled = before.status is RegistrationStatus.CANCELLED
-        fault = FaultAt("/contact/email", "was_cancelled" if cancelled else "has_ticket")
-        report = self._refused(row, Refusal.ALREADY_REGISTERED, [fault])
-        report.registration, report.status = before.id, before.status.value
+    def _duplicate_report(self, row: ImportRow, existing: Registration) -> RowReport:
+        cancelled = existing.status is RegistrationStatus.CANCELLED
+        fault = FieldFault("/contact/email", "was_cancelled" if cancelled else "has_ticket")
+        report = self._refusal_report(row, Refusal.ALREADY_REGISTERED, [fault])
+        report.registration, report.status = existing.id, existing.status.value
         return report
 
-    def _unknown_category(self, row: ImportRow) -> RowReport:
-        tickets = [each for each in self._entry.event.spec.categories if each.addon_to is None]
-        known = ", ".join(each.title.best(self._call.language) for each in tickets)
-        return self._refused(
+    def _unknown_category_report(self, row: ImportRow) -> RowReport:
+        tickets = [category for category in self._entry.event.spec.categories if category.addon_to is None]
+        expected = ", ".join(category.title.best(self._call.language) for category in tickets)
+        return self._refusal_report(
             row,
             Refusal.UNKNOWN_CATEGORY,
             [
-                FaultAt("/seats/0/category", "no_category", {"given": given, "expected": known})
-                for given in dict.fromkeys(row.unknown_categories)
+                FieldFault("/seats/0/category", "no_category", {"given": unknown_text, "expected": expected})
+                for unknown_text in dict.fromkeys(row.unknown_categories)
             ],
         )
 
-    def _refused(self, row: ImportRow, refusal: Refusal | None, faults: list[FaultAt]) -> RowReport:
-        """The report of a row that is refused without sending it, with the reason that the decision would
+    def _refusal_report(self, row: ImportRow, refusal: Refusal | None, faults: list[FieldFault]) -> RowReport:
+        """The report of a row that is refused without being submitted, with the reason that the decider would
         give."""
         language = self._call.language
         return RowReport(
             row=row.number,
             result="refused",
             refusal=UNSET if refusal is None else refusal.value,
-            explanation=UNSET if refusal is None else problem_words(refusal.value, language).detail,
+            explanation=UNSET if refusal is None else problem_text(refusal.value, language).detail,
             errors=explain_cells(faults, language, self._headings),
         )

@@ -1,6 +1,7 @@
-"""All documents of a month for the books: an archive with their files, and a workbook with their sums.
+"""The background job that exports a month for accounting: an archive of all invoices and credit notes, and a
+workbook with their totals.
 
-The workbook also has the month's payments and refunds, so that both sides can be compared.
+The workbook also lists the month's payments and refunds, so that they can be reconciled with the documents.
 """
 
 from __future__ import annotations
@@ -24,23 +25,23 @@ from veltrix.formatting.formats import language_of
 from veltrix.invoices.accounting_workbook import sheets_of
 from veltrix.invoices.content import read_texts
 from veltrix.invoices.layout import sheet_of
-from veltrix.invoices.monthly_report import Document, Month
+from veltrix.invoices.monthly_report import MonthlyReport, ReportDocument
 from veltrix.invoices.operations import InvoiceOperations
-from veltrix.invoices.pdf import Drawing, draw
+from veltrix.invoices.pdf import InvoiceRenderInput, draw
 from veltrix.invoices.uninvoiced_sales import needs_history
-from veltrix.jobs.files import Files
-from veltrix.jobs.runner import JobContext, JobKind, Jobs
+from veltrix.jobs.files import TemporaryFiles
+from veltrix.jobs.runner import JobContext, JobKind, JobRunner
 from veltrix.organizers.bulk.job_operations import AccountingProgress, JobOut, job_out
 from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
 from veltrix.ports.queries import Filter
 from veltrix.ports.registration import Ports
-from veltrix.records.bookings import taken_dates
+from veltrix.records.bookings import rebooking_records
 from veltrix.registrations.history import facts_about
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.spreadsheets import xlsx_export
-from veltrix.web.operations import ORGANIZER, Operation, Shape
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.operations import ORGANIZER, BodySchema, Operation
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 _ZIP: Final = "application/zip"
 
@@ -56,7 +57,7 @@ _Context = JobContext[BooksBody, AccountingProgress]
 _decoder = msgspec.json.Decoder(BooksBody)
 
 
-class InvoiceBooks:
+class AccountingExport:
     """Starts the jobs that write the books, and does them."""
 
     def __init__(
@@ -64,8 +65,8 @@ class InvoiceBooks:
         ports: Ports,
         settings: LiveSettings,
         signer: Signer,
-        jobs: Jobs,
-        files: Files,
+        jobs: JobRunner,
+        files: TemporaryFiles,
         isolation: Isolation,
         operations: InvoiceOperations,
     ) -> None:
@@ -75,7 +76,7 @@ class InvoiceBooks:
         self._files = files
         self._isolation = isolation
         self._operations = operations
-        self._taken = taken_dates(ports.documents, signer, ports.entropy)
+        self._taken = rebooking_records(ports.documents, signer, ports.entropy)
         self.job_kind = JobKind("invoice_books", BooksBody, AccountingProgress, self.step)
 
     @Operation(
@@ -88,10 +89,10 @@ class InvoiceBooks:
         "the job is done, `getJobFile` downloads the file.",
         scope=Scope.ADMIN,
         keyed=True,
-        body=(Shape(BooksBody, example={"month": "2027-05"}),),
-        answers={201: Shape(JobOut, meaning="The job")},
+        body=(BodySchema(BooksBody, example={"month": "2027-05"}),),
+        answers={201: BodySchema(JobOut, meaning="The job")},
     )
-    async def start(self, call: Call) -> Answer:
+    async def start(self, call: HttpRequest) -> HttpResponse:
         """Start the job."""
         body = await call.json(_decoder, self._settings.current.body_max_bytes)
         started = await self._jobs.start(
@@ -101,8 +102,8 @@ class InvoiceBooks:
             once=call.idempotency_key() or "",
             language=call.language,
         )
-        job = await self._jobs.rested(started, limits.JOB_PREVIEW_WAIT_S)
-        return json_answer(job_out(job, call.language), 201, [(b"location", f"/v1/jobs/{job.id}".encode())])
+        job = await self._jobs.wait_for(started, limits.JOB_PREVIEW_WAIT_S)
+        return json_response(job_out(job, call.language), 201, [(b"location", f"/v1/jobs/{job.id}".encode())])
 
     async def step(self, context: _Context) -> int | None:
         """Write the whole file. If the process dies, another begins again."""
@@ -126,9 +127,9 @@ class InvoiceBooks:
             progress.file = await self._files.write(context.organizer, "", name, content_type, content)
         return None
 
-    async def read(self, organizer: str, month: str, context: _Context) -> Month:
+    async def read(self, organizer: str, month: str, context: _Context) -> MonthlyReport:
         """All documents and movements of a month, by event and number."""
-        queries, found = self._ports.queries, Month(month)
+        queries, found = self._ports.queries, MonthlyReport(month)
         after = ""
         while views := await queries.events(organizer, after, limits.PAGE_MAX_ROWS):
             for view in views:
@@ -152,7 +153,7 @@ class InvoiceBooks:
             await context.give_way()
         return found
 
-    async def _add(self, found: Month, event: Event, page: Sequence[Registration]) -> None:
+    async def _add(self, found: MonthlyReport, event: Event, page: Sequence[Registration]) -> None:
         invoiced = [each for each in page if each.invoices]
         said = await read_texts(self._ports.vault, invoiced)
         texts = {each.id: theirs for each, theirs in zip(invoiced, said, strict=True)}
@@ -167,7 +168,7 @@ class InvoiceBooks:
                     found.add_change(event, each, taken.value.registration, taken.document.created_ms)
 
     async def _archive(
-        self, context: _Context, name: str, month: Month, workbook: bytes
+        self, context: _Context, name: str, month: MonthlyReport, workbook: bytes
     ) -> AsyncIterator[bytes]:
         """The workbook, and the files of all documents. Two processes draw at the same time."""
         sink = _Sink()
@@ -188,7 +189,7 @@ class InvoiceBooks:
         yield sink.taken()
 
 
-async def _sheets(documents: Sequence[Document]) -> list[Drawing]:
+async def _sheets(documents: Sequence[ReportDocument]) -> list[InvoiceRenderInput]:
     """What to draw. Registrations come in between."""
     sheets = []
     for each in documents:
@@ -199,7 +200,10 @@ async def _sheets(documents: Sequence[Document]) -> list[Drawing]:
 
 
 async def _add_files(
-    archive: zipfile.ZipFile, invoices: Sequence[Invoice], sheets: Sequence[Drawing], pdfs: Sequence[bytes]
+    archive: zipfile.ZipFile,
+    invoices: Sequence[Invoice],
+    sheets: Sequence[InvoiceRenderInput],
+    pdfs: Sequence[bytes],
 ) -> None:
     for invoice, sheet, pdf in zip(invoices, sheets, pdfs, strict=True):
         archive.writestr(f"{invoice.name}.pdf", pdf)
@@ -230,7 +234,7 @@ class _Sink(io.RawIOBase):
         return waiting
 
 
-def _portions(documents: Sequence[Document]) -> Iterator[list[list[Document]]]:
+def _portions(documents: Sequence[ReportDocument]) -> Iterator[list[list[ReportDocument]]]:
     """Documents of one event at a time, in two parts that are drawn together."""
     together, begin = limits.INVOICES_TOGETHER, 0
     while begin < len(documents):

@@ -1,4 +1,5 @@
-"""The workbook for the books: documents by tax rate, payments and refunds, and the sums of both."""
+"""Writes the workbook of the monthly accounting export: documents by tax rate, payments and refunds, and the
+totals of both."""
 
 from __future__ import annotations
 
@@ -8,25 +9,26 @@ from typing import Any, Final
 from veltrix.domain.money.invoicing import rate_sums
 from veltrix.domain.money.payment_reference import payment_reference
 from veltrix.invoices.content import gift_minor
-from veltrix.invoices.monthly_report import Document, Month
-from veltrix.invoices.uninvoiced_sales import Movement, as_on_the_account
+from veltrix.invoices.monthly_report import MonthlyReport, ReportDocument
+from veltrix.invoices.uninvoiced_sales import CashMovement, as_on_the_account
 from veltrix.organizers.bulk.job_operations import OpenInvoice
 from veltrix.spreadsheets.xlsx_export import Sheet
-from veltrix.spreadsheets.xlsx_writer import Column, Kind, WriteOrder
+from veltrix.spreadsheets.xlsx_writer import Column, ColumnType, SheetSpec
 from veltrix.texts import texts
 
-_TEXT, _DAY, _PRICE = Kind.TEXT, Kind.DAY, Kind.PRICE
+_TEXT, _DAY, _PRICE = ColumnType.TEXT, ColumnType.DAY, ColumnType.PRICE
 _DOCUMENTS: Final = {
     "number": _TEXT, "date": _DAY, "event": _TEXT, "buyer": _TEXT, "country": _TEXT, "vat_id": _TEXT,
-    "about": _TEXT, "gift": _PRICE, "rate": Kind.NUMBER, "currency": _TEXT, "net": _PRICE, "tax": _PRICE,
-    "gross": _PRICE,
+    "about": _TEXT, "gift": _PRICE, "rate": ColumnType.NUMBER, "currency": _TEXT, "net": _PRICE,
+    "tax": _PRICE, "gross": _PRICE,
 }  # fmt: skip
 _MONEY: Final = {
     "date": _DAY, "event": _TEXT, "who": _TEXT, "number": _TEXT, "source": _TEXT, "reference": _TEXT,
     "currency": _TEXT, "amount": _PRICE,
 }  # fmt: skip
 _TAXES: Final = {
-    "what": _TEXT, "currency": _TEXT, "rate": Kind.NUMBER, "net": _PRICE, "tax": _PRICE, "gross": _PRICE,
+    "what": _TEXT, "currency": _TEXT, "rate": ColumnType.NUMBER, "net": _PRICE, "tax": _PRICE,
+    "gross": _PRICE,
 }  # fmt: skip
 _OPEN: Final = {
     "number": _TEXT, "date": _DAY, "due": _DAY, "event": _TEXT, "buyer": _TEXT, "currency": _TEXT,
@@ -39,14 +41,14 @@ _SUMMED: Final = (
 )
 
 
-def sheets_of(month: Month, language: str) -> Iterator[Sheet]:
+def sheets_of(month: MonthlyReport, language: str) -> Iterator[Sheet]:
     """The sheets."""
     words = texts(language, "invoices")["books"]
     payments = texts(language, "console")["payments"]
 
-    def sheet(title: str, columns: Mapping[str, Kind], rows: list[list[Any]]) -> Sheet:
+    def sheet(title: str, columns: Mapping[str, ColumnType], rows: list[list[Any]]) -> Sheet:
         made = [Column(name, kind, words[name]) for name, kind in columns.items()]
-        return Sheet(WriteOrder(made, "UTC", title=words[title]), _once(rows))
+        return Sheet(SheetSpec(made, "UTC", title=words[title]), _once(rows))
 
     yield sheet("documents", _DOCUMENTS, [row for each in month.documents for row in _rows(each, language)])
     moved = as_on_the_account(month.movements, month.booking_of)
@@ -74,7 +76,7 @@ def sheets_of(month: Month, language: str) -> Iterator[Sheet]:
     yield sheet("open", _OPEN, [_open_row(month, each) for each in month.open(language) if each.open_minor])
 
 
-def _rows(document: Document, language: str) -> Iterator[list[Any]]:
+def _rows(document: ReportDocument, language: str) -> Iterator[list[Any]]:
     """A row for each tax rate of a document."""
     event, invoice, said = document
     buyer = ["", "", ""] if said is None else [said.buyer.name, said.buyer.country, said.buyer.vat_id]
@@ -96,13 +98,13 @@ def _rows(document: Document, language: str) -> Iterator[list[Any]]:
         ]
 
 
-def _open_row(month: Month, each: OpenInvoice) -> list[Any]:
+def _open_row(month: MonthlyReport, each: OpenInvoice) -> list[Any]:
     said = month.last[each.registration].texts
     buyer = "" if said is None else said.buyer.name
     return [each.number, each.date, each.due or "", each.event_title, buyer, each.currency, each.open_minor]
 
 
-def _row(movement: Movement, month: Month, language: str, words: Mapping[str, Any]) -> list[Any]:
+def _row(movement: CashMovement, month: MonthlyReport, language: str, words: Mapping[str, Any]) -> list[Any]:
     found = movement.registration
     return [
         movement.day,

@@ -1,7 +1,7 @@
-"""Invoices for mails: the port `Attachments`.
+"""Renders invoices as mail attachments; implements the port `Attachments`.
 
-Drawing one takes 50 milliseconds of CPU and more than a second of time, so it happens in a process of its own
-and mails wait for it in the store of notices. After a restart, they ask again.
+Rendering one takes 50 ms of CPU and more than a second in total, so it runs in a separate process while the
+mail waits in the notice store. After a restart, the mail requests its attachment again.
 """
 
 from __future__ import annotations
@@ -19,13 +19,13 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event
 from veltrix.domain.money.invoicing import is_settled, open_invoice
 from veltrix.domain.registration import Invoice, Registration
-from veltrix.formatting.formats import amount, calendar_day
+from veltrix.formatting.formats import amount, format_day
 from veltrix.invoices.branding import looks_of
 from veltrix.invoices.content import InvoiceTexts, lacks_address, read_texts
 from veltrix.invoices.layout import sheet_of
-from veltrix.invoices.pdf import Drawing, Looks, draw
+from veltrix.invoices.pdf import InvoiceRenderInput, Looks, draw
 from veltrix.observability.logging import get_logger
-from veltrix.organizers.images import images_of, read_image
+from veltrix.organizers.images import image_records, read_image
 from veltrix.ports.branding import Brandings
 from veltrix.ports.documents import Documents
 from veltrix.ports.isolation import Isolation
@@ -50,7 +50,7 @@ class _Wanted:
     invoices: Sequence[Invoice]
 
 
-class MailedInvoices:
+class InvoiceAttachments:
     """Draws the invoices of mails, some at a time. What no mail fetches is forgotten."""
 
     def __init__(
@@ -63,7 +63,7 @@ class MailedInvoices:
         isolation: Isolation,
     ) -> None:
         self._vault = vault
-        self._read_image = partial(read_image, images_of(documents, signer, entropy))
+        self._read_image = partial(read_image, image_records(documents, signer, entropy))
         self._brandings = brandings
         self._isolation = isolation
         self._waiting: OrderedDict[str, _Wanted] = OrderedDict()
@@ -116,7 +116,7 @@ class MailedInvoices:
     async def _files(self, some: Sequence[_Wanted]) -> list[list[Attachment]]:
         """The files of each mail. If they cannot be drawn together, each is tried alone."""
         said = await read_texts(self._vault, [each.registration for each in some])
-        sheets, said_of = list[tuple[_Wanted, Invoice, Drawing]](), dict[str, InvoiceTexts]()
+        sheets, said_of = list[tuple[_Wanted, Invoice, InvoiceRenderInput]](), dict[str, InvoiceTexts]()
         for wanted, theirs in zip(some, said, strict=True):
             for invoice, says in zip(wanted.registration.invoices or (), theirs, strict=True):
                 if says is not None and invoice in wanted.invoices:
@@ -133,7 +133,7 @@ class MailedInvoices:
             )
         return list(files.values())
 
-    async def _drawings(self, looks: Looks, sheets: Sequence[Drawing]) -> list[bytes]:
+    async def _drawings(self, looks: Looks, sheets: Sequence[InvoiceRenderInput]) -> list[bytes]:
         try:
             return await draw(self._isolation, looks, sheets)
         except Exception as error:
@@ -151,7 +151,7 @@ def _notes(registration: Registration, invoice: Invoice, said: InvoiceTexts | No
     words, values = texts(invoice.language, "invoices")["mail"], {"name": invoice.name}
     values["amount"] = amount(invoice.total_minor(), invoice.currency, invoice.language)
     days = sorted({date.fromisoformat(line.day) for line in invoice.lines if line.day})
-    values["days"] = " · ".join(calendar_day(each, invoice.language) for each in days)
+    values["days"] = " · ".join(format_day(each, invoice.language) for each in days)
     keys = ["dates_receipt" if said is not None and said.receipt else "dates"] if days else []
     keys += ["settled"] if is_settled(registration) else []
     keys += ["no_address"] if said is not None and lacks_address(invoice, said) else []

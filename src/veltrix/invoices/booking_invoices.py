@@ -1,7 +1,7 @@
-"""One invoice for dates that were booked together.
+"""One invoice for a booking (several occurrences of a series booked at once).
 
-The registration for the first date has it, with lines for all. Another process may decide the other dates, so
-it is asked for anew when one of them costs something else: see `Bookings` for when.
+The invoice belongs to the first occurrence's registration and has lines for all. Another process may decide
+the other registrations, so the invoice is requested again when one of their prices changes.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from msgspec import UNSET, UnsetType
 
 from veltrix.commands.booked_occurrences import is_same_person
 from veltrix.commands.event_cache import EventCache
-from veltrix.commands.rules_versions import RulesInForce
+from veltrix.commands.rules_versions import RulesVersions
 from veltrix.domain.commands import IssueInvoice
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventSpec
@@ -43,14 +43,14 @@ from veltrix.domain.rules.settling import payment_of
 from veltrix.domain.rules.version_8 import VERSION_8
 from veltrix.domain.rules.version_9 import VERSION_9
 from veltrix.invoices.content import asking_ends_ms
-from veltrix.invoices.other_occurrences import OtherDate, on_invoice
+from veltrix.invoices.other_occurrences import CoInvoicedRegistration, on_invoice
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.ports.access import ApiKey
 from veltrix.ports.registration import Ports
 from veltrix.records.bookings import Booking, BookingStage, booking_records
-from veltrix.registrations.actions import Subject
+from veltrix.registrations.actions import RegistrationAccess
 from veltrix.schemas.personal_data import decrypt_registrations
-from veltrix.schemas.registration_responses import attendee_of
+from veltrix.schemas.registration_responses import attendee_out
 from veltrix.texts import LANGUAGES
 from veltrix.web.problems import Problem
 
@@ -58,17 +58,17 @@ _DAY: Final = len("2031-03-18")
 _TAKEN: Final = frozenset({BookingStage.HELD, BookingStage.CONFIRMING, BookingStage.CONFIRMED})
 
 
-Dates = list[OtherDate]
+Dates = list[CoInvoicedRegistration]
 
 
-class OtherLines(NamedTuple):
+class OtherOccurrenceLines(NamedTuple):
     """What other dates cost, by line, and what was paid for them."""
 
     lines: tuple[InvoiceLine, ...] = ()
     paid_minor: int = 0
 
 
-class Standing(NamedTuple):
+class CurrentInvoiceStatus(NamedTuple):
     """The invoice that holds: `settled` if it asked for money that has all arrived since, `outdated` if it is
     for several dates and waits for its correction."""
 
@@ -83,7 +83,7 @@ def _numbers_apart(first: Registration) -> int:
     return OTHER_DATES_BEFORE_9 if any(line.seats[0] < OTHER_DATES for line in lines) else OTHER_DATES
 
 
-def _is_outdated(event: Event, first: Registration, language: str, others: OtherLines) -> bool:
+def _is_outdated(event: Event, first: Registration, language: str, others: OtherOccurrenceLines) -> bool:
     """Whether the dates cost something else than the invoice says, or it thanks for money that is gone."""
     holds = open_invoice(first)
     charged = (*invoice_lines(event, first, language), *others.lines)
@@ -98,7 +98,9 @@ def _is_outdated(event: Event, first: Registration, language: str, others: Other
     )
 
 
-def has_present_days(holds: Invoice, spec: EventSpec, first: Registration, others: OtherLines) -> bool:
+def has_present_days(
+    holds: Invoice, spec: EventSpec, first: Registration, others: OtherOccurrenceLines
+) -> bool:
     """Whether an invoice says when its dates take place now, as far as somebody still has them."""
     starts, ends = service_time(spec, first)
     if not others.lines:
@@ -107,7 +109,9 @@ def has_present_days(holds: Invoice, spec: EventSpec, first: Registration, other
     return all(line.day == days.get(line.seats[0], starts[:_DAY]) for line in holds.lines if not line.kept)
 
 
-def _repeats_the_past(spec: EventSpec, first: Registration, dates: Dates, others: OtherLines) -> bool:
+def _repeats_the_past(
+    spec: EventSpec, first: Registration, dates: Dates, others: OtherOccurrenceLines
+) -> bool:
     """Whether the invoice that holds is a correction with days or payments that are not true any more.
     Before rules version 9, the decider copied what the invoice before said about the other dates."""
     holds = open_invoice(first)
@@ -121,7 +125,7 @@ def _repeats_the_past(spec: EventSpec, first: Registration, dates: Dates, others
     return is_newest and others.paid_minor != (holds.others_paid_minor or 0)
 
 
-class Together:
+class BookingInvoices:
     """Finds what belongs on an invoice for several dates."""
 
     def __init__(
@@ -129,7 +133,7 @@ class Together:
         ports: Ports,
         signer: Signer,
         event_cache: EventCache,
-        rules: RulesInForce,
+        rules: RulesVersions,
         system_commands: SystemCommands,
     ) -> None:
         self._ports = ports
@@ -139,7 +143,7 @@ class Together:
         self._commands = system_commands
         self._bookings = booking_records(ports.documents, signer, ports.entropy)
 
-    async def first(self, subject: Subject, key: ApiKey | None) -> Subject:
+    async def first(self, subject: RegistrationAccess, key: ApiKey | None) -> RegistrationAccess:
         """The registration that has the invoice, as far as whoever asks may see it."""
         first = await self.first_of(subject.registration)
         if first is subject.registration or subject.seat is not None:
@@ -152,8 +156,8 @@ class Together:
             return subject
         entry = await self._event_cache.latest(first.event)
         if subject.link is None:
-            return Subject(first, entry)
-        return Subject(first, entry, first.holder, self._signer.link(first.id, first.holder))
+            return RegistrationAccess(first, entry)
+        return RegistrationAccess(first, entry, first.holder, self._signer.link(first.id, first.holder))
 
     async def first_of(self, found: Registration) -> Registration:
         """The registration that has the invoice: that for the first date, unless somebody else has one of
@@ -189,10 +193,10 @@ class Together:
             return is_shared(first)
         return any(other.id == found.id and other.invoices for other, _ in await self._others(booking, first))
 
-    async def lines(self, first: Registration, dates: Dates, language: str) -> OtherLines:
+    async def lines(self, first: Registration, dates: Dates, language: str) -> OtherOccurrenceLines:
         """What these dates cost on an invoice of the first one. What was paid too much is left out."""
         if not dates:
-            return OtherLines()
+            return OtherOccurrenceLines()
         partition = (await self._event_cache.find(first.event)).partition
         rules_version = VERSION_9 if await self._rules.adopted(partition, VERSION_9) else VERSION_8
         lines, paid_minor = list[InvoiceLine](), 0
@@ -203,7 +207,7 @@ class Together:
             for line in own:
                 seats = tuple(numbers[seat] for seat in line.seats)
                 lines.append(replace(line, seats=seats, day=event.spec.starts_local[:_DAY]))
-        return OtherLines(tuple(lines), paid_minor)
+        return OtherOccurrenceLines(tuple(lines), paid_minor)
 
     async def is_unpaid(self, first: Registration) -> bool:
         """Whether money is missing for one of the dates that belong on its invoice."""
@@ -212,16 +216,16 @@ class Together:
         others = await self.lines(first, await self.others(first), LANGUAGES[0])
         return others.paid_minor < total_of(others.lines)
 
-    async def standing(self, first: Registration) -> Standing:
+    async def standing(self, first: Registration) -> CurrentInvoiceStatus:
         """What became of the invoice that holds since it was written."""
         holds = open_invoice(first)
         if holds is None:
-            return Standing()
+            return CurrentInvoiceStatus()
         others = await self.lines(first, await self.others(first), holds.language)
         event = (await self._event_cache.latest(first.event)).event if is_shared(first) else None
         if event is not None and _is_outdated(event, first, holds.language, others):
-            return Standing(outdated=holds)
-        return Standing(settled=holds if is_settled(first, others.paid_minor) else None)
+            return CurrentInvoiceStatus(outdated=holds)
+        return CurrentInvoiceStatus(settled=holds if is_settled(first, others.paid_minor) else None)
 
     async def names(self, dates: Dates) -> dict[int, str]:
         """Who comes to these dates, by the numbers that their seats have on the invoice."""
@@ -230,7 +234,7 @@ class Together:
         names = {}
         for (other, numbers), data in zip(theirs, opened, strict=True):
             for index, seat in enumerate(other.seats):
-                attendee = attendee_of(other, index, data) if seat.addon is UNSET else None
+                attendee = attendee_out(other, index, data) if seat.addon is UNSET else None
                 if attendee is not None and attendee.name:
                     names[numbers[seat.number]] = attendee.name
         return names
@@ -263,7 +267,7 @@ class Together:
             command = IssueInvoice(first.id, prefix, language, box, lines, paid_minor)
             total_minor = total_of((*invoice_lines(event, first, language), *others.lines))
             name = f"{first.id}/{first.version}/{total_minor}"
-            if await self._commands.settled(entry, command, "invoice for several dates", name) is None:
+            if await self._commands.submit_named(entry, command, "invoice for several dates", name) is None:
                 raise Problem("overloaded")
         return await self._asking_ends_ms(booking)
 

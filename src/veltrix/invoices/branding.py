@@ -1,4 +1,4 @@
-"""The logo and colour of documents: those that the organizer had when each was written."""
+"""Loads the logo and colour for an invoice: those that the organizer had when it was issued."""
 
 from __future__ import annotations
 
@@ -6,24 +6,24 @@ from collections.abc import Awaitable, Callable, Iterable
 from typing import Any, Final
 
 from veltrix.domain.event import Event
-from veltrix.invoices.content import Look
-from veltrix.invoices.pdf import Drawing, Looks
+from veltrix.invoices.content import InvoiceBranding
+from veltrix.invoices.pdf import InvoiceRenderInput, Looks
 from veltrix.ports.branding import Brandings
 
 _COLOUR: Final = "#3b3fb6"
 
 
-async def present_look(brandings: Brandings, event: Event) -> Look:
+async def present_look(brandings: Brandings, event: Event) -> InvoiceBranding:
     """How a document of this event looks that is written now."""
     branding = await brandings.find(event.organizer, event.id)
-    return Look(branding.colour or _COLOUR, branding.logo)
+    return InvoiceBranding(branding.colour or _COLOUR, branding.logo)
 
 
 async def looks_of(
     brandings: Brandings,
     read_image: Callable[[str], Awaitable[bytes | None]],
     event: Event,
-    drawings: Iterable[Drawing],
+    drawings: Iterable[InvoiceRenderInput],
 ) -> Looks:
     """The looks of these documents of an event. One that was written without a look has the present one."""
     found = {}

@@ -1,4 +1,5 @@
-"""What an invoice says: amounts that the decider counted, and the names and addresses sealed with them."""
+"""The content of an invoice: the amounts that the decider (the business rules) computed, and the names and
+addresses that are stored encrypted with them."""
 
 from __future__ import annotations
 
@@ -16,8 +17,8 @@ from veltrix.domain.event import EventSpec, instant_ms
 from veltrix.domain.money.invoicing import needs_address
 from veltrix.domain.money.payment_reference import payment_reference
 from veltrix.domain.registration import EncryptedPayload, Invoice, InvoiceLine, PaymentMethod, Registration
-from veltrix.encoding.encryption import PayloadBroken, open_content
-from veltrix.formatting.formats import calendar_day
+from veltrix.encoding.encryption import DecryptionError, decrypt_content
+from veltrix.formatting.formats import format_day
 from veltrix.observability.logging import get_logger
 from veltrix.ports.vault import Vault
 from veltrix.schemas.registration_requests import BUYER_FIELDS, Buyer
@@ -29,7 +30,7 @@ WITH_IT: Final = "with it"
 """A receipt that somebody asked for with their order is written when everything is paid."""
 
 
-class Party(msgspec.Struct, omit_defaults=True):
+class InvoiceParty(msgspec.Struct, omit_defaults=True):
     """A seller or a buyer. `number` is a tax number or a number of registration, and `order` the buyer's own
     order number."""
 
@@ -50,7 +51,7 @@ class Party(msgspec.Struct, omit_defaults=True):
         return [name for name in wanted if not getattr(self, name).strip()]
 
 
-class Account(msgspec.Struct, omit_defaults=True):
+class InvoiceBankAccount(msgspec.Struct, omit_defaults=True):
     """Where to pay, with the reference of the registration."""
 
     holder: str
@@ -59,7 +60,7 @@ class Account(msgspec.Struct, omit_defaults=True):
     reference: str = ""
 
 
-class Look(msgspec.Struct, frozen=True, omit_defaults=True):
+class InvoiceBranding(msgspec.Struct, frozen=True, omit_defaults=True):
     """The organizer's colour, and the path of their logo if they have one."""
 
     colour: str
@@ -77,19 +78,19 @@ class InvoiceTexts(msgspec.Struct, omit_defaults=True):
     Documents of version 0.5 and before have no `look`, and keep the words of their time.
     """
 
-    seller: Party
-    buyer: Party
+    seller: InvoiceParty
+    buyer: InvoiceParty
     receipt: bool = False
     deductible: bool = False
     exempt: str = ""
     note: str = ""
     names: dict[int, str] = {}
-    account: Account | None = None
+    account: InvoiceBankAccount | None = None
     places: list[str] = []
     at_door: bool = False
     any_day: bool = False
     paid_on: str = ""
-    look: Look | None = None
+    look: InvoiceBranding | None = None
 
 
 _decoder = msgspec.json.Decoder(InvoiceTexts)
@@ -152,9 +153,9 @@ def _boxes_of(registration: Registration) -> list[EncryptedPayload | None]:
 
 def _open(box: EncryptedPayload, event: str, key: bytes | None) -> InvoiceTexts | None:
     try:
-        plain = open_content(box, event, key)
+        plain = decrypt_content(box, event, key)
         return None if plain is None else _decoder.decode(plain)
-    except (PayloadBroken, msgspec.DecodeError) as error:
+    except (DecryptionError, msgspec.DecodeError) as error:
         _log.error("invoice_broken", key=box.key_id, error=str(error))
         return None
 
@@ -196,7 +197,7 @@ def title_of(line: InvoiceLine, language: str) -> str:
     several dates, it has its own."""
     title = line.title
     if line.day is not UNSET:
-        title = f"{title}, {calendar_day(date.fromisoformat(line.day), language)}"
+        title = f"{title}, {format_day(date.fromisoformat(line.day), language)}"
     if not line.kept:
         return title
     return str(texts_in(language, "invoices")["undecided" if line.undecided else "kept"].format(title=title))

@@ -1,11 +1,9 @@
-"""Corrects the invoices of an event that are wrong although their registrations have not changed.
+"""Corrects invoices that became wrong although their registrations did not change: unpaid invoices of a
+cancelled event and, once per event, invoices from before rules version 9 that charge a ticket several times.
+A paid amount stays on its invoice until it is refunded; the decider corrects the invoice then.
 
-Those are the invoices of people who were to pay for an event that does not take place. What was paid stays on
-its invoice until it goes back; the decider corrects it then. And once for each event, they are those that
-charge a ticket several times, as before rules version 9.
-
-Each event with invoices has a record, which falls due when the event is cancelled, and daily until it is
-over, in case that nobody heard of it.
+Each event with invoices has a record that becomes due when the event is cancelled, and daily until the event
+is over, in case that fact was missed.
 """
 
 from __future__ import annotations
@@ -17,7 +15,7 @@ from typing import Final
 import msgspec
 
 from veltrix.commands.event_cache import CachedEvent, EventCache
-from veltrix.commands.gateway import Settled
+from veltrix.commands.gateway import DecidedCommand
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Envelope, IssueInvoice
@@ -28,25 +26,25 @@ from veltrix.domain.identifiers import command_id
 from veltrix.domain.money.invoicing import box_of, invoice_lines, is_shared, open_invoice, says_the_same
 from veltrix.domain.registration import Registration
 from veltrix.domain.rules.version_9 import VERSION_9
-from veltrix.invoices.number_prefixes import Prefix, SeriesOperations
+from veltrix.invoices.number_prefixes import InvoicePrefixOperations, Prefix
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
 from veltrix.ports.queries import Filter
 from veltrix.ports.registration import Ports
-from veltrix.records.store import Record, Records
+from veltrix.records.store import Record, RecordStore
 from veltrix.web.problems import Problem
 
 _log = get_logger("registration")
 _NEVER: Final = 0
 
 
-class Reviewed(msgspec.Struct):
+class InvoiceReviewRecord(msgspec.Struct):
     """An event's invoices were looked through under this rules version."""
 
     rules_version: int
 
 
-class Reviews:
+class InvoiceReviewer:
     """Looks after the invoices of events."""
 
     def __init__(
@@ -55,13 +53,15 @@ class Reviews:
         signer: Signer,
         event_cache: EventCache,
         submitter: CommandSubmitter,
-        series: SeriesOperations,
+        series: InvoicePrefixOperations,
     ) -> None:
         self._ports = ports
         self._event_cache = event_cache
         self._submitter = submitter
         self._series = series
-        self._reviewed = Records(ports.documents, signer, ports.entropy, "invoice_review", Reviewed)
+        self._reviewed = RecordStore(
+            ports.documents, signer, ports.entropy, "invoice_review", InvoiceReviewRecord
+        )
         self._heard: set[tuple[str, str]] = set()
         self._wake = asyncio.Event()
 
@@ -109,7 +109,9 @@ class Reviews:
             await self._correct(entry)
         if is_new:
             await self._reviewed.add(
-                self._reviewed.new(event.organizer, event.id, Reviewed(VERSION_9), now_ms, event=event.id)
+                self._reviewed.new(
+                    event.organizer, event.id, InvoiceReviewRecord(VERSION_9), now_ms, event=event.id
+                )
             )
         if is_cancelled or now_ms >= event.spec.ends_ms():  # else tomorrow again
             await self._series.records.change(record, record.value, due_ms=_NEVER)
@@ -121,7 +123,9 @@ class Reviews:
             arrival = page[-1].arrival
             for found in page:
                 holds = open_invoice(found)
-                if holds is None or found.is_practice or is_shared(found):  # `Bookings` corrects those
+                if (
+                    holds is None or found.is_practice or is_shared(found)
+                ):  # `BookingCoordinator` corrects those
                     continue
                 if not says_the_same(holds.lines, invoice_lines(entry.event, found, holds.language)):
                     await self._ask_anew(entry, found)
@@ -149,5 +153,5 @@ class Reviews:
         )
         gateway = self._submitter.gateway
         outcome = await gateway.append_and_wait(envelope, entry.partition, limits.WAIT_MAX_S, "")
-        if not isinstance(outcome, Settled):
+        if not isinstance(outcome, DecidedCommand):
             raise Problem("unavailable")

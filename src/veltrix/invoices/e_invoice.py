@@ -1,6 +1,8 @@
-"""Writes the electronic invoice: EN 16931 as UN/CEFACT Cross Industry Invoice, profile EN 16931 of Factur-X.
+"""Writes the XML of an electronic invoice: EN 16931 as UN/CEFACT Cross Industry Invoice, Factur-X profile EN
+16931.
 
-Line amounts are net, and share the odd cents, so that they add up to the sum of their rate.
+Line amounts are net. Rounding differences are distributed among the lines, so that they add up to the total
+of their tax rate.
 """
 
 from __future__ import annotations
@@ -16,7 +18,7 @@ from veltrix.domain.countries import COUNTRIES
 from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.domain.money.invoicing import line_nets, rate_sums
 from veltrix.domain.registration import Invoice
-from veltrix.invoices.content import InvoiceTexts, Party, owed_minor, title_of
+from veltrix.invoices.content import InvoiceParty, InvoiceTexts, owed_minor, title_of
 
 FILE_NAME: Final = "factur-x.xml"
 _DIGITS_MAX: Final = 2
@@ -121,7 +123,7 @@ def _agreement(texts: InvoiceTexts) -> str:
     )
 
 
-def _party(name: str, party: Party) -> str:
+def _party(name: str, party: InvoiceParty) -> str:
     return _in(
         name,
         # A seller needs one of these numbers besides the tax number.
@@ -144,7 +146,7 @@ def _party(name: str, party: Party) -> str:
     )
 
 
-def _vat_id(party: Party) -> str:
+def _vat_id(party: InvoiceParty) -> str:
     """The VAT ID for programs. The standard has only those that begin with their country."""
     number = "".join(party.vat_id.split()).upper()
     return number if number[:2] in COUNTRIES or number.startswith(_GREEK) else ""

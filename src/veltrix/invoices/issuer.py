@@ -1,4 +1,5 @@
-"""What the organizer says once for all invoices: who they are, and what else stands there."""
+"""The organizer's invoice settings, such as the seller's details, which apply to all invoices: the API
+operations to read and save them, and their lookup for issuing invoices."""
 
 from __future__ import annotations
 
@@ -12,16 +13,16 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.outcomes import Refusal
-from veltrix.invoices.content import Party
+from veltrix.invoices.content import InvoiceParty
 from veltrix.ports.access import Scope
 from veltrix.ports.registration import Ports
-from veltrix.records.cache import RecentRecords
-from veltrix.records.store import Records
-from veltrix.schemas.registration_requests import CountryCode, Line, check_lines
-from veltrix.schemas.vat_ids import read_vat_id
-from veltrix.web.operations import ORGANIZER, Operation, Shape
-from veltrix.web.problems import FaultAt, Problem, invalid_body
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.records.cache import RecordCache
+from veltrix.records.store import RecordStore
+from veltrix.schemas.registration_requests import CountryCode, Line, check_postal_address
+from veltrix.schemas.vat_ids import parse_vat_id
+from veltrix.web.operations import ORGANIZER, BodySchema, Operation
+from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 _ID: Final = "details"
 
@@ -49,9 +50,9 @@ class InvoiceDetails(msgspec.Struct, forbid_unknown_fields=True):
     deductible: bool = False
 
     @property
-    def seller(self) -> Party:
+    def seller(self) -> InvoiceParty:
         """The seller on an invoice."""
-        return Party(
+        return InvoiceParty(
             self.name,
             self.street,
             self.postal_code,
@@ -73,17 +74,17 @@ _EXAMPLE: Final = {
     "vat_id": "DE123456788",
 }
 _decoder = msgspec.json.Decoder(InvoiceDetails)
-_SHOWN: Final = {200: Shape(InvoiceDetails, meaning="The details")}
+_SHOWN: Final = {200: BodySchema(InvoiceDetails, meaning="The details")}
 
 
-class DetailsOperations:
+class InvoiceDetailsOperations:
     """Handlers of the details, and the details for those who write invoices."""
 
     def __init__(self, ports: Ports, settings: LiveSettings, signer: Signer) -> None:
         self._ports = ports
         self._settings = settings
-        self._records = Records(ports.documents, signer, ports.entropy, "invoice_details", InvoiceDetails)
-        self._recent = RecentRecords(self._records, ports.clock, InvoiceDetails(""))
+        self._records = RecordStore(ports.documents, signer, ports.entropy, "invoice_details", InvoiceDetails)
+        self._recent = RecordCache(self._records, ports.clock, InvoiceDetails(""))
 
     async def offered(self, organizer: str) -> InvoiceDetails | None:
         """The details, at most some seconds old; None if people can get no invoices."""
@@ -107,10 +108,10 @@ class DetailsOperations:
         answers=_SHOWN,
         problems=("no_invoice_details",),
     )
-    async def read(self, call: Call) -> Answer:
+    async def read(self, call: HttpRequest) -> HttpResponse:
         """The details."""
         call.query()
-        return json_answer(await self.of(call.organizer_key.organizer))
+        return json_response(await self.of(call.organizer_key.organizer))
 
     @Operation(
         "PUT",
@@ -120,28 +121,28 @@ class DetailsOperations:
         ORGANIZER,
         "From then on, people can get invoices. Those that are written already stay as they are.",
         scope=Scope.ADMIN,
-        body=(Shape(InvoiceDetails, example=_EXAMPLE),),
+        body=(BodySchema(InvoiceDetails, example=_EXAMPLE),),
         answers=_SHOWN,
     )
-    async def save(self, call: Call) -> Answer:
+    async def save(self, call: HttpRequest) -> HttpResponse:
         """Replace the details."""
         body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        if faults := [*check_lines("", body), *_missing(body)]:
+        if faults := [*check_postal_address("", body), *_missing(body)]:
             raise invalid_body(*faults)
-        body.vat_id = read_vat_id(body.vat_id, body.country) or ""
+        body.vat_id = parse_vat_id(body.vat_id, body.country) or ""
         organizer, now_ms = call.organizer_key.organizer, self._ports.clock.now_ms()
         known = await self._records.get(organizer, _ID)
         if not await self._records.put(organizer, _ID, known, body, now_ms):
             raise Problem(Refusal.VERSION_CONFLICT.value, status=409)
-        self._recent.forget(organizer, _ID)
-        return json_answer(body)
+        self._recent.invalidate(organizer, _ID)
+        return json_response(body)
 
 
-def _missing(body: InvoiceDetails) -> Iterator[FaultAt]:
+def _missing(body: InvoiceDetails) -> Iterator[FieldFault]:
     """What the law wants on an invoice."""
     wanted = ["name"] if body.receipts else ["name", "street", "city", "country"]
     for name in wanted:
         if not getattr(body, name).strip():
-            yield FaultAt(f"/{name}", "missing")
+            yield FieldFault(f"/{name}", "missing")
     if not body.receipts and not (body.vat_id.strip() or body.tax_number.strip()):
-        yield FaultAt("/vat_id", "no_tax_number")
+        yield FieldFault("/vat_id", "no_tax_number")

@@ -1,4 +1,5 @@
-"""Writes invoices: gathers what is sealed with them, and asks the decider for a number."""
+"""Issues and reads invoices. Issuing collects the names and addresses to store encrypted with the invoice,
+and submits the command that assigns its number."""
 
 from __future__ import annotations
 
@@ -27,41 +28,41 @@ from veltrix.domain.registration import (
     RegistrationStatus,
 )
 from veltrix.domain.rules.version_7 import VERSION_7
-from veltrix.encoding.encryption import NONCE_BYTES, seal_content
+from veltrix.encoding.encryption import NONCE_BYTES, encrypt_content
 from veltrix.formatting.formats import amount, language_of, local_day
-from veltrix.invoices.booking_invoices import Together, has_present_days
+from veltrix.invoices.booking_invoices import BookingInvoices, has_present_days
 from veltrix.invoices.branding import present_look
 from veltrix.invoices.content import (
     WITH_IT,
-    Account,
+    InvoiceBankAccount,
+    InvoiceParty,
     InvoiceTexts,
-    Party,
     asking_ends_ms,
     buyer_of,
     read_texts,
     read_wish,
 )
-from veltrix.invoices.issuer import DetailsOperations, InvoiceDetails
-from veltrix.invoices.number_prefixes import SeriesOperations
-from veltrix.invoices.retention import InvoiceKeys
+from veltrix.invoices.issuer import InvoiceDetails, InvoiceDetailsOperations
+from veltrix.invoices.number_prefixes import InvoicePrefixOperations
+from veltrix.invoices.retention import InvoiceKeyRetention
 from veltrix.invoices.transferred_tickets import is_for_giver, parts_of
 from veltrix.organizers.privacy.data_export import PersonInvoice
 from veltrix.ports.registration import Ports
 from veltrix.records.brandings import BrandingStore
-from veltrix.registrations.actions import Subject
-from veltrix.registrations.transfers import received_from
+from veltrix.registrations.actions import RegistrationAccess
+from veltrix.registrations.transfers import follow_transfers
 from veltrix.schemas.personal_data import decrypt_registrations
-from veltrix.schemas.registration_requests import Buyer, RegisterBody, check_lines
-from veltrix.schemas.registration_responses import attendee_of
-from veltrix.schemas.vat_ids import read_vat_id
+from veltrix.schemas.registration_requests import Buyer, RegisterBody, check_postal_address
+from veltrix.schemas.registration_responses import attendee_out
+from veltrix.schemas.vat_ids import parse_vat_id
 from veltrix.texts import LANGUAGES
-from veltrix.web.problems import FaultAt, Problem, invalid_body
+from veltrix.web.problems import FieldFault, Problem, invalid_body
 
 Submit = Callable[[IssueInvoice], Awaitable[object]]
 """Sends the command that writes an invoice. Raises `Problem` if it is refused."""
 
 
-class Invoices:
+class InvoiceService:
     """Writes invoices and reads them."""
 
     def __init__(
@@ -72,10 +73,10 @@ class Invoices:
         submitter: CommandSubmitter,
         online_sales: OnlineSales,
         brandings: BrandingStore,
-        details: DetailsOperations,
-        series: SeriesOperations,
-        keys: InvoiceKeys,
-        together: Together,
+        details: InvoiceDetailsOperations,
+        series: InvoicePrefixOperations,
+        keys: InvoiceKeyRetention,
+        together: BookingInvoices,
     ) -> None:
         self._ports = ports
         self._settings = settings
@@ -88,7 +89,7 @@ class Invoices:
         self.keys = keys
         self.together = together
 
-    async def write(self, subject: Subject, buyer: Buyer, language: str, submit: Submit) -> None:
+    async def write(self, subject: RegistrationAccess, buyer: Buyer, language: str, submit: Submit) -> None:
         """Write an invoice for this buyer, unless the one that holds is theirs. Raises `Problem`.
 
         People get it in the `language` of their request, and from the organizer in that of their mails.
@@ -100,10 +101,7 @@ class Invoices:
             over = open_invoice(found) is None
             raise Problem((Refusal.EVENT_ENDED if over else Refusal.ORGANIZER_MUST_CHANGE).value)
         details = await self.details.of(entry.event.organizer)
-        total = found.seats[0].currency, await self.total_minor(subject)
-        faults = [*check_lines("/buyer", buyer), *_missing("/buyer", buyer, details, total, language)]
-        if faults:
-            raise invalid_body(*faults)
+        await self._validate_buyer(subject, buyer, details, language)
         if details.receipts and await self.together.is_unpaid(found):
             raise Problem("receipt_unpaid")
         await self._submitter.rules.require(entry.partition, VERSION_7)
@@ -112,7 +110,7 @@ class Invoices:
             raise Problem("person_erased")
         texts = _texts(details, buyer, data.person.name)
         for index, seat in enumerate(found.seats):
-            attendee = attendee_of(found, index, data) if seat.addon is UNSET else None
+            attendee = attendee_out(found, index, data) if seat.addon is UNSET else None
             if attendee is not None and attendee.name:
                 texts.names[seat.number] = attendee.name
         dates = await self.together.others(found)
@@ -142,10 +140,22 @@ class Invoices:
         texts.look = await present_look(self._brandings, entry.event)
         await self.keys.keep(entry.event.organizer, found, key_id, texts.look.logo)
         nonce, plain = self._submitter.random_bytes.token(NONCE_BYTES), msgspec.json.encode(texts)
-        box = seal_content(plain, key, nonce, entry.event.id, found.id, key_id)
+        box = encrypt_content(plain, key, nonce, entry.event.id, found.id, key_id)
         parts = await parts_of(self._ports.queries, found)
         rest = others.lines or UNSET, others.paid_minor + parts.paid_minor or UNSET, parts.elsewhere or UNSET
         await submit(IssueInvoice(found.id, prefix, language_of(language), box, *rest))
+
+    async def _validate_buyer(
+        self, subject: RegistrationAccess, buyer: Buyer, details: InvoiceDetails, language: str
+    ) -> None:
+        """Raises `Problem` if the buyer's address is invalid or lacks something that this invoice needs."""
+        total = subject.registration.seats[0].currency, await self.total_minor(subject)
+        faults = [
+            *check_postal_address("/buyer", buyer),
+            *_missing("/buyer", buyer, details, total, language),
+        ]
+        if faults:
+            raise invalid_body(*faults)
 
     async def wish(
         self,
@@ -158,8 +168,9 @@ class Invoices:
         moved: bool,
     ) -> InvoiceWish:
         """The invoice that somebody asks for while they register, for so many dates. The decider writes it
-        when there is something to pay for, and `Together` if it is for several. Whoever has `moved` from
-        another date keeps their buyer as it is, and is asked later for what it lacks. Raises `Problem`."""
+        when there is something to pay for, and `BookingInvoices` if it is for several. Whoever has `moved`
+        from another date keeps their buyer as it is, and is asked later for what it lacks. Raises
+        `Problem`."""
         event = entry.event
         details = await self.details.of(event.organizer)
         buyer, prices = body.invoice or Buyer(), ordered_minor(event.spec, made)
@@ -179,7 +190,7 @@ class Invoices:
         texts.look = await present_look(self._brandings, event)
         await self.keys.keep_wish(event, command, key_id, texts.look.logo)
         nonce, plain = self._submitter.random_bytes.token(NONCE_BYTES), msgspec.json.encode(texts)
-        box = seal_content(plain, key, nonce, event.id, command, key_id)
+        box = encrypt_content(plain, key, nonce, event.id, command, key_id)
         return InvoiceWish(
             prefix, language_of(locale), box, receipt=details.receipts or UNSET, together=dates > 1 or UNSET
         )
@@ -194,13 +205,13 @@ class Invoices:
         passed on."""
         theirs = [each for each in await self.read(found) if found.is_theirs(each[0].holder)]
         keys = {invoice.box.key_id for invoice, _ in theirs if invoice.box is not UNSET}
-        for taker in await received_from(self._ports.queries, found) if theirs else ():
+        for taker in await follow_transfers(self._ports.queries, found) if theirs else ():
             if taker.invoices and (box := taker.invoices[0].box) is not UNSET and box.key_id in keys:
                 written = (await self.read(taker))[1:]
                 theirs += [each for each in written if is_for_giver(each[0])]
         return sorted(theirs, key=lambda each: each[0].number)
 
-    async def wished_for(self, registration: Registration) -> Party | None:
+    async def requested_buyer(self, registration: Registration) -> InvoiceParty | None:
         """Whom the invoice will name that its holder asked for with their order, until it is written."""
         wished = await self._wish(registration)
         return None if wished is None else wished.buyer
@@ -244,7 +255,7 @@ class Invoices:
         wished = await read_wish(self._ports.vault, registration)
         return [*found, shown(None, wished)] if wished is not None and 1 in holders else found
 
-    async def total_minor(self, subject: Subject) -> int:
+    async def total_minor(self, subject: RegistrationAccess) -> int:
         """What an invoice that is written now would be over, with the dates that were booked together; 0 if
         there is nothing to write one for."""
         dates = await self.together.others(subject.registration)
@@ -253,23 +264,23 @@ class Invoices:
             (*invoice_lines(subject.entry.event, subject.registration, LANGUAGES[0]), *others.lines)
         )
 
-    async def needs_address(self, subject: Subject) -> bool:
+    async def needs_address(self, subject: RegistrationAccess) -> bool:
         """Whether an invoice that is written now needs the buyer's address."""
         details = await self.details.offered(subject.entry.event.organizer)
         if details is None or details.receipts:
             return False
         return needs_address(subject.registration.seats[0].currency, await self.total_minor(subject))
 
-    async def practises(self, subject: Subject) -> bool:
+    async def practises(self, subject: RegistrationAccess) -> bool:
         """Whether only practice money pays for a registration. An invoice would be missing among the numbers
         when it is deleted."""
         found = subject.registration
         if found.payment is UNSET or found.is_practice or found.invoices:
             return found.is_practice
         waits = found.payment.method is PaymentMethod.ONLINE and found.status is RegistrationStatus.HELD
-        return waits and not await self._online_sales.takes_money(subject.entry.event)
+        return waits and not await self._online_sales.accepts_real_payments(subject.entry.event)
 
-    async def may_ask(self, subject: Subject) -> bool:
+    async def may_ask(self, subject: RegistrationAccess) -> bool:
         """Whether people can get an invoice themselves: not long after the event, not in practice, not if
         nothing is to be paid, and not if the ticket is on that of whoever passed it on."""
         if not await self.total_minor(subject) or await self.practises(subject):
@@ -281,7 +292,7 @@ class Invoices:
             return False
         return not await self.is_too_late(subject)
 
-    async def is_too_late(self, subject: Subject) -> bool:
+    async def is_too_late(self, subject: RegistrationAccess) -> bool:
         """Whether the event, or the last of several dates, was so long ago that only the organizer writes
         invoices."""
         others = await self.together.others(subject.registration)
@@ -299,12 +310,12 @@ def _is_right(
     return known is not None and known.seller == texts.seller and rates[0] == rates[1]
 
 
-def _account(spec: EventSpec, reference: str = "") -> Account | None:
+def _account(spec: EventSpec, reference: str = "") -> InvoiceBankAccount | None:
     """Where to pay by bank transfer. What is not registered yet has no reference."""
     transfer = None if spec.payment is None else spec.payment.transfer
     if transfer is None:
         return None
-    return Account(transfer.account_holder, transfer.iban, transfer.bic, reference)
+    return InvoiceBankAccount(transfer.account_holder, transfer.iban, transfer.bic, reference)
 
 
 def _paid_on(spec: EventSpec, found: Registration) -> str:
@@ -320,27 +331,27 @@ def _paid_on(spec: EventSpec, found: Registration) -> str:
 
 def _missing(
     pointer: str, buyer: Buyer, details: InvoiceDetails, total: tuple[str, int], language: str
-) -> Iterator[FaultAt]:
+) -> Iterator[FieldFault]:
     """What an invoice over this currency and sum lacks of the address. A receipt needs none."""
     if details.receipts or not needs_address(*total):
         return
     above_minor = limits.INVOICE_ADDRESS_ABOVE_MINOR[total[0]]
     above = {"above": amount(above_minor, total[0], language_of(language))}
     for name in _texts(details, buyer, "").buyer.missing():
-        yield FaultAt(f"{pointer}/{name}", "invoice_address", above)
+        yield FieldFault(f"{pointer}/{name}", "invoice_address", above)
 
 
 def _texts(details: InvoiceDetails, buyer: Buyer, contact: str) -> InvoiceTexts:
     """Who sells and who buys."""
     return InvoiceTexts(
         details.seller,
-        Party(
+        InvoiceParty(
             buyer.name.strip() or contact,
             buyer.street,
             buyer.postal_code,
             buyer.city,
             buyer.country or details.country,
-            read_vat_id(buyer.vat_id, buyer.country or details.country) or "",
+            parse_vat_id(buyer.vat_id, buyer.country or details.country) or "",
             order=buyer.order,
         ),
         details.receipts,

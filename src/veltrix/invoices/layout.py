@@ -1,4 +1,4 @@
-"""The words and numbers on an invoice, in its language."""
+"""Formats the labels and amounts of an invoice in its language, as data for the PDF template."""
 
 from __future__ import annotations
 
@@ -12,15 +12,15 @@ from msgspec import UNSET
 
 from veltrix.domain.money.invoicing import rate_sums
 from veltrix.domain.registration import Invoice, InvoiceLine
-from veltrix.formatting.formats import amount, calendar_day, percent
-from veltrix.invoices.content import InvoiceTexts, Party, gift_minor, owed_minor, title_of
+from veltrix.formatting.formats import amount, format_day, format_percent
+from veltrix.invoices.content import InvoiceParty, InvoiceTexts, gift_minor, owed_minor, title_of
 from veltrix.invoices.e_invoice import has_electronic, write_electronic
-from veltrix.invoices.pdf import Drawing
+from veltrix.invoices.pdf import InvoiceRenderInput
 from veltrix.schemas.countries import frozen_country_name
 from veltrix.texts import texts
 
 
-def sheet_of(invoice: Invoice, said: InvoiceTexts) -> Drawing:
+def sheet_of(invoice: Invoice, said: InvoiceTexts) -> InvoiceRenderInput:
     """All that the template shows of one invoice, with its electronic form."""
     return _Sheet(invoice, said).drawing()
 
@@ -45,7 +45,7 @@ class _Sheet:
             said = msgspec.structs.replace(said, exempt=self._words["exempt"])
         return write_electronic(self._invoice, said, self._terms() or self._about())
 
-    def drawing(self) -> Drawing:
+    def drawing(self) -> InvoiceRenderInput:
         invoice, said, words = self._invoice, self._said, self._words
         kind, abroad = self._kind(), said.buyer.country != said.seller.country
         seller = self._address(said.seller, with_country=abroad and said.look is not None)
@@ -74,7 +74,9 @@ class _Sheet:
             "notes": self._notes(),
             "footer": [each for each in (said.seller.name, said.seller.email) if each],
         }
-        return Drawing(data, invoice.date, "" if electronic is None else electronic.decode(), said.look)
+        return InvoiceRenderInput(
+            data, invoice.date, "" if electronic is None else electronic.decode(), said.look
+        )
 
     def _kind(self) -> str:
         name = "receipt" if self._said.receipt else "invoice"
@@ -84,15 +86,15 @@ class _Sheet:
         return amount(minor, self._invoice.currency, self._invoice.language)
 
     def _day(self, day: str) -> str:
-        return calendar_day(date.fromisoformat(day[:10]), self._invoice.language)
+        return format_day(date.fromisoformat(day[:10]), self._invoice.language)
 
-    def _address(self, party: Party, *, with_country: bool) -> list[str]:
+    def _address(self, party: InvoiceParty, *, with_country: bool) -> list[str]:
         """The lines of an address."""
         place = f"{party.postal_code} {party.city}".strip()
         country = frozen_country_name(party.country, self._invoice.language) if with_country else ""
         return [each for each in (party.street, place, country) if each]
 
-    def _numbers(self, party: Party) -> list[str]:
+    def _numbers(self, party: InvoiceParty) -> list[str]:
         given = {
             "vat_id": party.vat_id,
             "tax_number": party.tax_number,
@@ -124,7 +126,7 @@ class _Sheet:
         names = [self._said.names[seat] for seat in line.seats if seat in self._said.names]
         numbers = [str(len(line.seats)), self._amount(line.price_minor)]
         if self._taxed:
-            numbers.append(percent(line.tax_bp, self._invoice.language))
+            numbers.append(format_percent(line.tax_bp, self._invoice.language))
         numbers.append(self._amount(line.price_minor * len(line.seats)))
         title = title_of(line, self._invoice.language)
         return {"title": title, "names": ", ".join(dict.fromkeys(names)), "numbers": numbers}
@@ -139,7 +141,7 @@ class _Sheet:
             if not each.gross_minor:  # free tickets
                 continue
             label = self._words["tax_on"].format(
-                rate=percent(each.tax_bp, language), net=self._amount(each.net_minor)
+                rate=format_percent(each.tax_bp, language), net=self._amount(each.net_minor)
             )
             rows.append([label, self._amount(each.tax_minor)])
         return rows
@@ -215,7 +217,7 @@ class _Sheet:
         exempt = (self._said.exempt or self._words["exempt"]) if untaxed and not self._said.receipt else ""
         if exempt and self._taxed:  # it is about some lines only
             colon = texts(self._invoice.language, "formats")["colon"]
-            exempt = f"{percent(0, self._invoice.language)}{colon} {exempt}"
+            exempt = f"{format_percent(0, self._invoice.language)}{colon} {exempt}"
         # What an organizer writes below receipts makes them valid for the tax office.
         note = "" if self._said.receipt and self._invoice.cancels else self._said.note
         return [each for each in (exempt, note) if each]

@@ -1,4 +1,5 @@
-"""What happened in a month: documents, money, VAT by rate, and what was still open at its end."""
+"""Aggregates one month for the accounting export: invoices and credit notes, payments and refunds, VAT by
+rate, and the items still open at the month's end."""
 
 from __future__ import annotations
 
@@ -14,14 +15,14 @@ from veltrix.domain.money.invoicing import other_lines, rate_sums, tax_in
 from veltrix.domain.registration import Invoice, Registration
 from veltrix.formatting.formats import local_day
 from veltrix.invoices.content import InvoiceTexts, gift_minor, lacks_address
-from veltrix.invoices.uninvoiced_sales import Movement, with_sales
+from veltrix.invoices.uninvoiced_sales import CashMovement, with_sales
 from veltrix.organizers.bulk.job_operations import OpenInvoice, TaxSum
 
 _MONTH: Final = len("2027-05")
 _DAY: Final = len("2027-05-31")
 
 
-class Document(NamedTuple):
+class ReportDocument(NamedTuple):
     """A document of the month. `texts` is None after the legal period."""
 
     event: Event
@@ -29,7 +30,7 @@ class Document(NamedTuple):
     texts: InvoiceTexts | None
 
 
-class Taxes(NamedTuple):
+class VatTotals(NamedTuple):
     """VAT by currency and rate: of documents, of money without an invoice, and of both."""
 
     invoiced: list[TaxSum]
@@ -59,7 +60,7 @@ class _Earlier(NamedTuple):
 
 
 @dataclass(slots=True)
-class Month:
+class MonthlyReport:
     """Collects registrations, then adds up.
 
     Money belongs to the invoice that it pays for: `_owners` has the registration of each invoice, because a
@@ -73,9 +74,9 @@ class Month:
     """
 
     name: str
-    documents: list[Document] = field(default_factory=list)
-    movements: list[Movement] = field(default_factory=list)
-    last: dict[str, Document] = field(default_factory=dict)
+    documents: list[ReportDocument] = field(default_factory=list)
+    movements: list[CashMovement] = field(default_factory=list)
+    last: dict[str, ReportDocument] = field(default_factory=dict)
     names: dict[str, str] = field(default_factory=dict)
     _owners: dict[tuple[str, int], str] = field(default_factory=dict)
     _givers: dict[str, tuple[str, int]] = field(default_factory=dict)
@@ -105,7 +106,7 @@ class Month:
             self._since.setdefault(found.id, invoice.date[:_MONTH])
             if found.booking is not UNSET and other_lines(invoice, found):
                 self._together[found.booking] = found
-            document = Document(event, invoice, texts)
+            document = ReportDocument(event, invoice, texts)
             if invoice.date[:_MONTH] == self.name:
                 self.documents.append(document)
             if invoice.date[:_MONTH] <= self.name:
@@ -226,7 +227,7 @@ class Month:
                 )
         return sorted(found, key=lambda each: (each.due or each.date, each.number))
 
-    def taxes(self) -> Taxes:
+    def taxes(self) -> VatTotals:
         """The VAT of the month. Sales without an invoice count when their money comes or goes back,
         and are taken back in the month in which they get one."""
         invoiced, others = dict[tuple[str, int], TaxSum](), Counter[tuple[str, int]]()
@@ -249,7 +250,7 @@ class Month:
         for sums in (invoiced, uninvoiced):
             for (currency, tax_bp), one in sums.items():
                 _add(together, currency, tax_bp, one.net_minor, one.tax_minor, one.total_minor)
-        return Taxes(*([sums[of] for of in sorted(sums)] for sums in (invoiced, uninvoiced, together)))
+        return VatTotals(*([sums[of] for of in sorted(sums)] for sums in (invoiced, uninvoiced, together)))
 
     def _not_corrected_yet(self) -> Counter[str]:
         """Refunds that an invoice for several dates shows only after the month, by its registration. Nobody

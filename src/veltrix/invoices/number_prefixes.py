@@ -1,4 +1,5 @@
-"""What the numbers of an event's invoices begin with. No two events of an organizer have the same."""
+"""The prefix of an event's invoice numbers, such as `HC27-` in HC27-0001, and its API operations. A prefix is
+unique among an organizer's events."""
 
 from __future__ import annotations
 
@@ -14,13 +15,13 @@ from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event
 from veltrix.domain.state import invoices_counted
-from veltrix.events.operations import owned
+from veltrix.events.operations import load_own_event
 from veltrix.ports.access import Scope
 from veltrix.ports.registration import Ports
-from veltrix.records.store import Records
-from veltrix.web.operations import ORGANIZER, Operation, Shape
-from veltrix.web.problems import FaultAt, Problem, invalid_body
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.records.store import RecordStore
+from veltrix.web.operations import ORGANIZER, BodySchema, Operation
+from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 _PREFIX: Final = r"^[A-Za-z0-9][A-Za-z0-9._-]*$"
 _TRIES: Final = 50
@@ -36,21 +37,21 @@ class Prefix(msgspec.Struct, forbid_unknown_fields=True):
 
 
 _decoder = msgspec.json.Decoder(Prefix)
-_SHOWN: Final = {200: Shape(Prefix, meaning="The beginning of its numbers")}
+_SHOWN: Final = {200: BodySchema(Prefix, meaning="The beginning of its numbers")}
 
 
-class SeriesOperations:
+class InvoicePrefixOperations:
     """Handlers of the prefix, and the prefix for those who write invoices.
 
     A record for each prefix has the event that took it. Its id is the prefix without regard to case. It falls
-    due when somebody should look at the event's invoices: see `Reviews`.
+    due when somebody should look at the event's invoices: see `InvoiceReviewer`.
     """
 
     def __init__(self, ports: Ports, settings: LiveSettings, signer: Signer, event_cache: EventCache) -> None:
         self._ports = ports
         self._settings = settings
         self._event_cache = event_cache
-        self.records = Records(ports.documents, signer, ports.entropy, "invoice_prefix", Prefix)
+        self.records = RecordStore(ports.documents, signer, ports.entropy, "invoice_prefix", Prefix)
 
     @Operation(
         "GET",
@@ -62,10 +63,10 @@ class SeriesOperations:
         answers=_SHOWN,
         problems=("unknown_event",),
     )
-    async def read(self, call: Call) -> Answer:
+    async def read(self, call: HttpRequest) -> HttpResponse:
         """The prefix; without one, the event takes one that is free."""
         call.query()
-        return json_answer(Prefix(await self.of((await owned(self._event_cache, call)).event)))
+        return json_response(Prefix(await self.of((await load_own_event(self._event_cache, call)).event)))
 
     @Operation(
         "PUT",
@@ -75,31 +76,31 @@ class SeriesOperations:
         ORGANIZER,
         "Before its first invoice. No other event of yours may have the same.",
         scope=Scope.WRITE,
-        body=(Shape(Prefix, example={"prefix": "HC27-"}),),
+        body=(BodySchema(Prefix, example={"prefix": "HC27-"}),),
         answers=_SHOWN,
         problems=("unknown_event",),
     )
-    async def save(self, call: Call) -> Answer:
+    async def save(self, call: HttpRequest) -> HttpResponse:
         """Take another prefix, and give back the old one."""
         try:
             body = await call.json(_decoder, self._settings.current.body_max_bytes)
         except Problem as problem:
             if [each.code for each in problem.errors] != ["wrong_form"]:
                 raise
-            raise invalid_body(FaultAt("/prefix", "invoice_prefix_form")) from None
-        event = (await owned(self._event_cache, call)).event
+            raise invalid_body(FieldFault("/prefix", "invoice_prefix_form")) from None
+        event = (await load_own_event(self._event_cache, call)).event
         before = await self.of(event)
         if body.prefix == before:
-            return json_answer(body)
+            return json_response(body)
         view = await self._ports.queries.event(event.id)
         if view is not None and invoices_counted(view.code_uses or {}):
-            raise invalid_body(FaultAt("/prefix", "invoice_prefix_used"))
+            raise invalid_body(FieldFault("/prefix", "invoice_prefix_used"))
         if body.prefix.upper() != before.upper() and not await self._take(event, body.prefix):
-            raise invalid_body(FaultAt("/prefix", "invoice_prefix_taken"))
+            raise invalid_body(FieldFault("/prefix", "invoice_prefix_taken"))
         await self.records.remove(event.organizer, before.upper())
         if body.prefix.upper() == before.upper():
             await self._take(event, body.prefix)
-        return json_answer(body)
+        return json_response(body)
 
     async def of(self, event: Event) -> str:
         """The event's prefix. If it has none, it takes one made of its address."""

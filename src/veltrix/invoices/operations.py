@@ -1,4 +1,4 @@
-"""Operations on the invoices of a registration: writing, listing, and their files."""
+"""API operations on the invoices of a registration: issue one, list them, and download them as PDF or XML."""
 
 from __future__ import annotations
 
@@ -16,26 +16,26 @@ from veltrix.domain.event import Event
 from veltrix.domain.money.invoicing import open_invoice
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import Invoice
-from veltrix.invoices.booking_invoices import Standing
+from veltrix.invoices.booking_invoices import CurrentInvoiceStatus
 from veltrix.invoices.branding import looks_of
 from veltrix.invoices.content import InvoiceTexts, buyer_of, lacks_address
 from veltrix.invoices.e_invoice import has_electronic
-from veltrix.invoices.issuing import Invoices
+from veltrix.invoices.issuing import InvoiceService
 from veltrix.invoices.layout import electronic_of, sheet_of
-from veltrix.invoices.pdf import Drawing, Looks, draw
-from veltrix.organizers.images import Images
+from veltrix.invoices.pdf import InvoiceRenderInput, Looks, draw
+from veltrix.organizers.images import ImageOperations
 from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
 from veltrix.ports.queries import Queries
-from veltrix.printing.typesetting import PDF, pdf_answer
+from veltrix.printing.typesetting import PDF, pdf_response
 from veltrix.records.brandings import BrandingStore
-from veltrix.registrations.actions import Registrations, Subject
+from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.schemas.registration_requests import Buyer
-from veltrix.web.authorization import Who
-from veltrix.web.disconnects import unless_gone
-from veltrix.web.operations import BY_REF, BY_REF_CHANGING, PUBLIC, Operation, Shape
+from veltrix.web.authorization import Audience
+from veltrix.web.disconnects import cancel_on_disconnect
+from veltrix.web.operations import BY_REF, BY_REF_CHANGING, PUBLIC, BodySchema, Operation
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 _XML: Final = "application/xml"
 
@@ -86,7 +86,7 @@ class InvoiceList(msgspec.Struct):
 
 
 _decoder = msgspec.json.Decoder(InvoiceIn)
-_LIST: Final = {200: Shape(InvoiceList, meaning="The invoices")}
+_LIST: Final = {200: BodySchema(InvoiceList, meaning="The invoices")}
 _EXAMPLE: Final = {
     "buyer": {
         "name": "Example Engines Ltd",
@@ -107,9 +107,9 @@ class InvoiceOperations:
         queries: Queries,
         settings: LiveSettings,
         brandings: BrandingStore,
-        registrations: Registrations,
-        invoices: Invoices,
-        images: Images,
+        registrations: RegistrationOperations,
+        invoices: InvoiceService,
+        images: ImageOperations,
         isolation: Isolation,
     ) -> None:
         self._queries = queries
@@ -130,9 +130,9 @@ class InvoiceOperations:
         "For another buyer, the invoice that holds is cancelled, and there is a new one. If somebody gives "
         "tickets back later or gets money back, that follows by itself.",
         scope=Scope.WRITE,
-        open_to=Who.CONTACT,
+        open_to=Audience.CONTACT,
         keyed=True,
-        body=(Shape(InvoiceIn, example=_EXAMPLE),),
+        body=(BodySchema(InvoiceIn, example=_EXAMPLE),),
         answers=_LIST,
         problems=(
             *BY_REF_CHANGING,
@@ -146,20 +146,20 @@ class InvoiceOperations:
             "upgrade_in_progress",
         ),
     )
-    async def write(self, call: Call) -> Answer:
+    async def write(self, call: HttpRequest) -> HttpResponse:
         """Write an invoice."""
         body = await call.json(_decoder, self._settings.current.body_max_bytes, empty=b"{}")
         subject = await self._subject(call)
 
         async def submit(command: IssueInvoice) -> None:
-            answer = await self._registrations.act(call, "invoices", subject, command, body)
+            answer = await self._registrations.submit_action(call, "invoices", subject, command, body)
             if answer.status == HTTPStatus.ACCEPTED:  # it is not decided yet
                 raise Problem("unavailable").retry_after(1)
 
         await self._invoices.write(subject, body.buyer, call.language, submit)
         after = await self._queries.registration(subject.registration.id)
         subject.registration = after or subject.registration
-        return json_answer(await self._list(subject))
+        return json_response(await self._list(subject))
 
     @Operation(
         "GET",
@@ -168,14 +168,14 @@ class InvoiceOperations:
         "List the invoices of a registration",
         PUBLIC,
         scope=Scope.READ,
-        open_to=Who.CONTACT,
+        open_to=Audience.CONTACT,
         answers=_LIST,
         problems=BY_REF,
     )
-    async def list(self, call: Call) -> Answer:
+    async def list(self, call: HttpRequest) -> HttpResponse:
         """The invoices."""
         call.query()
-        return json_answer(await self._list(await self._subject(call)))
+        return json_response(await self._list(await self._subject(call)))
 
     @Operation(
         "GET",
@@ -185,11 +185,11 @@ class InvoiceOperations:
         PUBLIC,
         "PDF/A-3 with the electronic invoice inside (Factur-X, ZUGFeRD).",
         scope=Scope.READ,
-        open_to=Who.CONTACT,
-        answers={200: Shape(None, PDF, "The invoice")},
+        open_to=Audience.CONTACT,
+        answers={200: BodySchema(None, PDF, "The invoice")},
         problems=(*BY_REF, "unknown_file", "overloaded"),
     )
-    async def printed(self, call: Call) -> Answer:
+    async def printed(self, call: HttpRequest) -> HttpResponse:
         """The PDF. Only some are drawn at once, so that a rush leaves room for registrations."""
         call.query()
         subject, invoice, texts = await self._found(call)
@@ -199,10 +199,10 @@ class InvoiceOperations:
         try:
             sheets = [sheet_of(invoice, texts)]
             looks = await self.looks(subject.entry.event, sheets)
-            (drawn,) = await unless_gone(call, draw(self._isolation, looks, sheets))
+            (drawn,) = await cancel_on_disconnect(call, draw(self._isolation, looks, sheets))
         finally:
             self._drawing -= 1
-        return pdf_answer(drawn, invoice.name)
+        return pdf_response(drawn, invoice.name)
 
     @Operation(
         "GET",
@@ -212,11 +212,11 @@ class InvoiceOperations:
         PUBLIC,
         "The electronic invoice alone: EN 16931 as Cross Industry Invoice.",
         scope=Scope.READ,
-        open_to=Who.CONTACT,
-        answers={200: Shape(None, _XML, "The electronic invoice")},
+        open_to=Audience.CONTACT,
+        answers={200: BodySchema(None, _XML, "The electronic invoice")},
         problems=(*BY_REF, "unknown_file", "no_electronic_invoice"),
     )
-    async def electronic(self, call: Call) -> Answer:
+    async def electronic(self, call: HttpRequest) -> HttpResponse:
         """The electronic invoice."""
         call.query()
         _, invoice, texts = await self._found(call)
@@ -224,13 +224,13 @@ class InvoiceOperations:
         if written is None:
             raise Problem("no_electronic_invoice")
         name = b"content-disposition", f'attachment; filename="{invoice.name}.xml"'.encode()
-        return Answer(200, written, [name], _XML.encode())
+        return HttpResponse(200, written, [name], _XML.encode())
 
-    async def looks(self, event: Event, drawings: Iterable[Drawing]) -> Looks:
+    async def looks(self, event: Event, drawings: Iterable[InvoiceRenderInput]) -> Looks:
         """How these invoices of an event look."""
         return await looks_of(self._brandings, self._images.content, event, drawings)
 
-    async def _list(self, subject: Subject) -> InvoiceList:
+    async def _list(self, subject: RegistrationAccess) -> InvoiceList:
         found = await self._visible(subject)
         years = self._settings.current.invoice_years
         holds = open_invoice(subject.registration)
@@ -249,11 +249,11 @@ class InvoiceOperations:
             details is not None and details.receipts,
         )
 
-    async def _subject(self, call: Call) -> Subject:
+    async def _subject(self, call: HttpRequest) -> RegistrationAccess:
         """The registration of the request, or the one that has the invoice for it."""
-        return await self._invoices.together.first(await self._registrations.subject(call), call.key)
+        return await self._invoices.together.first(await self._registrations.resolve(call), call.key)
 
-    async def _found(self, call: Call) -> tuple[Subject, Invoice, InvoiceTexts]:
+    async def _found(self, call: HttpRequest) -> tuple[RegistrationAccess, Invoice, InvoiceTexts]:
         """The invoice in the path, which is still kept. Raises `Problem`."""
         subject = await self._subject(call)
         for invoice, texts in await self._visible(subject):
@@ -261,14 +261,14 @@ class InvoiceOperations:
                 return subject, invoice, texts
         raise Problem("unknown_file")
 
-    async def _visible(self, subject: Subject) -> Sequence[tuple[Invoice, InvoiceTexts | None]]:
+    async def _visible(self, subject: RegistrationAccess) -> Sequence[tuple[Invoice, InvoiceTexts | None]]:
         """The organizer sees all invoices, and a holder those that were written for them."""
         read = self._invoices.read if subject.link is None else self._invoices.of_holder
         return await read(subject.registration)
 
 
 def _shown(
-    invoice: Invoice, texts: InvoiceTexts | None, until: str, standing: Standing, *, holds: bool
+    invoice: Invoice, texts: InvoiceTexts | None, until: str, standing: CurrentInvoiceStatus, *, holds: bool
 ) -> InvoiceOut:
     return InvoiceOut(
         invoice.number,

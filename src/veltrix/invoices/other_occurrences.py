@@ -1,4 +1,5 @@
-"""Finds the registrations whose seats are on the invoice of another date, and their lines there."""
+"""A booking of several occurrences has one invoice. This module finds the registrations whose seats are
+billed on another occurrence's invoice, and their lines on it."""
 
 from __future__ import annotations
 
@@ -14,7 +15,7 @@ from veltrix.domain.registration import Invoice, Registration
 from veltrix.ports.queries import Queries
 
 
-class OtherDate(NamedTuple):
+class CoInvoicedRegistration(NamedTuple):
     """A registration, and the number that each of its seats has on the invoice.
 
     As an invoice of its own, the registration has its part of the one that holds: what was sold stays on an
@@ -27,15 +28,15 @@ class OtherDate(NamedTuple):
 
 async def on_invoice(
     queries: Queries, date: Registration, offset: int, holds: Invoice | None
-) -> list[OtherDate]:
+) -> list[CoInvoicedRegistration]:
     """A date whose seats are numbered from `offset` on, and the registrations that its tickets became when
     they were passed on. Those keep their numbers. Whoever has invoices of their own is left out."""
-    found, left = list[OtherDate](), [(date, dict[int, int](), 0)]
+    found, left = list[CoInvoicedRegistration](), [(date, dict[int, int](), 0)]
     while left:
         each, known, depth = left.pop(0)
         numbers = {seat.number: offset + seat.number for seat in each.seats} | known
         if each.invoices is UNSET:
-            found.append(OtherDate(_with_its_part(each, numbers, holds), numbers))
+            found.append(CoInvoicedRegistration(_with_its_part(each, numbers, holds), numbers))
         passed = [seat for seat in each.seats if seat.passed_on is True and depth < limits.PASSED_ON_FOLLOWED]
         for ticket in (seat for seat in passed if seat.addon is UNSET):
             taker = await queries.registration(received_id(each.id, ticket.number))

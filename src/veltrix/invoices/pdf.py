@@ -1,6 +1,6 @@
-"""Draws invoices as PDF/A-3 with the electronic invoice inside, in a process of their own.
+"""Renders invoices as PDF/A-3 with the electronic invoice embedded, in a separate process.
 
-An invoice is drawn from what is frozen, so it always looks the same.
+Only data that was frozen when the invoice was issued is used, so it always looks the same.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from typing import Any, BinaryIO, Final
 import msgspec
 
 from veltrix.domain import limits
-from veltrix.invoices.content import Look
+from veltrix.invoices.content import InvoiceBranding
 from veltrix.invoices.e_invoice import FILE_NAME
 from veltrix.ports.isolation import Isolation, TaskFailed
 from veltrix.printing.typesetting import PDF_LIMITS
@@ -49,28 +49,28 @@ _PROPERTIES: Final = {
 }
 
 
-class Drawing(msgspec.Struct):
+class InvoiceRenderInput(msgspec.Struct):
     """An invoice to draw: what the template shows, its date, its electronic form if any, and its look."""
 
     data: dict[str, Any]
     date: str
     xml: str = ""
-    look: Look | None = None
+    look: InvoiceBranding | None = None
 
 
-Looks = Mapping[Look | None, dict[str, Any]]
+Looks = Mapping[InvoiceBranding | None, dict[str, Any]]
 """What the template shows for each look. Many invoices share one, and a logo is long."""
 
 
 class _Order(msgspec.Struct):
     """Invoices of one organizer, and their `Looks`."""
 
-    looks: list[tuple[Look | None, dict[str, Any]]]
-    drawings: list[Drawing]
+    looks: list[tuple[InvoiceBranding | None, dict[str, Any]]]
+    drawings: list[InvoiceRenderInput]
 
 
 async def draw(
-    isolation: Isolation, looks: Looks, drawings: Sequence[Drawing], *, background: bool = False
+    isolation: Isolation, looks: Looks, drawings: Sequence[InvoiceRenderInput], *, background: bool = False
 ) -> list[bytes]:
     """The PDF of each invoice. In the `background`, everything else comes first. Raises `Problem`."""
 
@@ -106,7 +106,7 @@ def template() -> bytes:
     return common.read_bytes() + own.read_bytes()
 
 
-def draw_one(compiler: Any, source: bytes, shared: dict[str, Any], drawing: Drawing) -> bytes:
+def draw_one(compiler: Any, source: bytes, shared: dict[str, Any], drawing: InvoiceRenderInput) -> bytes:
     """One PDF. PDF/A refuses text that no font can show, so the invoice lacks that. The electronic one has
     it."""
     day = datetime.fromisoformat(drawing.date).replace(tzinfo=UTC)

@@ -1,6 +1,6 @@
-"""Keeps invoices as long as the law wants, and then destroys their keys.
+"""Retains invoices for the legal retention period, and then destroys their encryption keys.
 
-A key's end is stored before the key is used, so none outlives its invoice.
+A key's expiry is stored before the key is used, so no key outlives its invoice.
 """
 
 from __future__ import annotations
@@ -22,14 +22,14 @@ from veltrix.jobs.system_commands import SystemCommands
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
 from veltrix.ports.registration import Ports
-from veltrix.records.invoice_keys import KeptKey, invoice_key_records
+from veltrix.records.invoice_keys import InvoiceKeyRecord, invoice_key_records
 from veltrix.records.store import Record
 from veltrix.web.problems import Problem
 
 _log = get_logger("registration")
 
 
-class InvoiceKeys:
+class InvoiceKeyRetention:
     """The keys of all invoices with their ends."""
 
     def __init__(
@@ -53,7 +53,7 @@ class InvoiceKeys:
         record = self._records.new(
             organizer,
             key_id,
-            KeptKey(registration.id),
+            InvoiceKeyRecord(registration.id),
             now_ms,
             event=registration.event,
             about=logo,
@@ -64,7 +64,7 @@ class InvoiceKeys:
     async def keep_wish(self, event: Event, command: str, key_id: str, logo: str) -> None:
         """Remember the key of an invoice that is only written when there is something to pay for."""
         ends_ms = asking_ends_ms(event.spec)
-        value, now_ms = KeptKey(command=command), self._ports.clock.now_ms()
+        value, now_ms = InvoiceKeyRecord(command=command), self._ports.clock.now_ms()
         await self._records.add(
             self._records.new(
                 event.organizer, key_id, value, now_ms, event=event.id, about=logo, due_ms=ends_ms
@@ -104,11 +104,11 @@ class InvoiceKeys:
     async def destroy(self, entry: CachedEvent, key_id: str) -> None:
         """Delete the names and addresses on the invoices under a key."""
         nobody = entry.hashes.person(f"invoice {key_id}")  # no e-mail address has a space
-        await self._commands.ask_one(entry, AttributeKey(nobody, key_id, whole=True))
-        await self._commands.ask_one(entry, ErasePerson(nobody))
+        await self._commands.submit_one(entry, AttributeKey(nobody, key_id, whole=True))
+        await self._commands.submit_one(entry, ErasePerson(nobody))
         await self._records.remove(entry.event.organizer, key_id)
 
-    async def _is_needed(self, record: Record[KeptKey], now_ms: int) -> bool:
+    async def _is_needed(self, record: Record[InvoiceKeyRecord], now_ms: int) -> bool:
         queries, registration = self._ports.queries, record.value.registration
         if not registration:
             decided = await queries.decision(record.value.command)

@@ -1,5 +1,5 @@
-"""The parts of an invoice whose tickets were passed on. Their new registrations correct them, in the name of
-the buyer."""
+"""Finds the parts of an invoice whose tickets were transferred to new holders. The new holders' registrations
+correct those parts, in the name of the original buyer."""
 
 from __future__ import annotations
 
@@ -13,17 +13,17 @@ from veltrix.domain.identifiers import received_id
 from veltrix.domain.money.invoicing import open_invoice, passed_seats
 from veltrix.domain.registration import Invoice, Registration
 from veltrix.ports.queries import Queries
-from veltrix.registrations.transfers import received_from
+from veltrix.registrations.transfers import follow_transfers
 
 
-class Parts(NamedTuple):
+class TransferredInvoiceParts(NamedTuple):
     """What became of them: the seats that are corrected `elsewhere`, and what was paid for the others."""
 
     elsewhere: tuple[int, ...]
     paid_minor: int
 
 
-async def parts_of(queries: Queries, giver: Registration) -> Parts:
+async def parts_of(queries: Queries, giver: Registration) -> TransferredInvoiceParts:
     """The parts of the invoice that holds."""
     holds, passed = open_invoice(giver), passed_seats(giver)
     tickets = dict[int, list[int]]()
@@ -35,12 +35,12 @@ async def parts_of(queries: Queries, giver: Registration) -> Parts:
     elsewhere, paid_minor = list[int](), 0
     for ticket, seats in tickets.items():
         first = await queries.registration(received_id(giver.id, ticket))
-        takers = [] if first is None else [first, *await received_from(queries, first)]
+        takers = [] if first is None else [first, *await follow_transfers(queries, first)]
         if any(not invoice.received for each in takers for invoice in each.invoices or ()):
             elsewhere += seats
         else:
             paid_minor += sum(each.payment.paid_minor for each in takers if each.payment is not UNSET)
-    return Parts(tuple(elsewhere), paid_minor)
+    return TransferredInvoiceParts(tuple(elsewhere), paid_minor)
 
 
 def is_for_giver(invoice: Invoice) -> bool:

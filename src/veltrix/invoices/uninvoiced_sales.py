@@ -1,7 +1,7 @@
-"""Which money is a sale where no invoice says so, and at which tax rate.
+"""Determines which payments without an invoice count as sales, and at which tax rate.
 
-Money is a sale as far as something was charged when it came, or afterwards. It stays one until it goes back.
-The rest is owed back, and is the first that a refund takes.
+A payment is a sale to the extent that something was charged when it arrived or later, and stays one until it
+is refunded. The rest is an overpayment, which a refund uses up first.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _TOGETHER_MS: Final = 60_000
 """The parts of a payment without a reference are known by being recorded within this time."""
 
 
-class Movement(NamedTuple):
+class CashMovement(NamedTuple):
     """Money that came or, as a negative amount, went back. It was recorded `at_ms`. `sold` is how it changes
     what was sold, by tax rate."""
 
@@ -63,7 +63,7 @@ def needs_history(event: Event, found: Registration) -> bool:
     return came_minor > sum(sold_by_rate(event, found).values())
 
 
-def with_sales(event: Event, found: Registration, history: Sequence[Registration]) -> Iterator[Movement]:
+def with_sales(event: Event, found: Registration, history: Sequence[Registration]) -> Iterator[CashMovement]:
     """All money of a registration, with what it sold. `history` has its earlier states, the oldest first: see
     `needs_history`."""
     moved = sorted(_movements_of(event, found), key=lambda each: (each.day, each.at_ms, -each.amount_minor))
@@ -87,11 +87,11 @@ def with_sales(event: Event, found: Registration, history: Sequence[Registration
 
 
 def as_on_the_account(
-    movements: Iterable[Movement], booking_of: Callable[[Registration], str]
-) -> list[Movement]:
+    movements: Iterable[CashMovement], booking_of: Callable[[Registration], str]
+) -> list[CashMovement]:
     """The movements, with one for an amount that several dates of a booking shared: that of the first date.
     A provider returns money for each date by itself."""
-    found, places = list[Movement](), dict[tuple[object, ...], int]()
+    found, places = list[CashMovement](), dict[tuple[object, ...], int]()
     for each in movements:
         booking, currency = booking_of(each.registration), each.registration.seats[0].currency
         key = booking, each.day, each.source, each.reference, currency, each.amount_minor > 0
@@ -147,7 +147,7 @@ def _spread(amount_minor: int, weights: Mapping[int, int]) -> Counter[int]:
     return parts
 
 
-def _movements_of(event: Event, registration: Registration) -> Iterator[Movement]:
+def _movements_of(event: Event, registration: Registration) -> Iterator[CashMovement]:
     """All money of a registration that has a date, as it was on the account: a payment of which a part went
     back is still one payment. In practice, no money moved."""
     if registration.payment is UNSET or registration.is_practice:
@@ -164,7 +164,7 @@ def _movements_of(event: Event, registration: Registration) -> Iterator[Movement
     for each, amount_minor in [*came.items(), *((each, -each.amount_minor) for each in refunds)]:
         if each.at_ms is not UNSET:
             recorded = local_day(each.at_ms, zone).isoformat()
-            yield Movement(
+            yield CashMovement(
                 event,
                 registration,
                 each.day or recorded,

@@ -1,4 +1,5 @@
-"""Requests of background jobs to operations of the API, inside the process."""
+"""Lets background jobs call API operations inside the process, without HTTP, so that a job gets the same
+validation and permission checks as a client."""
 
 from __future__ import annotations
 
@@ -8,20 +9,20 @@ import msgspec
 
 from veltrix.commands.submitter import RandomBytes
 from veltrix.domain.event import OfSeries
-from veltrix.jobs.runner import AnyJobContext, Jobs
+from veltrix.jobs.runner import AnyJobContext, JobRunner
 from veltrix.observability.tracing import ENTROPY_BYTES
 from veltrix.web.authentication import call_as
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, Call
+from veltrix.web.requests import HttpRequest, HttpResponse
 from veltrix.web.routing import InProcessRouter
 
 _UNDECIDED: Final = 202
 
 
-class JobRequests:
-    """Sends requests with the permissions of whoever started the job."""
+class JobApiClient:
+    """Sends requests with the permissions of the API key that started the job."""
 
-    def __init__(self, random_bytes: RandomBytes, jobs: Jobs, router: InProcessRouter) -> None:
+    def __init__(self, random_bytes: RandomBytes, jobs: JobRunner, router: InProcessRouter) -> None:
         self._random_bytes = random_bytes
         self._jobs = jobs
         self._router = router
@@ -29,9 +30,9 @@ class JobRequests:
     @property
     def at_once(self) -> int:
         """How many requests a job may send concurrently."""
-        return self._jobs.requests_at_once
+        return self._jobs.max_concurrent_requests
 
-    async def ask(
+    async def send(
         self,
         context: AnyJobContext,
         method: str,
@@ -43,33 +44,36 @@ class JobRequests:
         version: int | None = None,
         series: OfSeries | None = None,
     ) -> Any:
-        """The JSON of an answer. `key` names the item, so that repeating a step changes nothing; `once` is a
-        whole Idempotency-Key, which several jobs may share. `series`: it changes a date of this series.
+        """Call an operation and return the decoded JSON response. `key` identifies the item within the job
+        and makes a retried step idempotent; `once` is a complete Idempotency-Key, which several jobs may
+        share. `series` marks a change that this series makes to one of its events.
 
-        Raises `Problem`; overloaded if there is no decision yet, after which the step is repeated.
+        Raises `Problem`: overloaded if the command is not decided yet, so that the step is retried.
         """
         headers = {"accept-language": context.job.language, "content-type": "application/json"}
         if key or once:
             headers["idempotency-key"] = once or f"{context.id}-{key}"
         if version is not None:
             headers["if-match"] = f'"{version}"'
-        call = self.call(context, method, path, b"" if body is None else msgspec.json.encode(body), headers)
+        call = self.build_call(
+            context, method, path, b"" if body is None else msgspec.json.encode(body), headers
+        )
         call.series = series
         operation = self._router.find(path)[0].operations[method]
-        self._jobs.requests += 1
+        self._jobs.open_requests += 1
         try:
-            answer = await call_as(context.key, operation, call)
+            response = await call_as(context.key, operation, call)
         finally:
-            self._jobs.requests -= 1
-        assert isinstance(answer, Answer), "jobs call no operation that streams"
-        if answer.status == _UNDECIDED:
+            self._jobs.open_requests -= 1
+        assert isinstance(response, HttpResponse), "jobs call no operation that streams"
+        if response.status == _UNDECIDED:
             raise Problem("overloaded")
-        return msgspec.json.decode(answer.body) if answer.body else None
+        return msgspec.json.decode(response.body) if response.body else None
 
-    def call(
+    def build_call(
         self, context: AnyJobContext, method: str, path: str, body: bytes, headers: dict[str, str]
-    ) -> Call:
-        """A request as its operation sees it."""
+    ) -> HttpRequest:
+        """Build the request object that the operation's handler receives."""
         scope = {
             "type": "http",
             "method": method,
@@ -84,6 +88,6 @@ class JobRequests:
 
         random = self._random_bytes.token(ENTROPY_BYTES).hex()
         params = self._router.find(path)[1]
-        made = Call(scope, receive, params, random[:32], f"00-{random[:32]}-{random[32:]}-00")
-        made.key = context.key
-        return made
+        call = HttpRequest(scope, receive, params, random[:32], f"00-{random[:32]}-{random[32:]}-00")
+        call.key = context.key
+        return call

@@ -1,6 +1,7 @@
-"""Files with personal data: exports, and uploaded lists. They are encrypted, and deleted after a day.
+"""Temporary files with personal data: exports and uploaded lists. They are stored encrypted, in parts, and
+deleted after a day.
 
-An erasure in an event deletes all its files, because the person may be in them.
+Erasing a person deletes all files of the event, because any of them may contain that person.
 """
 
 from __future__ import annotations
@@ -12,19 +13,19 @@ import msgspec
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.jobs.runner import Jobs
+from veltrix.jobs.runner import JobRunner
 from veltrix.ports.access import Scope
 from veltrix.ports.registration import Ports
-from veltrix.records.store import Records
-from veltrix.web.operations import ORGANIZER, Operation, Shape
+from veltrix.records.store import RecordStore
+from veltrix.web.operations import ORGANIZER, BodySchema, Operation
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Call, StreamedAnswer
+from veltrix.web.requests import HttpRequest, StreamingResponse
 
 _PART_BYTES: Final = 512 * 1024
 
 
 class StoredFile(msgspec.Struct):
-    """Where a file's parts are. `name` is what it is called when somebody downloads it."""
+    """A reference to a stored file. `name` is the file name for downloads."""
 
     id: str
     event: str
@@ -41,43 +42,42 @@ class FileProgress(msgspec.Struct, omit_defaults=True):
     file: StoredFile | None = None
 
 
-class Files:
-    """The files of all events."""
-
+class TemporaryFiles:
     def __init__(self, ports: Ports, signer: Signer) -> None:
         self._documents, self._clock, self._entropy = ports.documents, ports.clock, ports.entropy
-        self._parts = Records(ports.documents, signer, ports.entropy, "file-part", bytes)
-        self._erasures = Records(ports.documents, signer, ports.entropy, "file-erasures", int)
+        self._parts = RecordStore(ports.documents, signer, ports.entropy, "file-part", bytes)
+        self._erasures = RecordStore(ports.documents, signer, ports.entropy, "file-erasures", int)
 
     async def write(
         self, organizer: str, event: str, name: str, content_type: str, content: AsyncIterator[bytes]
     ) -> StoredFile:
-        """Store a file. Raises `Problem` unavailable if somebody was erased meanwhile: then try again."""
-        now_ms, erasures = self._clock.now_ms(), await self._erased(organizer, event)
+        """Store a file. Raises `Problem` unavailable if a person was erased meanwhile; the caller should
+        retry."""
+        now_ms, erasures = self._clock.now_ms(), await self._erasure_count(organizer, event)
         expires_ms = now_ms + limits.FILE_KEPT_DAYS * limits.DAY_MS
-        made = StoredFile(self._entropy.token(16).hex(), event, name, content_type, 0, 0, expires_ms)
-        waiting = bytearray()
+        file = StoredFile(self._entropy.token(16).hex(), event, name, content_type, 0, 0, expires_ms)
+        buffer = bytearray()
 
         async def store(part: bytes) -> None:
             record = self._parts.new(
-                organizer, f"{made.id}.{made.parts}", part, now_ms,
-                event=event, about=files_of(event), expires_ms=made.expires_ms,
+                organizer, f"{file.id}.{file.parts}", part, now_ms,
+                event=event, about=event_files_subject(event), expires_ms=file.expires_ms,
             )  # fmt: skip
             await self._parts.add(record)
-            made.parts, made.size = made.parts + 1, made.size + len(part)
+            file.parts, file.size = file.parts + 1, file.size + len(part)
 
         async for chunk in content:
-            waiting += chunk
-            while len(waiting) >= _PART_BYTES:
-                await store(bytes(waiting[:_PART_BYTES]))
-                del waiting[:_PART_BYTES]
-        if waiting:
-            await store(bytes(waiting))
-        if await self._erased(organizer, event) != erasures:
-            for number in range(made.parts):
-                await self._parts.remove(organizer, f"{made.id}.{number}")
+            buffer += chunk
+            while len(buffer) >= _PART_BYTES:
+                await store(bytes(buffer[:_PART_BYTES]))
+                del buffer[:_PART_BYTES]
+        if buffer:
+            await store(bytes(buffer))
+        if await self._erasure_count(organizer, event) != erasures:
+            for number in range(file.parts):
+                await self._parts.remove(organizer, f"{file.id}.{number}")
             raise Problem("unavailable")
-        return made
+        return file
 
     async def read(self, organizer: str, file: StoredFile) -> AsyncGenerator[bytes, None]:
         """The file's parts. Raises `Problem` unknown_file if they were deleted."""
@@ -88,28 +88,25 @@ class Files:
             yield part.value
 
     async def exists(self, organizer: str, file: StoredFile) -> bool:
-        """Whether the file was not deleted yet."""
         return not file.parts or await self._parts.get(organizer, f"{file.id}.0") is not None
 
-    async def forget(self, organizer: str, event: str) -> None:
-        """Delete all files of an event after somebody was erased from it, also those being written."""
-        known, now_ms = await self._erasures.get(organizer, event), self._clock.now_ms()
+    async def delete_for_event(self, organizer: str, event: str) -> None:
+        """Delete all files of an event after an erasure, including those that are still being written."""
+        counter, now_ms = await self._erasures.get(organizer, event), self._clock.now_ms()
         expires_ms = now_ms + 2 * limits.FILE_KEPT_DAYS * limits.DAY_MS
-        number = 1 if known is None else known.value + 1
-        # If another erasure was faster, it has the same effect.
-        await self._erasures.put(organizer, event, known, number, now_ms, expires_ms=expires_ms)
-        await self._documents.forget(organizer, files_of(event))
+        number = 1 if counter is None else counter.value + 1
+        # Losing the race against a concurrent erasure is harmless: the counter changes either way.
+        await self._erasures.put(organizer, event, counter, number, now_ms, expires_ms=expires_ms)
+        await self._documents.forget(organizer, event_files_subject(event))
 
-    async def _erased(self, organizer: str, event: str) -> int:
-        """The number of erasures in an event lately."""
-        known = await self._erasures.get(organizer, event)
-        return 0 if known is None else known.value
+    async def _erasure_count(self, organizer: str, event: str) -> int:
+        """The number of recent erasures in an event. `write` compares it before and after writing."""
+        counter = await self._erasures.get(organizer, event)
+        return 0 if counter is None else counter.value
 
 
-class FileHandlers:
-    """Downloads what jobs have made."""
-
-    def __init__(self, jobs: Jobs, files: Files) -> None:
+class JobFileOperations:
+    def __init__(self, jobs: JobRunner, files: TemporaryFiles) -> None:
         self._jobs = jobs
         self._files = files
 
@@ -122,11 +119,10 @@ class FileHandlers:
         "It is deleted after a day, or when somebody is erased from the event.",
         scope=Scope.READ,
         by_event=True,
-        answers={200: Shape(None, "application/octet-stream", "The file, with its own content type")},
+        answers={200: BodySchema(None, "application/octet-stream", "The file, with its own content type")},
         problems=("unknown_job", "unknown_file"),
     )
-    async def download(self, call: Call) -> StreamedAnswer:
-        """The file of an export."""
+    async def download(self, call: HttpRequest) -> StreamingResponse:
         organizer = call.organizer_key.organizer
         record = await self._jobs.find(call.organizer_key, call.params["job"])
         file = msgspec.convert(record.value.state, FileProgress).file
@@ -136,9 +132,11 @@ class FileHandlers:
             (b"content-disposition", f'attachment; filename="{file.name}"'.encode()),
             (b"content-length", b"%d" % file.size),
         ]
-        return StreamedAnswer(lambda: self._files.read(organizer, file), file.content_type.encode(), headers)
+        return StreamingResponse(
+            lambda: self._files.read(organizer, file), file.content_type.encode(), headers
+        )
 
 
-def files_of(event: str) -> str:
-    """What documents with personal data of an event are about: erasures delete them."""
+def event_files_subject(event: str) -> str:
+    """The `about` value of an event's documents with personal data, by which an erasure deletes them."""
     return f"{event}.files"

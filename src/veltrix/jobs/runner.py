@@ -23,7 +23,7 @@ from typing import Any, Final, Generic, TypeAlias, TypeVar
 import msgspec
 
 from veltrix.commands.gateway import CommandGateway
-from veltrix.commands.submitter import canonical
+from veltrix.commands.submitter import canonical_json
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.identifiers import command_id
@@ -31,25 +31,25 @@ from veltrix.observability.logging import get_logger
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.errors import PortError
 from veltrix.ports.registration import Ports
-from veltrix.records.store import Record, Records
+from veltrix.records.store import Record, RecordStore
 from veltrix.web.problems import Problem
 
 _log = get_logger("registration")
 
 JOB: Final = "job_"
 KIND: Final = "job"
-_PAUSE_S: Final = 0.05
-_REST_MAX_S: Final = 0.5
-_DUE_READ: Final = 50
-_EXPIRED_AT_ONCE: Final = 500
-_PERSONAL: Final = ("q", "answer")
+_POLL_S: Final = 0.05
+_THROTTLE_MAX_S: Final = 0.5
+_DUE_BATCH: Final = 50
+_EXPIRY_BATCH: Final = 500
+_PERSONAL_FILTERS: Final = ("q", "answer")
 
 PREVIEWED: Final = -1
-"""Returned by a step that has found out what the job would do: the rest is done after `begin`."""
+"""Returned by a step that has computed the job's preview. The job then waits until `begin` is called."""
 
 
 class JobStatus(StrEnum):
-    """Where a job is. `preview`: it waits for somebody to begin it. The last three are final."""
+    """`preview`: the job waits for the organizer to confirm it. `done`, `stopped` and `failed` are final."""
 
     PREVIEW = "preview"
     WAITING = "waiting"
@@ -59,7 +59,7 @@ class JobStatus(StrEnum):
     FAILED = "failed"
 
 
-ENDED: Final = frozenset({JobStatus.DONE, JobStatus.STOPPED, JobStatus.FAILED})
+FINAL_JOB_STATUSES: Final = frozenset({JobStatus.DONE, JobStatus.STOPPED, JobStatus.FAILED})
 
 
 class Job(msgspec.Struct):
@@ -67,7 +67,7 @@ class Job(msgspec.Struct):
 
     `done` and `total` count items, and `counts` their results; `ahead` are those of the step in progress,
     which may be repeated. The job acts as the key `by`, with its `name`, `scopes` and `events`. `begun`:
-    somebody has seen its preview and begun it. `claim` names who works on it, and `attempts` counts claims
+    its preview was confirmed. `claim` identifies the current lease, and `attempts` counts claims
     since the last saved step. `problem` is the code of the problem that ended it.
     """
 
@@ -93,7 +93,7 @@ class Job(msgspec.Struct):
     events: list[str] = []
 
 
-GiveWay = Callable[[], Awaitable[None]]
+Throttle = Callable[[], Awaitable[None]]
 _Params = TypeVar("_Params", bound=msgspec.Struct)
 _Progress = TypeVar("_Progress", bound=msgspec.Struct)
 _Params_co = TypeVar("_Params_co", covariant=True)
@@ -119,12 +119,12 @@ class JobContext(Generic[_Params_co, _Progress_co]):
     job: Job
     params: _Params_co
     progress: _Progress_co
-    give_way: GiveWay
+    give_way: Throttle
     stopping: bool = False
 
     @property
     def key(self) -> ApiKey:
-        """Whoever started the job, to call operations with the same permissions."""
+        """The API key that started the job, to call operations with the same permissions."""
         scopes, events = frozenset(self.job.scopes), frozenset(self.job.events)
         return ApiKey(self.job.by, self.organizer, scopes, "", 0, self.job.name, events)
 
@@ -142,7 +142,7 @@ class JobKind(Generic[_Params, _Progress]):
     """A kind of job. `params_type` is a struct or a union of tagged structs. A job begins with the defaults
     of `progress_type`.
 
-    `step` returns the time in ms from which to go on, 0 for at once, None if all is done, or `PREVIEWED`.
+    `step` returns the time in ms of the next step, 0 for immediately, None if finished, or `PREVIEWED`.
     Raising a `Problem` below 500 ends the job with it. After other errors the step is repeated later.
     """
 
@@ -170,26 +170,28 @@ class JobKind(Generic[_Params, _Progress]):
             context.job.state = unknown | msgspec.to_builtins(context.progress)
 
 
-def forget_search(context: AnyJobContext) -> None:
-    """Remove what somebody searched for from a finished job, because it may be a name."""
-    people = context.job.order.get("people", {})
-    context.job.order["people"] = {name: text for name, text in people.items() if name not in _PERSONAL}
+def delete_search_terms(context: AnyJobContext) -> None:
+    """Remove the search terms from the params of a finished job, because they may contain a name."""
+    filters = context.job.order.get("people", {})
+    context.job.order["people"] = {
+        name: text for name, text in filters.items() if name not in _PERSONAL_FILTERS
+    }
 
 
-class Jobs:
-    """Starts jobs and works on those that are due."""
+class JobRunner:
+    """Starts jobs, and runs those that are due."""
 
     def __init__(self, ports: Ports, signer: Signer, gateway: CommandGateway) -> None:
         self._ports = ports
         self._gateway = gateway
-        self.records = Records(ports.documents, signer, ports.entropy, KIND, Job)
-        self.requests = 0
-        """Open requests of jobs, which do not count as a crowd."""
+        self.records = RecordStore(ports.documents, signer, ports.entropy, KIND, Job)
+        self.open_requests = 0
+        """The number of open requests that jobs have sent. Throttling does not count them as load."""
         self.kinds: dict[str, JobKind[Any, Any]] = {}
         self._wake = asyncio.Event()
-        self._working: dict[str, asyncio.Task[None]] = {}
+        self._tasks: dict[str, asyncio.Task[None]] = {}
         self._claimed: dict[str, Record[Job]] = {}
-        self._expired_s = 0.0
+        self._last_expiry_s = 0.0
         self._closing = False
 
     def register(self, *kinds: JobKind[Any, Any]) -> None:
@@ -214,22 +216,23 @@ class Jobs:
         """
         now_ms = self._ports.clock.now_ms()
         job_id = self.id_of(key, kind, event, once or self._ports.entropy.token(16).hex())
-        order = msgspec.to_builtins(params)
-        job = Job(kind.name, order, key.id, sorted(key.scopes), key.label, language, total=total)
-        job.events, job.asked = sorted(key.events), blake2b(canonical(order), digest_size=16).hexdigest()
+        stored_params = msgspec.to_builtins(params)
+        job = Job(kind.name, stored_params, key.id, sorted(key.scopes), key.label, language, total=total)
+        job.events = sorted(key.events)
+        job.asked = blake2b(canonical_json(stored_params), digest_size=16).hexdigest()
         record = self.records.new(key.organizer, job_id, job, now_ms, event=event, due_ms=due_ms or now_ms)
         (added,) = await self.records.add(record)
         if not added:
-            known = await self.records.get(key.organizer, job_id)
-            if known is None or known.value.asked != job.asked:
+            existing = await self.records.get(key.organizer, job_id)
+            if existing is None or existing.value.asked != job.asked:
                 raise Problem("key_reused")
-            return known
+            return existing
         self._wake.set()
         return record
 
     @staticmethod
     def id_of(key: ApiKey, kind: JobKind[Any, Any], event: str, once: str) -> str:
-        """The id of the job that was started with these."""
+        """The id that `start` gives to the job with these arguments."""
         return JOB + command_id((key.organizer, KIND, kind.name, event, key.id, once)).partition("_")[2]
 
     async def begin(self, organizer: str, job_id: str, *, quiet: bool) -> Record[Job]:
@@ -253,29 +256,29 @@ class Jobs:
                 self._wake.set()
                 return begun
 
-    async def rested(self, record: Record[Job], wait_s: float) -> Record[Job]:
-        """The job when it has a preview or has ended, or as it is after `wait_s`."""
+    async def wait_for(self, record: Record[Job], wait_s: float) -> Record[Job]:
+        """Wait up to `wait_s` until the job has a preview or has ended, and return its latest record."""
         now_s = self._ports.clock.monotonic_s
         until_s = now_s() + wait_s
         while record.value.status in (JobStatus.WAITING, JobStatus.RUNNING) and now_s() < until_s:
-            await asyncio.sleep(_PAUSE_S)  # another process may work on it
+            await asyncio.sleep(_POLL_S)  # another process may work on it
             record = await self.records.get(record.document.organizer, record.id) or record
         return record
 
-    async def hurry(self, record: Record[Job], wait_s: float) -> Record[Job]:
-        """Begin a job that was to begin later, and return it as `rested` does."""
+    async def run_now(self, record: Record[Job], wait_s: float) -> Record[Job]:
+        """Make a waiting job due now, then wait up to `wait_s` for its preview or its end."""
         if record.value.status is JobStatus.WAITING:
             now_ms = self._ports.clock.now_ms()
             record = await self.records.change(record, record.value, due_ms=now_ms) or record
             self._wake.set()
-        return await self.rested(record, wait_s)
+        return await self.wait_for(record, wait_s)
 
     async def find(self, key: ApiKey, job_id: str) -> Record[Job]:
-        """The job, if whoever has the key may see it. Raises `Problem` unknown_job."""
-        found = await self.records.get(key.organizer, job_id)
-        if found is None or not key.sees(found.document.event):
+        """Load a job that the API key may see. Raises `Problem` unknown_job."""
+        record = await self.records.get(key.organizer, job_id)
+        if record is None or not key.sees(record.document.event):
             raise Problem("unknown_job")
-        return found
+        return record
 
     async def stop(self, organizer: str, job_id: str) -> Record[Job]:
         """Stop a job after the items in progress. Raises `Problem` unknown_job."""
@@ -283,24 +286,24 @@ class Jobs:
             record = await self.records.get(organizer, job_id)
             if record is None:
                 raise Problem("unknown_job")
-            if record.value.status in ENDED or record.value.stopping:
+            if record.value.status in FINAL_JOB_STATUSES or record.value.stopping:
                 return record
             job = deepcopy(record.value)
             job.stopping = True
             if job.status in (JobStatus.WAITING, JobStatus.PREVIEW):
-                stopped = await self._end(record, job, JobStatus.STOPPED)
+                stopped = await self._save_inactive(record, job, JobStatus.STOPPED)
             else:
                 stopped = await self.records.change(record, job)
             if stopped is not None:
                 return stopped
 
     async def run(self) -> None:
-        """Work on jobs that are due, and delete expired documents, until cancelled."""
+        """Run due jobs and delete expired documents, until cancelled."""
         while True:
             self._wake.clear()
             try:
                 await self._claim_due()
-                await self._expire()
+                await self._delete_expired()
             except PortError as error:
                 _log.warning("jobs_not_read", error=str(error))
             with suppress(TimeoutError):
@@ -308,18 +311,18 @@ class Jobs:
                     await self._wake.wait()
 
     async def close(self) -> None:
-        """Stop working, and leave the jobs to other processes."""
+        """Cancel the running steps, and release their jobs to other processes."""
         self._closing = True
-        working = list(self._working.values())
-        for task in working:
+        tasks = list(self._tasks.values())
+        for task in tasks:
             task.cancel()
-        await asyncio.gather(*working, return_exceptions=True)
+        await asyncio.gather(*tasks, return_exceptions=True)
         for record in list(self._claimed.values()):
             with suppress(PortError):
                 await self.records.change(record, record.value, due_ms=self._ports.clock.now_ms())
         self._claimed.clear()
 
-    def courtesy(self) -> GiveWay:
+    def create_throttle(self) -> Throttle:
         """A function for `JobContext.give_way`. While requests are open, a job rests as long as it worked.
         While many are, it waits, but only for some time, so that it ends under a steady load."""
         gateway, now_s = self._gateway, self._ports.clock.monotonic_s
@@ -328,66 +331,68 @@ class Jobs:
         async def give_way() -> None:
             nonlocal began_s
             worked_s, until_s = now_s() - began_s, now_s() + limits.CROWD_FIRST_S
-            await asyncio.sleep(min(worked_s, _REST_MAX_S) if gateway.held > self.requests else 0)
-            while gateway.held - self.requests >= limits.CROWD_HELD and now_s() < until_s:  # noqa: ASYNC110 - no event signals the number of requests
-                await asyncio.sleep(_PAUSE_S)
+            await asyncio.sleep(min(worked_s, _THROTTLE_MAX_S) if gateway.held > self.open_requests else 0)
+            while gateway.held - self.open_requests >= limits.CROWD_HELD and now_s() < until_s:  # noqa: ASYNC110 - no event signals the number of requests
+                await asyncio.sleep(_POLL_S)
             began_s = now_s()
 
         return give_way
 
     @property
-    def requests_at_once(self) -> int:
-        """How many requests a job may send at once: few while others are open."""
-        alone = self._gateway.held <= self.requests
-        return limits.JOB_REQUESTS_AT_ONCE if alone else limits.JOB_REQUESTS_BESIDE_OTHERS
+    def max_concurrent_requests(self) -> int:
+        """How many requests a job may send concurrently: fewer while other requests are open."""
+        idle = self._gateway.held <= self.open_requests
+        return limits.JOB_REQUESTS_AT_ONCE if idle else limits.JOB_REQUESTS_BESIDE_OTHERS
 
     async def _claim_due(self) -> None:
-        """Claim due jobs, the longest waiting first, as long as this process has room."""
-        if self._closing or len(self._working) >= limits.JOBS_AT_ONCE:
+        """Claim due jobs, the longest waiting first, up to this process's limit of concurrent jobs."""
+        if self._closing or len(self._tasks) >= limits.JOBS_AT_ONCE:
             return
-        for record in await self.records.due(self._ports.clock.now_ms(), _DUE_READ):
-            if len(self._working) >= limits.JOBS_AT_ONCE:
+        for record in await self.records.due(self._ports.clock.now_ms(), _DUE_BATCH):
+            if len(self._tasks) >= limits.JOBS_AT_ONCE:
                 return
             if record.value.kind not in self.kinds:
                 continue
             job = deepcopy(record.value)
             if job.attempts >= limits.JOB_ATTEMPTS_MAX or job.stopping:
                 job.problem = job.problem or ("" if job.stopping else "internal")
-                await self._end(record, job, JobStatus.STOPPED if job.stopping else JobStatus.FAILED)
+                await self._save_inactive(
+                    record, job, JobStatus.STOPPED if job.stopping else JobStatus.FAILED
+                )
                 continue
             job.claim = self._ports.entropy.token(8).hex()
             job.status, job.attempts = JobStatus.RUNNING, job.attempts + 1
-            claimed = await self.records.change(record, job, due_ms=self._lease_ms())
+            claimed = await self.records.change(record, job, due_ms=self._lease_end_ms())
             if claimed is not None:
-                task = asyncio.create_task(self._work(claimed), name=f"jobs/{job.kind}")
-                self._working[job.claim] = task
+                task = asyncio.create_task(self._run_steps(claimed), name=f"jobs/{job.kind}")
+                self._tasks[job.claim] = task
 
-    async def _work(self, record: Record[Job]) -> None:
-        """Do steps until the job ends or its turn is over."""
+    async def _run_steps(self, record: Record[Job]) -> None:
+        """Run steps until the job ends, has to wait, or has used up its time slice."""
         claim, now_s = record.value.claim, self._ports.clock.monotonic_s
-        until_s, give_way = now_s() + limits.JOB_TURN_S, self.courtesy()
-        following: Record[Job] | None = record
+        until_s, give_way = now_s() + limits.JOB_TURN_S, self.create_throttle()
+        next_record: Record[Job] | None = record
         self._claimed[claim] = record
         try:
-            while following is not None:
-                record = following
-                following = await self._step(record, give_way, last=now_s() >= until_s)
-        except PortError as error:  # the claim runs out, and the step is repeated
+            while next_record is not None:
+                record = next_record
+                next_record = await self._run_step(record, give_way, last=now_s() >= until_s)
+        except PortError as error:  # the lease expires, and the step is retried
             _log.warning("job_interrupted", job=record.id, kind=record.value.kind, error=str(error))
         finally:
-            self._working.pop(claim, None)
+            self._tasks.pop(claim, None)
             self._wake.set()
-        self._claimed.pop(claim, None)  # not when cancelled: then `close` gives the job back
+        self._claimed.pop(claim, None)  # skipped on cancellation, so that `close` releases the job
 
-    async def _step(self, record: Record[Job], give_way: GiveWay, *, last: bool) -> Record[Job] | None:
-        """Do one step and save it. Returns None if this process has nothing more to do for the job."""
+    async def _run_step(self, record: Record[Job], give_way: Throttle, *, last: bool) -> Record[Job] | None:
+        """Run one step and save it. Returns None if this process should not run the next step."""
         document, job, kind = record.document, deepcopy(record.value), self.kinds[record.value.kind]
         await give_way()
         try:
             params, progress = kind.params_of(job), kind.progress_of(job)
         except msgspec.ValidationError as error:  # a process of a newer release may be able to read it
             _log.exception("job_failed", job=record.id, kind=kind.name)
-            await self._again(record, "internal", type(error).__name__)
+            await self._schedule_retry(record, "internal", type(error).__name__)
             return None
         context = JobContext(document.organizer, record.id, document.event, job, params, progress, give_way)
         task = asyncio.ensure_future(kind.run_step(context))
@@ -395,27 +400,27 @@ class Jobs:
             while not (await asyncio.wait([task], timeout=limits.JOB_RENEW_S))[0]:
                 if context.stopping:
                     return await self._save(record, deepcopy(record.value), JobStatus.STOPPED)
-                kept = await self._renewed(record, context)
-                if kept is None:
+                renewed = await self._renew_lease(record, context)
+                if renewed is None:
                     return None
-                record = kept
-            return await self._stepped(record, context, task.result(), last=last)
+                record = renewed
+            return await self._save_step(record, context, task.result(), last=last)
         except PortError as error:
-            await self._again(record, "unavailable", str(error))
+            await self._schedule_retry(record, "unavailable", str(error))
         except Problem as problem:
             if problem.status < 500 and problem.status != 429:
                 context.job.problem = problem.code
                 return await self._save(record, context.job, JobStatus.FAILED)
-            await self._again(record, problem.code, problem.code)
+            await self._schedule_retry(record, problem.code, problem.code)
         except Exception as error:
             _log.exception("job_failed", job=record.id, kind=record.value.kind)
-            await self._again(record, "internal", type(error).__name__)
+            await self._schedule_retry(record, "internal", type(error).__name__)
         finally:
             task.cancel()
             await asyncio.gather(task, return_exceptions=True)
         return None
 
-    async def _stepped(
+    async def _save_step(
         self, record: Record[Job], context: AnyJobContext, due_ms: int | None, *, last: bool
     ) -> Record[Job] | None:
         """Save a step that succeeded."""
@@ -431,19 +436,20 @@ class Jobs:
             return await self._save(record, job, JobStatus.WAITING, due_ms=due_ms)
         return await self._save(record, job, JobStatus.RUNNING)
 
-    async def _renewed(self, record: Record[Job], context: AnyJobContext) -> Record[Job] | None:
-        """Keep the claim during a long step, and show how far it is. None if another process has the job."""
-        value = deepcopy(record.value)
-        value.ahead, value.total = context.job.done - value.done, context.job.total
-        kept = await self.records.change(record, value, due_ms=self._lease_ms())
-        if kept is None:
+    async def _renew_lease(self, record: Record[Job], context: AnyJobContext) -> Record[Job] | None:
+        """Renew the lease during a long step, and publish the progress. None if another process has claimed
+        the job."""
+        job = deepcopy(record.value)
+        job.ahead, job.total = context.job.done - job.done, context.job.total
+        renewed = await self.records.change(record, job, due_ms=self._lease_end_ms())
+        if renewed is None:
             context.stopping = True
-            return await self._still_ours(record)
-        self._claimed[value.claim] = kept
-        return kept
+            return await self._reload_if_claimed(record)
+        self._claimed[job.claim] = renewed
+        return renewed
 
-    async def _again(self, record: Record[Job], problem: str, error: str) -> None:
-        """Repeat the step later."""
+    async def _schedule_retry(self, record: Record[Job], problem: str, error: str) -> None:
+        """Retry the step later, with exponential backoff."""
         _log.warning("job_interrupted", job=record.id, kind=record.value.kind, error=error)
         job = deepcopy(record.value)
         job.problem = problem
@@ -454,48 +460,48 @@ class Jobs:
     async def _save(
         self, record: Record[Job], job: Job, status: JobStatus, *, due_ms: int = 0
     ) -> Record[Job] | None:
-        """Save a step. Returns the record if this process shall go on with the job."""
+        """Save the job with this status. Returns the record if this process should run the next step."""
         while True:
             job.status = status
-            if status in ENDED or status is JobStatus.PREVIEW:
-                saved = await self._end(record, job, status)
+            if status in FINAL_JOB_STATUSES or status is JobStatus.PREVIEW:
+                saved = await self._save_inactive(record, job, status)
             else:
-                going_on = status is JobStatus.RUNNING
-                due = self._lease_ms() if going_on else due_ms or self._ports.clock.now_ms()
-                saved = await self.records.change(record, job, due_ms=due)
-                if saved is not None and going_on:
+                continues = status is JobStatus.RUNNING
+                next_due_ms = self._lease_end_ms() if continues else due_ms or self._ports.clock.now_ms()
+                saved = await self.records.change(record, job, due_ms=next_due_ms)
+                if saved is not None and continues:
                     self._claimed[job.claim] = saved
                     return saved
             if saved is not None:
                 return None
-            found = await self._still_ours(record)
-            if found is None:
+            current = await self._reload_if_claimed(record)
+            if current is None:
                 return None
-            record, job.stopping = found, True
-            status = status if status in ENDED else JobStatus.STOPPED
+            record, job.stopping = current, True
+            status = status if status in FINAL_JOB_STATUSES else JobStatus.STOPPED
 
-    async def _still_ours(self, record: Record[Job]) -> Record[Job] | None:
-        """The job as it is now; None if another process has claimed it. Only a request to stop changes a
-        claimed job."""
-        found = await self.records.get(record.document.organizer, record.id)
-        return None if found is None or found.value.claim != record.value.claim else found
+    async def _reload_if_claimed(self, record: Record[Job]) -> Record[Job] | None:
+        """Reload the job; None if another process has claimed it. Otherwise only a stop request can have
+        changed a claimed job."""
+        current = await self.records.get(record.document.organizer, record.id)
+        return None if current is None or current.value.claim != record.value.claim else current
 
-    async def _end(self, record: Record[Job], job: Job, status: JobStatus) -> Record[Job] | None:
-        """Save a job that nobody has to work on."""
+    async def _save_inactive(self, record: Record[Job], job: Job, status: JobStatus) -> Record[Job] | None:
+        """Save a job that has ended or waits in preview: it is no longer due, and expires."""
         now_ms, previewed = self._ports.clock.now_ms(), status is JobStatus.PREVIEW
         job.status, job.ended_ms = status, 0 if previewed else now_ms
         expires_ms = now_ms + (limits.JOB_PREVIEW_DAYS if previewed else limits.JOB_KEPT_DAYS) * limits.DAY_MS
         return await self.records.change(record, job, due_ms=0, expires_ms=expires_ms)
 
-    def _lease_ms(self) -> int:
+    def _lease_end_ms(self) -> int:
         return self._ports.clock.now_ms() + round(limits.JOB_LEASE_S * 1000)
 
-    async def _expire(self) -> None:
-        """Delete expired documents of all kinds now and then."""
+    async def _delete_expired(self) -> None:
+        """Periodically delete the expired documents of all kinds, not only jobs."""
         clock = self._ports.clock
-        if clock.monotonic_s() < self._expired_s + limits.DOCUMENTS_EXPIRE_S:
+        if clock.monotonic_s() < self._last_expiry_s + limits.DOCUMENTS_EXPIRE_S:
             return
-        self._expired_s = clock.monotonic_s()
-        expired = _EXPIRED_AT_ONCE
-        while expired == _EXPIRED_AT_ONCE:
-            expired = await self._ports.documents.expire(clock.now_ms(), _EXPIRED_AT_ONCE)
+        self._last_expiry_s = clock.monotonic_s()
+        expired = _EXPIRY_BATCH
+        while expired == _EXPIRY_BATCH:
+            expired = await self._ports.documents.expire(clock.now_ms(), _EXPIRY_BATCH)

@@ -1,4 +1,5 @@
-"""Sends commands in Veltrix's own name, and waits for their decisions."""
+"""Submits commands to the log as the system actor, on behalf of no user, and waits for their decisions.
+Command ids are deterministic, so a repeated command takes effect only once."""
 
 from __future__ import annotations
 
@@ -7,44 +8,43 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 
 from veltrix.commands.event_cache import CachedEvent
-from veltrix.commands.gateway import CommandGateway, Settled
+from veltrix.commands.gateway import CommandGateway, DecidedCommand
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Command, Envelope
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.outcomes import Outcome
 from veltrix.ports.system import Clock
-from veltrix.registrations.attendee_lookup import slices
+from veltrix.registrations.attendee_lookup import small_batches
 from veltrix.web.problems import Problem
 
 _ROUTE: Final = "erase-attendee"
 
 
 class SystemCommands:
-    """Appends commands about an event. A command that is repeated has one effect."""
-
     def __init__(self, clock: Clock, gateway: CommandGateway) -> None:
         self._clock = clock
         self._gateway = gateway
 
-    async def ask(
+    async def submit_all(
         self, entry: CachedEvent, commands: Sequence[Command], trace: str = "", versions: Iterable[int] = ()
     ) -> bool:
-        """Append commands and wait for their decisions. Returns whether all were accepted."""
-        expected: list[int | None] = [*versions] or [None] * len(commands)
+        """Submit commands, each with its expected version if given. Returns whether all were accepted."""
+        expected_versions: list[int | None] = [*versions] or [None] * len(commands)
         accepted = True
-        for some in slices(list(zip(commands, expected, strict=True))):
+        for batch in small_batches(list(zip(commands, expected_versions, strict=True))):
             outcomes = await asyncio.gather(
-                *(self.ask_one(entry, command, version, trace) for command, version in some)
+                *(self.submit_one(entry, command, version, trace) for command, version in batch)
             )
             accepted = accepted and all(outcomes)
         return accepted
 
-    async def ask_one(
+    async def submit_one(
         self, entry: CachedEvent, command: Command, version: int | None = None, trace: str = ""
     ) -> bool:
-        """Append one command. Returns whether it was accepted."""
+        """Submit a command. Returns whether it was accepted. Raises `Problem` unavailable if it is not
+        decided in time."""
         box = getattr(command, "box", None)
-        identity = box.command if box is not None else identity_of(entry, repr(command), "")
+        identity = box.command if box is not None else system_command_id(entry, repr(command), "")
         envelope = Envelope(
             identity,
             entry.event.organizer,
@@ -56,13 +56,15 @@ class SystemCommands:
             version=version,
         )
         outcome = await self._gateway.append_and_wait(envelope, entry.partition, limits.WAIT_MAX_S, trace)
-        if not isinstance(outcome, Settled):
+        if not isinstance(outcome, DecidedCommand):
             raise Problem("unavailable").retry_after(5)
         return outcome.decision.outcome is Outcome.ACCEPTED
 
-    async def settled(self, entry: CachedEvent, command: Command, about: str, name: str) -> Settled | None:
-        """Append a command whose id is made of what it is `about` and its `name`. None if it is not decided
-        yet: then repeat it."""
+    async def submit_named(
+        self, entry: CachedEvent, command: Command, about: str, name: str
+    ) -> DecidedCommand | None:
+        """Submit a command whose id is derived from `about` and `name`. Returns None if it is not decided
+        yet; the caller should retry."""
         event = entry.event
         envelope = Envelope(
             command_id((event.organizer, about, event.id, "system", name)),
@@ -74,10 +76,11 @@ class SystemCommands:
             entry.hashes.request(name.encode()),
         )
         outcome = await self._gateway.append_and_wait(envelope, entry.partition, limits.WAIT_DEFAULT_S, "")
-        return outcome if isinstance(outcome, Settled) else None
+        return outcome if isinstance(outcome, DecidedCommand) else None
 
-    async def decided(self, partition: int, end: int) -> None:
-        """Wait until everything before this offset is decided. Raises `Problem` unavailable after a while."""
+    async def wait_until_decided(self, partition: int, end: int) -> None:
+        """Wait until all records before the offset `end` are decided. Raises `Problem` unavailable on
+        timeout."""
         gateway = self._gateway
         awaited = gateway.watch("")
         try:
@@ -88,6 +91,6 @@ class SystemCommands:
             raise Problem("unavailable").retry_after(5)
 
 
-def identity_of(entry: CachedEvent, subject: str, key_id: str) -> str:
+def system_command_id(entry: CachedEvent, subject: str, key_id: str) -> str:
     """The id of a command about this subject in an event."""
     return command_id((entry.event.organizer, _ROUTE, entry.event.id, subject, key_id))

@@ -25,23 +25,23 @@ _LINE_ENDS: Final = re.compile(rb"\r\n?")
 _BOUNDARY_MAX_CHARS: Final = 70  # RFC 2046, 5.1.1
 _PARTS_MAX: Final = 8
 _SAME_FIELDS_MAX: Final = 4
-_MACHINE: Final = frozenset({"message/delivery-status", "message/global-delivery-status"})
+_STATUS_TYPES: Final = frozenset({"message/delivery-status", "message/global-delivery-status"})
 _FEEDBACK: Final = "message/feedback-report"
-_RETURNED: Final = frozenset(
+_ORIGINAL_MAIL_TYPES: Final = frozenset(
     {"message/rfc822", "text/rfc822-headers", "message/global", "message/global-headers"}
 )
 # Headers that may have the envelope sender. Ours contains a token that names the notice.
-_ADDRESSES: Final = (
+_ADDRESS_HEADERS: Final = (
     *("to", "delivered-to", "x-original-to", "envelope-to"),
     *("return-path", "original-mail-from", "original-envelope-id"),
 )
 _TOKEN: Final = re.compile(r"[+=-](b1[a-z2-7]{42})@", re.IGNORECASE)
 _MESSAGE_ID: Final = re.compile(r"<(ntc_[0-9a-f]{32})@")
 _REPLY_CODE: Final = re.compile(r"(?:^|[;\s])([2-5]\d\d)(?=[\s-])")
-_NOT_UNWANTED: Final = frozenset({"not-spam", "virus", "dmarc", "auth-failure"})
+_NON_COMPLAINT_TYPES: Final = frozenset({"not-spam", "virus", "dmarc", "auth-failure"})
 
 
-class Fault(StrEnum):
+class ReportFault(StrEnum):
     """Why a report cannot be used."""
 
     EMPTY = "empty"
@@ -53,10 +53,10 @@ class Fault(StrEnum):
     NO_NOTICE = "no_notice"
 
 
-class Unusable(Exception):
+class UnusableReport(Exception):
     """The report cannot be used; `fault` says why."""
 
-    def __init__(self, fault: Fault) -> None:
+    def __init__(self, fault: ReportFault) -> None:
         super().__init__(fault.value)
         self.fault = fault
 
@@ -72,9 +72,9 @@ class Said(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Report:
-    """A parsed report. The notice is named by `tokens` of the envelope sender, or by Message-ID in
-    `notices`."""
+class BounceReport:
+    """A parsed report. It identifies the bounced mail by signed `tokens` in the envelope sender, or by the
+    notice ids in Message-IDs (`notices`)."""
 
     said: Said
     status: str = ""
@@ -91,141 +91,141 @@ class _Part:
     kind: str = field(init=False)
 
     def __post_init__(self) -> None:
-        self.kind = _kind(self.headers)
+        self.kind = _content_type(self.headers)
 
 
-def read_report(raw: bytes) -> Report:
-    """Parse a report as a mail server delivers it. Raises `Unusable`."""
+def parse_bounce_report(raw: bytes) -> BounceReport:
+    """Parse a raw report as a mail server delivers it. Raises `UnusableReport`."""
     if len(raw) > limits.REPORT_MAX_BYTES:
-        raise Unusable(Fault.TOO_LARGE)
+        raise UnusableReport(ReportFault.TOO_LARGE)
     text = _LINE_ENDS.sub(b"\n", raw)
     if text.startswith(b"From "):  # the mbox separator, which some mail servers add
         text = text.partition(b"\n")[2]
     if not text.strip():
-        raise Unusable(Fault.EMPTY)
-    whole = _part(text.lstrip(b"\n"))
-    if whole.kind != "multipart/report":
-        raise Unusable(Fault.NO_REPORT)
-    parts = list(_parts(whole))
-    returned = next((part for part in parts if part.kind in _RETURNED), None)
-    quoted = _part(_decoded(returned)).headers if returned is not None else None
+        raise UnusableReport(ReportFault.EMPTY)
+    message = _parse_part(text.lstrip(b"\n"))
+    if message.kind != "multipart/report":
+        raise UnusableReport(ReportFault.NO_REPORT)
+    parts = list(_split_parts(message))
+    original = next((part for part in parts if part.kind in _ORIGINAL_MAIL_TYPES), None)
+    quoted = _parse_part(_decode(original)).headers if original is not None else None
     for part in parts:
-        if part.kind in _MACHINE:
-            said, status = _delivery(_fields(part))
-            return _named(said, status, whole.headers, quoted)
+        if part.kind in _STATUS_TYPES:
+            verdict, status = _classify_delivery(_field_groups(part))
+            return _build_report(verdict, status, message.headers, quoted)
         if part.kind == _FEEDBACK:
-            blocks = _fields(part)
-            kind = _value(blocks[0], "feedback-type").lower() if blocks else ""
-            said = Said.DELIVERED if kind in _NOT_UNWANTED else Said.COMPLAINT
-            return _named(said, "", whole.headers, quoted, blocks)
-    raise Unusable(Fault.NO_STATUS)
+            blocks = _field_groups(part)
+            kind = _header(blocks[0], "feedback-type").lower() if blocks else ""
+            verdict = Said.DELIVERED if kind in _NON_COMPLAINT_TYPES else Said.COMPLAINT
+            return _build_report(verdict, "", message.headers, quoted, blocks)
+    raise UnusableReport(ReportFault.NO_STATUS)
 
 
-def _named(said: Said, status: str, *headers: Message | list[Message] | None) -> Report:
-    """The report with everything that may name its notice. Raises `Unusable` without any."""
+def _build_report(verdict: Said, status: str, *headers: Message | list[Message] | None) -> BounceReport:
+    """Build the report with all tokens and notice ids in these headers. Raises `UnusableReport` if there are
+    none."""
     tokens: list[str] = []
     notices: list[str] = []
-    for each in headers:
-        for block in each if isinstance(each, list) else [each]:
+    for source in headers:
+        for block in source if isinstance(source, list) else [source]:
             if block is None:
                 continue
-            for name in _ADDRESSES:
-                tokens += [found.lower() for found in _TOKEN.findall(_value(block, name))]
+            for name in _ADDRESS_HEADERS:
+                tokens += [token.lower() for token in _TOKEN.findall(_header(block, name))]
             for name in ("message-id", "in-reply-to"):
-                notices += _MESSAGE_ID.findall(_value(block, name))
+                notices += _MESSAGE_ID.findall(_header(block, name))
     if not tokens and not notices:
-        raise Unusable(Fault.NO_NOTICE)
-    return Report(said, status, tuple(dict.fromkeys(tokens)), tuple(dict.fromkeys(notices)))
+        raise UnusableReport(ReportFault.NO_NOTICE)
+    return BounceReport(verdict, status, tuple(dict.fromkeys(tokens)), tuple(dict.fromkeys(notices)))
 
 
-def _delivery(blocks: list[Message]) -> tuple[Said, str]:
-    """The result for all recipients together: hard only if it is hard for each."""
-    found = [_recipient(block) for block in blocks if block.get("action") is not None]
-    if not found:
-        raise Unusable(Fault.NO_STATUS)
-    if all(said is Said.HARD for said, _ in found):
-        return found[0]
-    return next((each for each in found if each[0] is Said.SOFT), (Said.DELIVERED, found[0][1]))
+def _classify_delivery(blocks: list[Message]) -> tuple[Said, str]:
+    """Classify a report over all its recipients: it is a hard bounce only if it is hard for each."""
+    results = [_classify_recipient(block) for block in blocks if block.get("action") is not None]
+    if not results:
+        raise UnusableReport(ReportFault.NO_STATUS)
+    if all(verdict is Said.HARD for verdict, _ in results):
+        return results[0]
+    return next((result for result in results if result[0] is Said.SOFT), (Said.DELIVERED, results[0][1]))
 
 
-def _recipient(block: Message) -> tuple[Said, str]:
-    action = _value(block, "action").split(maxsplit=1)
-    match = ENHANCED.search(_value(block, "status"))
+def _classify_recipient(block: Message) -> tuple[Said, str]:
+    action = _header(block, "action").split(maxsplit=1)
+    match = ENHANCED.search(_header(block, "status"))
     status = match.group() if match else ""
     if not action or action[0].lower() not in ("failed", "delayed"):
         return Said.DELIVERED, status
     if action[0].lower() == "delayed" or status.startswith("4."):
         return Said.SOFT, status
-    diagnostic = _value(block, "diagnostic-code")
+    diagnostic = _header(block, "diagnostic-code")
     if status in GENERIC:  # the diagnostic text may be more precise
-        better = ENHANCED.search(diagnostic)
-        status = better.group() if better else status
+        diagnostic_status = ENHANCED.search(diagnostic)
+        status = diagnostic_status.group() if diagnostic_status else status
     code = _REPLY_CODE.search(diagnostic)
     hard = is_hard(status, int(code.group(1)) if code else None, diagnostic)
     return (Said.HARD if hard else Said.SOFT), status
 
 
-def _fields(part: _Part) -> list[Message]:
+def _field_groups(part: _Part) -> list[Message]:
     """The groups of fields of a machine-readable part."""
-    groups = [group for group in re.split(rb"\n[ \t]*\n", _decoded(part)) if group.strip()]
+    groups = [group for group in re.split(rb"\n[ \t]*\n", _decode(part)) if group.strip()]
     if len(groups) > limits.REPORT_RECIPIENTS_MAX + 1:
-        raise Unusable(Fault.TOO_MANY)
-    return [_headers(group.strip(b"\n") + b"\n\n") for group in groups]
+        raise UnusableReport(ReportFault.TOO_MANY)
+    return [_parse_headers(group.strip(b"\n") + b"\n\n") for group in groups]
 
 
-def _parts(whole: _Part) -> Iterator[_Part]:
+def _split_parts(message: _Part) -> Iterator[_Part]:
     """The first few outermost parts of a multipart message."""
-    boundary = _parameter(whole.headers, "boundary")
+    boundary = _parameter(message.headers, "boundary")
     if not boundary or len(boundary) > _BOUNDARY_MAX_CHARS or not boundary.isascii():
-        raise Unusable(Fault.BROKEN)
-    pieces = (b"\n" + whole.content).split(b"\n--" + boundary.encode(), _PARTS_MAX + 1)
+        raise UnusableReport(ReportFault.BROKEN)
+    pieces = (b"\n" + message.content).split(b"\n--" + boundary.encode(), _PARTS_MAX + 1)
     for piece in pieces[1 : _PARTS_MAX + 1]:
         if piece.startswith(b"--"):
             return
-        yield _part(piece.partition(b"\n")[2])
+        yield _parse_part(piece.partition(b"\n")[2])
 
 
-def _part(text: bytes) -> _Part:
+def _parse_part(text: bytes) -> _Part:
     """Split headers and content at the first empty line."""
     if text.startswith(b"\n"):
         return _Part(Message(), text[1:])
     head, _, content = text.partition(b"\n\n")
-    return _Part(_headers(head + b"\n\n"), content)
+    return _Part(_parse_headers(head + b"\n\n"), content)
 
 
-def _headers(block: bytes) -> Message:
+def _parse_headers(block: bytes) -> Message:
     if len(block) > limits.REPORT_HEADERS_MAX_BYTES:
-        raise Unusable(Fault.TOO_LARGE)
+        raise UnusableReport(ReportFault.TOO_LARGE)
     return _HEADERS.parsebytes(block)
 
 
-def _decoded(part: _Part) -> bytes:
-    """The decoded content of a part."""
-    encoding = _value(part.headers, "content-transfer-encoding").strip().lower()
+def _decode(part: _Part) -> bytes:
+    encoding = _header(part.headers, "content-transfer-encoding").strip().lower()
     try:
         if encoding == "base64":
             return _LINE_ENDS.sub(b"\n", binascii.a2b_base64(part.content))
         if encoding == "quoted-printable":
             return _LINE_ENDS.sub(b"\n", quopri.decodestring(part.content))
     except binascii.Error:
-        raise Unusable(Fault.BROKEN) from None
+        raise UnusableReport(ReportFault.BROKEN) from None
     return part.content
 
 
-def _value(block: Message, name: str) -> str:
+def _header(block: Message, name: str) -> str:
     """A header as one line of limited length; empty if it is missing. Repeated headers are joined."""
-    found = block.get_all(name, [])[:_SAME_FIELDS_MAX]
-    return " ".join(" ".join(str(each)[: limits.REPORT_FIELD_MAX_CHARS] for each in found).split())
+    values = block.get_all(name, [])[:_SAME_FIELDS_MAX]
+    return " ".join(" ".join(str(value)[: limits.REPORT_FIELD_MAX_CHARS] for value in values).split())
 
 
-def _kind(headers: Message) -> str:
-    return _value(headers, "content-type").partition(";")[0].strip().lower() or "text/plain"
+def _content_type(headers: Message) -> str:
+    return _header(headers, "content-type").partition(";")[0].strip().lower() or "text/plain"
 
 
 def _parameter(headers: Message, name: str) -> str:
     """A parameter of the content type. The header is shortened first: the standard library takes quadratic
     time."""
     short = Message()
-    short["content-type"] = _value(headers, "content-type")
-    found = short.get_param(name)
-    return found.strip() if isinstance(found, str) else ""
+    short["content-type"] = _header(headers, "content-type")
+    value = short.get_param(name)
+    return value.strip() if isinstance(value, str) else ""

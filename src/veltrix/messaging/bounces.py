@@ -1,4 +1,5 @@
-"""Handles bounces: reads a mail server's report about a notice, and suppresses the address if needed."""
+"""Processes bounce reports and spam complaints: finds the notice (the stored record of a mail) that a report
+refers to, and suppresses its address after a hard bounce or a complaint."""
 
 from __future__ import annotations
 
@@ -9,9 +10,15 @@ import msgspec
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.encoding.encryption import AddressHashes, PayloadBroken, decrypt_payload
+from veltrix.encoding.encryption import AddressHashes, DecryptionError, decrypt_payload
 from veltrix.formatting.email_addresses import canonical_email
-from veltrix.messaging.bounce_parser import Fault, Report, Said, Unusable, read_report
+from veltrix.messaging.bounce_parser import (
+    BounceReport,
+    ReportFault,
+    Said,
+    UnusableReport,
+    parse_bounce_report,
+)
 from veltrix.observability.logging import get_logger
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.notices import Deliveries, Notice, Wanted
@@ -19,12 +26,12 @@ from veltrix.ports.notification.settings import EVERY_CATEGORY, Reason, Suppress
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
-from veltrix.web.operations import MAIL, Operation, Shape
-from veltrix.web.problems import FaultAt, Problem, invalid_body
-from veltrix.web.requests import Answer, Call, json_answer, require_type
+from veltrix.web.operations import MAIL, BodySchema, Operation
+from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response, require_media_type
 
 _log = get_logger("registration")
-TYPES: Final = ("message/rfc822", "multipart/report", "text/plain", "application/octet-stream")
+REPORT_MEDIA_TYPES: Final = ("message/rfc822", "multipart/report", "text/plain", "application/octet-stream")
 _EXAMPLE: Final = (
     "From: MAILER-DAEMON@mx.example.org\r\nTo: no-reply@tickets.example.org\r\n"
     "Content-Type: multipart/report; report-type=delivery-status; boundary=b\r\n\r\n"
@@ -33,16 +40,16 @@ _EXAMPLE: Final = (
     "--b\r\nContent-Type: text/rfc822-headers\r\n\r\n"
     f"Message-ID: <ntc_{'0' * 32}@tickets.example.org>\r\n\r\n--b--\r\n"
 )
-_ENDS: Final = {Said.HARD: Reason.BOUNCE, Said.COMPLAINT: Reason.COMPLAINT}
-_NAMED_MAX: Final = 4
-FAULTS: Final = {
-    Fault.EMPTY: "report_empty",
-    Fault.TOO_LARGE: "report_too_large",
-    Fault.NO_REPORT: "report_no_report",
-    Fault.BROKEN: "report_broken",
-    Fault.NO_STATUS: "report_no_status",
-    Fault.TOO_MANY: "report_too_many",
-    Fault.NO_NOTICE: "report_no_notice",
+_SUPPRESSION_REASONS: Final = {Said.HARD: Reason.BOUNCE, Said.COMPLAINT: Reason.COMPLAINT}
+_REFERENCES_MAX: Final = 4
+REPORT_FAULT_CODES: Final = {
+    ReportFault.EMPTY: "report_empty",
+    ReportFault.TOO_LARGE: "report_too_large",
+    ReportFault.NO_REPORT: "report_no_report",
+    ReportFault.BROKEN: "report_broken",
+    ReportFault.NO_STATUS: "report_no_status",
+    ReportFault.TOO_MANY: "report_too_many",
+    ReportFault.NO_NOTICE: "report_no_notice",
 }
 """The code of the error text for each fault."""
 
@@ -81,31 +88,33 @@ class BounceHandler:
         "A raw delivery status notification (RFC 3464) or complaint (ARF, RFC 5965). Addresses that "
         "do not exist, and those of people who complained, are suppressed.",
         scope=Scope.WRITE,
-        body=(Shape(None, TYPES[0], "The report", example=_EXAMPLE), Shape(None, TYPES[-1], "The report")),
-        answers={200: Shape(Taken, meaning="What the report says, and what was done")},
+        body=(
+            BodySchema(None, REPORT_MEDIA_TYPES[0], "The report", example=_EXAMPLE),
+            BodySchema(None, REPORT_MEDIA_TYPES[-1], "The report"),
+        ),
+        answers={200: BodySchema(Taken, meaning="What the report says, and what was done")},
         problems=("unknown_notice",),
     )
-    async def report(self, call: Call) -> Answer:
-        """Handle a report about one of the organizer's notices."""
+    async def report(self, call: HttpRequest) -> HttpResponse:
         if b"content-type" in call.headers:
-            require_type(call.headers[b"content-type"], TYPES)
+            require_media_type(call.headers[b"content-type"], REPORT_MEDIA_TYPES)
         raw = await call.body(limits.REPORT_MAX_BYTES)
         try:
-            return json_answer(await self.take(raw, call.organizer_key.organizer))
-        except Unusable as unusable:
-            raise invalid_body(FaultAt("", FAULTS[unusable.fault])) from None
+            return json_response(await self.process(raw, call.organizer_key.organizer))
+        except UnusableReport as error:
+            raise invalid_body(FieldFault("", REPORT_FAULT_CODES[error.fault])) from None
 
-    async def take(self, raw: bytes, organizer: str | None = None) -> Taken:
-        """Handle a report about a notice of this organizer, or of any.
+    async def process(self, raw: bytes, organizer: str | None = None) -> Taken:
+        """Process a raw report about a notice of this organizer, or of any organizer if None.
 
-        Raises `Unusable`, or `Problem` unknown_notice.
+        Raises the parser's error for an unusable report, or `Problem` unknown_notice.
         """
-        report = read_report(raw)
-        notice = await self._notice(report, organizer)
+        report = parse_bounce_report(raw)
+        notice = await self._find_notice(report, organizer)
         if notice is None:
             raise Problem("unknown_notice")
         suppressed = False
-        reason = _ENDS.get(report.said)
+        reason = _SUPPRESSION_REASONS.get(report.said)
         if reason is not None:
             suppressed = await self._suppress(notice, reason, report.status)
         _log.info(
@@ -118,19 +127,23 @@ class BounceHandler:
         )
         return Taken(notice.id, report.said, report.status, suppressed)
 
-    async def _notice(self, report: Report, organizer: str | None) -> Notice | None:
+    async def _find_notice(self, report: BounceReport, organizer: str | None) -> Notice | None:
         """The notice that the report names. Tokens are signed, and Message-IDs cannot be guessed."""
-        named = [self.signer.read_bounce(token) for token in report.tokens[:_NAMED_MAX]]
-        ids = [each for each in named if each is not None] or list(report.notices[:_NAMED_MAX])
+        token_ids = [self.signer.read_bounce(token) for token in report.tokens[:_REFERENCES_MAX]]
+        ids = [notice_id for notice_id in token_ids if notice_id is not None] or list(
+            report.notices[:_REFERENCES_MAX]
+        )
         if not ids:
             return None
-        found = await self.deliveries.search(Wanted(organizer=organizer, ids=tuple(ids)), None, _NAMED_MAX)
-        return next((each.notice for each in found if not each.notice.to_endpoint), None)
+        deliveries = await self.deliveries.search(
+            Wanted(organizer=organizer, ids=tuple(ids)), None, _REFERENCES_MAX
+        )
+        return next((delivery.notice for delivery in deliveries if not delivery.notice.to_endpoint), None)
 
     async def _suppress(self, notice: Notice, reason: Reason, status: str) -> bool:
         """Suppress the address that the notice was sent to. Addresses in the report are ignored: anybody who
         got a mail could send a report that names somebody else."""
-        email = await self._address(notice)
+        email = await self._recipient_address(notice)
         if email is None:
             return False
         address = self.hashes.of(notice.organizer, email)
@@ -140,14 +153,14 @@ class BounceHandler:
         )
         return True
 
-    async def _address(self, notice: Notice) -> str | None:
+    async def _recipient_address(self, notice: Notice) -> str | None:
         """The notice's canonical address; None if the person was erased or the registration transferred
         since."""
         registration = await self.queries.registration(notice.registration)
         if registration is None:
             return None
         boxes = [registration.box, *(seat.box for seat in registration.seats if seat.box is not None)]
-        box = next((each for each in boxes if each.key_id == notice.key_id), None)
+        box = next((candidate for candidate in boxes if candidate.key_id == notice.key_id), None)
         if box is None and registration.person == notice.recipient:
             box = registration.box  # changed since, by the same person
         if box is None:
@@ -155,7 +168,7 @@ class BounceHandler:
         keys = await self.vault.keys([box.key_id])
         try:
             person = decrypt_payload(box, notice.event, keys.get(box.key_id))
-        except PayloadBroken as error:
+        except DecryptionError as error:
             _log.error("box_broken", key=box.key_id, error=str(error))
             return None
         return None if person is None else canonical_email(person.email)

@@ -8,11 +8,11 @@ import msgspec
 from veltrix.commands.submitter import RandomBytes
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import EventSpec
-from veltrix.encoding.encryption import NONCE_BYTES, seal_secret
+from veltrix.encoding.encryption import NONCE_BYTES, encrypt_secret
 from veltrix.formatting.email_addresses import mailable_email
 from veltrix.formatting.formats import language_of
 from veltrix.messaging.direct_mail_rendering import DirectMail, render_mail
-from veltrix.messaging.suppressions import hashes_of
+from veltrix.messaging.suppressions import email_hashes
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind, one_off_mail_id
 from veltrix.ports.notification.notices import EMAIL, LETTER, NoticeStatus, Wanted
 from veltrix.ports.notification.previews import Letter
@@ -26,9 +26,7 @@ def mail_language(locale: str, spec: EventSpec) -> str:
     return language if not spec.languages or language in spec.languages else language_of(*spec.languages)
 
 
-class Letters:
-    """Asks notification to send them."""
-
+class DirectMailer:
     def __init__(
         self,
         ports: Ports,
@@ -46,24 +44,24 @@ class Letters:
     async def send(
         self, organizer: str, email: str, name: str, mail: DirectMail, once: str = ""
     ) -> int | None:
-        """Have a mail sent in the name of an organizer, with their contact and imprint. Erasing the
-        person also deletes it.
+        """Queue a mail in an organizer's name, with their contact and imprint. Erasing the recipient also
+        deletes it.
 
-        The address gets no second one that is sent `once` under the same name. Returns the mail's number
-        for `status`, or None if it cannot be sent.
+        `once` is an idempotency key for this address. Returns the mail's number for `status`, or None if it
+        cannot be sent.
         """
         if mailable_email(email) is None:
             return None
-        letter = render_mail(mail, name, await self._brandings.find(organizer, ""))
-        address = hashes_of(self._signer, organizer, email)[0]
+        rendered = render_mail(mail, name, await self._brandings.find(organizer, ""))
+        address = email_hashes(self._signer, organizer, email)[0]
         request = f"{once} {organizer} {address}" if once else ""
-        return await self.queue(organizer, email, letter, LETTER, "ltr", address, request)
+        return await self.queue(organizer, email, rendered, LETTER, "ltr", address, request)
 
     async def queue(
         self,
         organizer: str,
         email: str,
-        letter: Letter,
+        rendered: Letter,
         kind: str,
         id_prefix: str,
         address: str,
@@ -78,9 +76,9 @@ class Letters:
         if recipient is None or previews is None:
             return None
         now_ms = self._ports.clock.now_ms()
-        identity = f"{id_prefix}_{self._ports.entropy.token(16).hex()}"
-        message = previews.letter(letter, recipient, identity, now_ms)
-        sealed = seal_secret(
+        message_id = f"{id_prefix}_{self._ports.entropy.token(16).hex()}"
+        message = previews.letter(rendered, recipient, message_id, now_ms)
+        encrypted = encrypt_secret(
             msgspec.msgpack.encode((recipient, message)),
             self._notification.secret_key,
             self._random_bytes.token(NONCE_BYTES),
@@ -94,16 +92,16 @@ class Letters:
                 now_ms,
                 target=kind,
                 addresses=(address,),
-                payload=sealed,
+                payload=encrypted,
                 request=request,
             )
         )
 
     async def status(self, number: int | None) -> NoticeStatus:
-        """What became of the mail for which `send` returned this."""
+        """The delivery status of the mail whose number `send` returned."""
         if number is None:
             return NoticeStatus.DEAD
-        found = await self._notification.deliveries.search(
+        deliveries = await self._notification.deliveries.search(
             Wanted(ids=(one_off_mail_id(number, EMAIL),)), None, 1
         )
-        return found[0].status if found else NoticeStatus.PENDING
+        return deliveries[0].status if deliveries else NoticeStatus.PENDING

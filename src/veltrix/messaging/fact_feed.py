@@ -1,4 +1,6 @@
-"""Facts by cursor, as an alternative to webhooks: the same CloudEvents, without gaps."""
+"""GET /v1/facts: lets organizers poll for facts with a cursor, as an alternative to webhooks. It returns the
+same CloudEvents, without gaps. The cursor encodes the last sequence number read from each partition of the
+log."""
 
 from __future__ import annotations
 
@@ -18,9 +20,9 @@ from veltrix.ports.access import Scope
 from veltrix.ports.log import Log
 from veltrix.ports.queries import Queries
 from veltrix.web.cursors import page_size
-from veltrix.web.operations import LIMIT, NOTICES, Operation, Param, Shape
+from veltrix.web.operations import LIMIT, NOTICES, BodySchema, Operation, QueryParam
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 _VERSION: Final = 1
 _NUMBER_MAX: Final = 2**63 - 1
@@ -36,35 +38,34 @@ class FactPage(msgspec.Struct):
 
 
 @dataclass(slots=True)
-class Place:
-    """A client's position: the last sequence number of each partition, and the partition to read first.
+class FeedPosition:
+    """A client's position: the last sequence number of each partition, and the partition to read first
+    (`turn`).
 
-    Partitions take turns, so that a busy one does not block the others.
+    Partitions are read round-robin, so that a busy one does not block the others.
     """
 
     turn: int = 0
     seqs: list[int] = field(default_factory=list)
 
-    def of(self, partition: int) -> int:
+    def last_seq(self, partition: int) -> int:
         """The last sequence number that was read from a partition."""
         return self.seqs[partition] if partition < len(self.seqs) else 0
 
-    def move(self, partition: int, seq: int) -> None:
+    def advance(self, partition: int, seq: int) -> None:
         """Record that everything up to `seq` was read."""
         self.seqs.extend([0] * (partition + 1 - len(self.seqs)))
         self.seqs[partition] = seq
 
 
-_AFTER: Final = Param(
+_AFTER: Final = QueryParam(
     "after",
     "`after` of the previous page. Without it, the list starts at the beginning.",
     {"type": "string", "maxLength": limits.FACTS_CURSOR_MAX_CHARS, "pattern": "^[A-Za-z0-9_-]*$"},
 )
 
 
-class Facts:
-    """The handler for facts."""
-
+class FactFeedOperations:
     def __init__(self, log: Log, queries: Queries, settings: LiveSettings) -> None:
         self._log = log
         self._queries = queries
@@ -80,32 +81,41 @@ class Facts:
         scope=Scope.READ,
         by_event=True,
         query=(_AFTER, LIMIT),
-        answers={200: Shape(FactPage, meaning="A page")},
+        answers={200: BodySchema(FactPage, meaning="A page")},
         problems=("bad_cursor",),
     )
-    async def listed(self, call: Call) -> Answer:
-        """A page of the organizer's facts. It reads a limited number of all facts, so it may be empty."""
+    async def list_facts(self, call: HttpRequest) -> HttpResponse:
+        """A page of the organizer's facts. Only a limited number of facts is scanned, so a page may be empty
+        although more follow."""
         query = call.query("after", "limit")
         limit = page_size(query)
-        place = read_place(query.get("after"))
+        position = decode_feed_cursor(query.get("after"))
         partitions = self._log.identity.partitions
-        if len(place.seqs) > partitions:
+        if len(position.seqs) > partitions:
             raise Problem("bad_cursor")
         items: list[CloudEvent] = []
-        more, looked_at, turn = False, 0, place.turn
-        place.turn = (turn + 1) % partitions
+        more, scanned, first_partition = False, 0, position.turn
+        position.turn = (first_partition + 1) % partitions
         for step in range(partitions):
-            partition = (turn + step) % partitions
-            if len(items) >= limit or looked_at >= limits.FACTS_SCANNED_MAX:
-                place.turn, more = partition, True
+            partition = (first_partition + step) % partitions
+            if len(items) >= limit or scanned >= limits.FACTS_SCANNED_MAX:
+                position.turn, more = partition, True
                 break
-            seen, rest = await self._read(call, partition, place, items, limit, looked_at)
-            looked_at += seen
-            more = more or rest
-        return json_answer(FactPage(items, write_place(place), more))
+            read_count, has_more = await self._read_partition(
+                call, partition, position, items, limit, scanned
+            )
+            scanned += read_count
+            more = more or has_more
+        return json_response(FactPage(items, encode_feed_cursor(position), more))
 
-    async def _read(
-        self, call: Call, partition: int, place: Place, items: list[CloudEvent], limit: int, looked_at: int
+    async def _read_partition(
+        self,
+        call: HttpRequest,
+        partition: int,
+        position: FeedPosition,
+        items: list[CloudEvent],
+        limit: int,
+        scanned: int,
     ) -> tuple[int, bool]:
         """Read from a partition. Returns how many facts were read, and whether there are more.
 
@@ -114,52 +124,53 @@ class Facts:
         queries, key = self._queries, call.organizer_key
         head = await queries.head(partition)
         last = 0 if head is None else head.relayed_seq
-        seen = 0
-        while place.of(partition) < last:
-            most = min(
-                limits.RELAY_PAGE, last - place.of(partition), limits.FACTS_SCANNED_MAX - looked_at - seen
+        read_count = 0
+        while position.last_seq(partition) < last:
+            page_limit = min(
+                limits.RELAY_PAGE,
+                last - position.last_seq(partition),
+                limits.FACTS_SCANNED_MAX - scanned - read_count,
             )
-            if most <= 0 or len(items) >= limit:
-                return seen, True
-            page = await queries.facts(partition, place.of(partition), most)
+            if page_limit <= 0 or len(items) >= limit:
+                return read_count, True
+            page = await queries.facts(partition, position.last_seq(partition), page_limit)
             if not page:
-                return seen, False
+                return read_count, False
             for numbered in page:
                 if len(items) >= limit:
-                    return seen, True
-                seen += 1
-                place.move(partition, numbered.seq)
+                    return read_count, True
+                read_count += 1
+                position.advance(partition, numbered.seq)
                 fact = numbered.fact
-                theirs = fact.organizer == key.organizer and key.sees(fact.event)
-                if theirs and fact.kind is not FactKind.RULES_ADOPTED:
+                visible = fact.organizer == key.organizer and key.sees(fact.event)
+                if visible and fact.kind is not FactKind.RULES_ADOPTED:
                     items.append(public_fact(numbered, self._settings.current.base_url))
-        return seen, False
+        return read_count, False
 
 
-def write_place(place: Place) -> str:
+def encode_feed_cursor(position: FeedPosition) -> str:
     """Encode a position as a cursor. It is valid as long as the log exists."""
-    numbers = [_VERSION, place.turn, *place.seqs]
-    return base64.urlsafe_b64encode(b"".join(map(_packed, numbers))).decode().rstrip("=")
+    numbers = [_VERSION, position.turn, *position.seqs]
+    return base64.urlsafe_b64encode(b"".join(map(_encode_leb128, numbers))).decode().rstrip("=")
 
 
-def read_place(text: str | None) -> Place:
+def decode_feed_cursor(text: str | None) -> FeedPosition:
     """Decode a cursor; without one, the beginning. Raises `Problem` bad_cursor."""
     if not text:
-        return Place()
+        return FeedPosition()
     try:
         if len(text) > limits.FACTS_CURSOR_MAX_CHARS or not text.isascii():
             raise ValueError(text[:64])
         raw = base64.b64decode(text + "=" * (-len(text) % 4), altchars=b"-_", validate=True)
-        version, turn, *seqs = _unpacked(raw)
+        version, first_partition, *seqs = _decode_leb128(raw)
     except (ValueError, binascii.Error):
         raise Problem("bad_cursor") from None
-    if version != _VERSION or turn >= limits.PARTITIONS_MAX or len(seqs) > limits.PARTITIONS_MAX:
+    if version != _VERSION or first_partition >= limits.PARTITIONS_MAX or len(seqs) > limits.PARTITIONS_MAX:
         raise Problem("bad_cursor")
-    return Place(turn, seqs)
+    return FeedPosition(first_partition, seqs)
 
 
-def _packed(number: int) -> bytes:
-    """A number in LEB128."""
+def _encode_leb128(number: int) -> bytes:
     groups = []
     while number > 0x7F:
         groups.append(number & 0x7F | 0x80)
@@ -167,7 +178,7 @@ def _packed(number: int) -> bytes:
     return bytes([*groups, number])
 
 
-def _unpacked(raw: bytes) -> Iterator[int]:
+def _decode_leb128(raw: bytes) -> Iterator[int]:
     number, shift = 0, 0
     for byte in raw:
         number |= (byte & 0x7F) << shift

@@ -1,4 +1,5 @@
-"""Organizers' mail templates: list, read, save, remove, preview, and send a test mail."""
+"""API operations on mail templates, an organizer's own texts for one kind of mail in one language: list,
+read, save, delete, preview, and send a test mail."""
 
 from __future__ import annotations
 
@@ -14,9 +15,9 @@ from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event
 from veltrix.domain.languages import spelled
-from veltrix.encoding.encryption import NONCE_BYTES, seal_secret
+from veltrix.encoding.encryption import NONCE_BYTES, encrypt_secret
 from veltrix.formatting.email_addresses import mailable_email
-from veltrix.messaging.suppressions import hashes_of
+from veltrix.messaging.suppressions import email_hashes
 from veltrix.messaging.webhook_endpoints import Ordered
 from veltrix.messaging.webhook_operations import action_response, request_id
 from veltrix.ports.access import ApiKey, Scope
@@ -29,17 +30,17 @@ from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock
 from veltrix.records.brandings import BrandingStore
 from veltrix.schemas.registration_requests import check_email
-from veltrix.schemas.registration_responses import time_of
+from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.web.headers import etag
-from veltrix.web.operations import TEMPLATES, Operation, Shape
-from veltrix.web.problems import FaultAt, Problem, invalid_body
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.operations import TEMPLATES, BodySchema, Operation
+from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 Source = Annotated[str, Meta(max_length=limits.TEMPLATE_MAX_CHARS)]
 Subject = Annotated[
     str, Meta(max_length=limits.TEMPLATE_SUBJECT_MAX_CHARS, examples=["See you: {{ title }}"])
 ]
-_OTHERS_SAVED: Final = 3
+_SAVE_ATTEMPTS: Final = 3
 
 
 class TemplateIn(msgspec.Struct, forbid_unknown_fields=True):
@@ -116,19 +117,17 @@ class Preview(msgspec.Struct):
     warnings: list[str]
 
 
-_template = msgspec.json.Decoder(TemplateIn)
-_preview = msgspec.json.Decoder(PreviewBody)
-_test = msgspec.json.Decoder(TestBody)
+_template_decoder = msgspec.json.Decoder(TemplateIn)
+_preview_decoder = msgspec.json.Decoder(PreviewBody)
+_test_decoder = msgspec.json.Decoder(TestBody)
 _EXAMPLE: Final = {
     "subject": "See you soon: {{ title }}",
     "text": "Hello {{ name }},\n\n{{ title }} begins on {{ date }} at {{ time }}.\n\n{{ link }}\n",
 }
-_TEMPLATE: Final = {200: Shape(TemplateOut, meaning="The template")}
+_TEMPLATE_RESPONSE: Final = {200: BodySchema(TemplateOut, meaning="The template")}
 
 
-class TemplateHandlers:
-    """Handlers of templates."""
-
+class MailTemplateOperations:
     def __init__(
         self,
         clock: Clock,
@@ -157,18 +156,28 @@ class TemplateHandlers:
         TEMPLATES,
         "Also lists the kinds of notices, and the variables for templates.",
         scope=Scope.READ,
-        answers={200: Shape(TemplateList, meaning="All of them")},
+        answers={200: BodySchema(TemplateList, meaning="All of them")},
     )
-    async def listed(self, call: Call) -> Answer:
-        """All templates of the organizer."""
+    async def list_templates(self, call: HttpRequest) -> HttpResponse:
         call.query()
-        saved = await self._notification_ports.notification_settings.templates(call.organizer_key.organizer)
+        templates = await self._notification_ports.notification_settings.templates(
+            call.organizer_key.organizer
+        )
         heads = [
-            TemplateHead(each.kind, each.locale, each.version, each.subject, time_of(each.created_ms))
-            for each in saved
+            TemplateHead(
+                template.kind,
+                template.locale,
+                template.version,
+                template.subject,
+                format_timestamp(template.created_ms),
+            )
+            for template in templates
         ]
-        variables = [VariableOut(each.name, each.meaning, each.personal) for each in self._previews.variables]
-        return json_answer(TemplateList(heads, list(self._previews.kinds), variables))
+        variables = [
+            VariableOut(variable.name, variable.meaning, variable.personal)
+            for variable in self._previews.variables
+        ]
+        return json_response(TemplateList(heads, list(self._previews.kinds), variables))
 
     @Operation(
         "GET",
@@ -178,13 +187,12 @@ class TemplateHandlers:
         TEMPLATES,
         scope=Scope.READ,
         etag=True,
-        answers=_TEMPLATE,
+        answers=_TEMPLATE_RESPONSE,
         problems=("unknown_template",),
     )
-    async def read(self, call: Call) -> Answer:
-        """One template."""
+    async def read(self, call: HttpRequest) -> HttpResponse:
         call.query()
-        return self._shown(await self._saved(call))
+        return self._response(await self._load(call))
 
     @Operation(
         "PUT",
@@ -197,39 +205,39 @@ class TemplateHandlers:
         scope=Scope.WRITE,
         etag=True,
         if_match=True,
-        body=(Shape(TemplateIn, example=_EXAMPLE),),
-        answers=_TEMPLATE,
+        body=(BodySchema(TemplateIn, example=_EXAMPLE),),
+        answers=_TEMPLATE_RESPONSE,
         problems=("too_many_templates",),
     )
-    async def save(self, call: Call) -> Answer:
+    async def save(self, call: HttpRequest) -> HttpResponse:
         """Save a template after checking that it renders for every kind of recipient."""
         call.query()
-        body = await call.json(_template, self._settings.current.body_max_bytes)
-        draft = self._checked(call, body.subject, body.text, body.html)
+        body = await call.json(_template_decoder, self._settings.current.body_max_bytes)
+        draft = self._valid_draft(call, body.subject, body.text, body.html)
         organizer = call.organizer_key.organizer
         notification_settings = self._notification_ports.notification_settings
         accepted = call.if_match()
-        for _ in range(_OTHERS_SAVED):
-            last = await notification_settings.template(organizer, draft.kind, draft.locale)
-            if accepted is not None and (last.version if last else 0) not in accepted:
+        for _ in range(_SAVE_ATTEMPTS):
+            latest = await notification_settings.template(organizer, draft.kind, draft.locale)
+            if accepted is not None and (latest.version if latest else 0) not in accepted:
                 raise Problem("precondition_failed")
-            if last is None:
+            if latest is None:
                 await self._check_limit(organizer)
-            made = NoticeTemplate(
+            template = NoticeTemplate(
                 organizer,
                 draft.kind,
                 draft.locale,
-                last.version + 1 if last else 1,
+                latest.version + 1 if latest else 1,
                 draft.subject,
                 draft.text,
                 draft.html,
                 self._clock.now_ms(),
             )
             try:
-                await notification_settings.save_template(made)
+                await notification_settings.save_template(template)
             except Rejected:  # another version was saved meanwhile: save after it, unless If-Match forbids it
                 continue
-            return self._shown(made)
+            return self._response(template)
         raise Problem("overloaded").retry_after(1)
 
     @Operation(
@@ -243,13 +251,12 @@ class TemplateHandlers:
         answers={204: None},
         problems=("unknown_template",),
     )
-    async def remove(self, call: Call) -> Answer:
-        """Remove a template: the standard text is used again."""
+    async def remove(self, call: HttpRequest) -> HttpResponse:
         call.query()
-        organizer, (kind, locale) = call.organizer_key.organizer, _place(call)
+        organizer, (kind, locale) = call.organizer_key.organizer, _kind_and_locale(call)
         if not await self._notification_ports.notification_settings.drop_template(organizer, kind, locale):
             raise Problem("unknown_template")
-        return Answer(204)
+        return HttpResponse(204)
 
     @Operation(
         "POST",
@@ -259,20 +266,19 @@ class TemplateHandlers:
         TEMPLATES,
         "With the text in the request; without one, as people get it now.",
         scope=Scope.READ,
-        body=(Shape(PreviewBody, example={}),),
+        body=(BodySchema(PreviewBody, example={}),),
         body_required=False,
         problems=("unknown_event",),
-        answers={200: Shape(Preview, meaning="Subject, text and HTML, with sample data")},
+        answers={200: BodySchema(Preview, meaning="Subject, text and HTML, with sample data")},
     )
-    async def preview(self, call: Call) -> Answer:
-        """Render a mail as a preview."""
+    async def preview(self, call: HttpRequest) -> HttpResponse:
         call.query()
-        body = await call.json(_preview, self._settings.current.body_max_bytes, b"{}")
-        draft, source = await self._meant(call, body)
+        body = await call.json(_preview_decoder, self._settings.current.body_max_bytes, b"{}")
+        draft, source = await self._draft_to_preview(call, body)
         event = await self._event(call, body)
         preview = self._previews.preview(draft, event, await self._branding(call, event))
         warnings = self._previews.warnings(draft) if draft.text else []
-        return json_answer(Preview(source, preview.subject, preview.text, preview.html, warnings))
+        return json_response(Preview(source, preview.subject, preview.text, preview.html, warnings))
 
     @Operation(
         "POST",
@@ -284,18 +290,17 @@ class TemplateHandlers:
         scope=Scope.WRITE,
         keyed=True,
         problems=("unknown_event",),
-        body=(Shape(TestBody, example={"to": "me@example.org"}),),
-        answers={200: Shape(Ordered, meaning="The request was accepted")},
+        body=(BodySchema(TestBody, example={"to": "me@example.org"}),),
+        answers={200: BodySchema(Ordered, meaning="The request was accepted")},
     )
-    async def test(self, call: Call) -> Answer:
-        """Send a test mail."""
+    async def test(self, call: HttpRequest) -> HttpResponse:
         call.query()
-        body = await call.json(_test, self._settings.current.body_max_bytes)
+        body = await call.json(_test_decoder, self._settings.current.body_max_bytes)
         faults = list(check_email("/to", body.to, self._settings.current.private_domains))
         recipient = mailable_email(body.to)
         if faults or recipient is None:
             raise invalid_body(*faults)
-        draft, _ = await self._meant(call, body)
+        draft, _ = await self._draft_to_preview(call, body)
         event = await self._event(call, body)
         organizer = call.organizer_key.organizer
         request = self._submitter.request(call, f"POST /v1/templates/{draft.kind}/{draft.locale}/test")
@@ -315,32 +320,33 @@ class TemplateHandlers:
         )
         return action_response(Ordered(number), request)
 
-    async def _meant(self, call: Call, body: PreviewBody) -> tuple[Draft, str]:
-        """The text to preview, and its source."""
+    async def _draft_to_preview(self, call: HttpRequest, body: PreviewBody) -> tuple[Draft, str]:
+        """The draft to render, and its source: the request (`draft`), the saved template (`yours`), or
+        `standard`."""
         if isinstance(body.text, str) or isinstance(body.subject, str) or isinstance(body.html, str):
             parts = [part if isinstance(part, str) else "" for part in (body.subject, body.text, body.html)]
-            return self._checked(call, *parts), "draft"
-        organizer, (kind, locale) = call.organizer_key.organizer, _place(call)
+            return self._valid_draft(call, *parts), "draft"
+        organizer, (kind, locale) = call.organizer_key.organizer, _kind_and_locale(call)
         saved = await self._notification_ports.notification_settings.template(organizer, kind, locale)
         if saved is not None:
             return Draft(kind, locale, saved.subject, saved.text, saved.html), "yours"
-        self._raise_faults(Draft(kind, locale, "-", "-"))
+        self._validate(Draft(kind, locale, "-", "-"))
         return Draft(kind, locale, "", ""), "standard"
 
-    def _checked(self, call: Call, subject: str, text: str, html: str) -> Draft:
-        draft = Draft(*_place(call), subject, text, html)
-        self._raise_faults(draft)
+    def _valid_draft(self, call: HttpRequest, subject: str, text: str, html: str) -> Draft:
+        draft = Draft(*_kind_and_locale(call), subject, text, html)
+        self._validate(draft)
         return draft
 
-    def _raise_faults(self, draft: Draft) -> None:
+    def _validate(self, draft: Draft) -> None:
         faults = self._previews.faults(draft)
         if faults:
-            raise invalid_body(*(FaultAt(f"/{each.field}", each.code, each.params) for each in faults))
+            raise invalid_body(*(FieldFault(f"/{fault.field}", fault.code, fault.params) for fault in faults))
 
-    async def _branding(self, call: Call, event: Event | None) -> Branding:
+    async def _branding(self, call: HttpRequest, event: Event | None) -> Branding:
         return await self._brandings.find(call.organizer_key.organizer, event.id if event else "")
 
-    async def _event(self, call: Call, body: PreviewBody) -> Event | None:
+    async def _event(self, call: HttpRequest, body: PreviewBody) -> Event | None:
         if not isinstance(body.event, str):
             return None
         event = (await self._event_cache.find(body.event)).event
@@ -355,26 +361,28 @@ class TemplateHandlers:
         ):
             raise Problem("too_many_templates", params={"most": limits.TEMPLATES_PER_ORGANIZER_MAX})
 
-    async def _saved(self, call: Call) -> NoticeTemplate:
+    async def _load(self, call: HttpRequest) -> NoticeTemplate:
         organizer = call.organizer_key.organizer
-        found = await self._notification_ports.notification_settings.template(organizer, *_place(call))
-        if found is None:
+        template = await self._notification_ports.notification_settings.template(
+            organizer, *_kind_and_locale(call)
+        )
+        if template is None:
             raise Problem("unknown_template")
-        return found
+        return template
 
-    def _shown(self, saved: NoticeTemplate) -> Answer:
-        draft = Draft(saved.kind, saved.locale, saved.subject, saved.text, saved.html)
-        made = TemplateOut(
-            saved.kind,
-            saved.locale,
-            saved.version,
-            saved.subject,
-            saved.text,
-            saved.html,
-            time_of(saved.created_ms),
+    def _response(self, template: NoticeTemplate) -> HttpResponse:
+        draft = Draft(template.kind, template.locale, template.subject, template.text, template.html)
+        body = TemplateOut(
+            template.kind,
+            template.locale,
+            template.version,
+            template.subject,
+            template.text,
+            template.html,
+            format_timestamp(template.created_ms),
             [] if self._previews.faults(draft) else self._previews.warnings(draft),
         )
-        return json_answer(made, headers=[(b"etag", etag(saved.version))])
+        return json_response(body, headers=[(b"etag", etag(template.version))])
 
 
 async def send_test_mail(
@@ -387,8 +395,8 @@ async def send_test_mail(
     mail: bytes,
     request: str,
 ) -> int:
-    """Have notification send a finished mail to an address of the organizer. Returns the action's number."""
-    sealed = seal_secret(
+    """Queue a rendered test mail for the notification service. Returns the admin action's number."""
+    encrypted = encrypt_secret(
         msgspec.msgpack.encode((recipient, mail)),
         notification.secret_key,
         random_bytes.token(NONCE_BYTES),
@@ -399,14 +407,14 @@ async def send_test_mail(
         AdminActionKind.TEST_MAIL,
         key.organizer,
         clock.now_ms(),
-        addresses=tuple(hashes_of(signer, key.organizer, recipient)[:1]),
-        payload=sealed,
+        addresses=tuple(email_hashes(signer, key.organizer, recipient)[:1]),
+        payload=encrypted,
         by=key.id,
         request=request,
     )
     return await notification.notification_settings.add_action(action)
 
 
-def _place(call: Call) -> tuple[str, str]:
-    """The kind, and the locale as it is stored."""
+def _kind_and_locale(call: HttpRequest) -> tuple[str, str]:
+    """The kind and the normalized locale from the request's path."""
     return call.params["kind"], spelled(call.params["locale"])

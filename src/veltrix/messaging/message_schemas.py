@@ -1,4 +1,5 @@
-"""Messages as they are stored, sent to the API and answered, and their checks."""
+"""Messages (mails that an organizer writes to a group of attendees): their stored form, the API's request and
+response bodies, and their validation."""
 
 from __future__ import annotations
 
@@ -17,9 +18,9 @@ from veltrix.domain.registration import ACTIVE
 from veltrix.ports.notification.notices import NoticeStatus
 from veltrix.ports.notification.previews import Draft, Previews
 from veltrix.records.store import Record
-from veltrix.schemas.registration_requests import instant
-from veltrix.schemas.registration_responses import time_of
-from veltrix.web.problems import FaultAt
+from veltrix.schemas.registration_requests import parse_instant
+from veltrix.schemas.registration_responses import format_timestamp
+from veltrix.web.problems import FieldFault
 
 HOUR_MS: Final = 3_600_000
 
@@ -91,12 +92,13 @@ class MessageIn(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class Message(msgspec.Struct):
-    """A message as it is stored.
+    """A stored message.
 
-    `turn` counts how often it was scheduled, and `job` sends it. `number` is that of the admin action that
-    has its text, once it is being sent. `reason` says why it was stopped, if nobody did that. `request` is a
-    hash of the first body. `after_cancellation`: its event was already cancelled when it was last saved; None
-    if version 0.7.0 or an older one saved it.
+    `turn` is its revision, which lets the job of an older revision see that it is obsolete. `job` is the job
+    that sends it. `number` identifies the admin action that holds its text, once sending has begun. `reason`
+    says why it was stopped automatically. `request` is a hash of the first request body.
+    `after_cancellation`: the event was already cancelled when the message was last saved; None if version
+    0.7.0 or older saved it.
     """
 
     body: MessageIn
@@ -162,9 +164,8 @@ class MessagePage(msgspec.Struct):
 
 
 def message_out(record: Record[Message], event: Event) -> MessageOut:
-    """The response for a message."""
     message, body = record.value, record.value.body
-    due_ms = None if body.send is None else due_of(body.send, event)
+    due_ms = None if body.send is None else message_due_ms(body.send, event)
     return MessageOut(
         id=record.id,
         event=event.id,
@@ -173,46 +174,45 @@ def message_out(record: Record[Message], event: Event) -> MessageOut:
         guests=body.guests,
         texts=body.texts,
         send=body.send,
-        sends_at=time_of(due_ms) if due_ms and message.status is MessageStatus.SCHEDULED else None,
-        created_at=time_of(record.document.created_ms),
-        changed_at=time_of(message.changed_ms),
-        began_at=time_of(message.began_ms) if message.began_ms else None,
-        ended_at=time_of(message.ended_ms) if message.ended_ms else None,
+        sends_at=format_timestamp(due_ms) if due_ms and message.status is MessageStatus.SCHEDULED else None,
+        created_at=format_timestamp(record.document.created_ms),
+        changed_at=format_timestamp(message.changed_ms),
+        began_at=format_timestamp(message.began_ms) if message.began_ms else None,
+        ended_at=format_timestamp(message.ended_ms) if message.ended_ms else None,
         people=message.people,
         reason=message.reason or None,
         earlier=list(body.earlier or ()),
     )
 
 
-def deliveries_out(counted: Mapping[NoticeStatus, int]) -> MessageDeliveries:
-    """The mails by what organizers want to know."""
+def deliveries_out(status_counts: Mapping[NoticeStatus, int]) -> MessageDeliveries:
+    """Group the counts of notice statuses into the four that organizers see."""
     given_up = (NoticeStatus.REFUSED, NoticeStatus.DEAD, NoticeStatus.EXPIRED)
     waiting = (NoticeStatus.PENDING, NoticeStatus.ATTEMPTING, NoticeStatus.UNKNOWN)
     return MessageDeliveries(
-        counted.get(NoticeStatus.ACCEPTED, 0),
-        sum(counted.get(each, 0) for each in given_up),
-        counted.get(NoticeStatus.SUPPRESSED, 0),
-        sum(counted.get(each, 0) for each in waiting),
+        status_counts.get(NoticeStatus.ACCEPTED, 0),
+        sum(status_counts.get(status, 0) for status in given_up),
+        status_counts.get(NoticeStatus.SUPPRESSED, 0),
+        sum(status_counts.get(status, 0) for status in waiting),
     )
 
 
-def due_of(send: Send, event: Event) -> int:
-    """When a message is due, ms since the epoch; 0 is at once."""
+def message_due_ms(send: Send, event: Event) -> int:
+    """When a message is due, in ms since the epoch; 0 means immediately."""
     hours_ms = (send.hours or 0) * HOUR_MS
     if send.when is When.BEFORE_START:
         return event.spec.starts_ms() - hours_ms
     if send.when is When.AFTER_END:
         return event.spec.ends_ms() + hours_ms
-    return (instant(send.time or "") or 0) if send.when is When.AT else 0
+    return (parse_instant(send.time or "") or 0) if send.when is When.AT else 0
 
 
-def group_of(body: MessageIn) -> dict[str, str]:
-    """The parameters that choose the people of a message: only active registrations, unless they say
-    otherwise."""
+def recipient_filter(body: MessageIn) -> dict[str, str]:
+    """The query parameters that select a message's recipients. By default only active registrations match."""
     return {"status": ",".join(sorted(ACTIVE)), **body.to}
 
 
-def drafts_of(texts: Mapping[str, MessageWords]) -> list[Draft]:
+def message_drafts(texts: Mapping[str, MessageWords]) -> list[Draft]:
     """A message's texts as drafts of mails."""
     return [
         Draft(NoticeKind.MESSAGE, spelled(locale), words.subject, words.text)
@@ -220,26 +220,24 @@ def drafts_of(texts: Mapping[str, MessageWords]) -> list[Draft]:
     ]
 
 
-def text_faults(previews: Previews, texts: Mapping[str, MessageWords]) -> Iterator[FaultAt]:
-    """What is wrong with the texts of a message."""
-    for locale, draft in zip(texts, drafts_of(texts), strict=True):
-        where = f"/texts/{locale.replace('~', '~0').replace('/', '~1')}"
+def validate_message_texts(previews: Previews, texts: Mapping[str, MessageWords]) -> Iterator[FieldFault]:
+    for locale, draft in zip(texts, message_drafts(texts), strict=True):
+        pointer = f"/texts/{locale.replace('~', '~0').replace('/', '~1')}"
         for name, value in (("subject", draft.subject), ("text", draft.text)):
             if not value.strip():
-                yield FaultAt(f"{where}/{name}", "blank")
+                yield FieldFault(f"{pointer}/{name}", "blank")
         if draft.subject.strip() and draft.text.strip():
             for fault in previews.message_faults(draft):
-                at = where if fault.field == "locale" else f"{where}/{fault.field}"
-                yield FaultAt(at, fault.code, fault.params)
+                field_pointer = pointer if fault.field == "locale" else f"{pointer}/{fault.field}"
+                yield FieldFault(field_pointer, fault.code, fault.params)
 
 
-def send_faults(send: Send | None, event: Event, now_ms: int) -> Iterator[FaultAt]:
-    """What is wrong with the time of a message."""
+def validate_send_time(send: Send | None, event: Event, now_ms: int) -> Iterator[FieldFault]:
     if send is None or send.when is When.NOW:
         return
-    if send.when is When.AT and instant(send.time or "") is None:
-        yield FaultAt("/send/time", "no_time" if send.time else "missing")
+    if send.when is When.AT and parse_instant(send.time or "") is None:
+        yield FieldFault("/send/time", "no_time" if send.time else "missing")
     elif send.when is not When.AT and send.hours is None:
-        yield FaultAt("/send/hours", "missing")
-    elif due_of(send, event) <= now_ms:
-        yield FaultAt("/send/time" if send.when is When.AT else "/send/hours", "past")
+        yield FieldFault("/send/hours", "missing")
+    elif message_due_ms(send, event) <= now_ms:
+        yield FieldFault("/send/time" if send.when is When.AT else "/send/hours", "past")

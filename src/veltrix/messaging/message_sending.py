@@ -1,7 +1,8 @@
-"""Sends messages in the background: a job chooses the people and hands them to notification in portions.
+"""Sends an organizer's message to attendees: a background job selects the recipients and hands them to the
+notification service in batches.
 
-Other mails go first: the next portion follows when no mail has waited for long. A step may be repeated,
-because notification keeps one notice of a message for each person.
+Other mail has priority: the next batch waits while the mail queue has a backlog. Steps are idempotent,
+because the notification service keeps one notice for each message and recipient.
 """
 
 from __future__ import annotations
@@ -21,17 +22,17 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.notices import NoticeKind, everyone
 from veltrix.domain.registration import Registration
-from veltrix.encoding.encryption import NONCE_BYTES, open_secret, seal_secret
-from veltrix.jobs.runner import JobContext, JobKind, Jobs, JobStatus
+from veltrix.encoding.encryption import NONCE_BYTES, decrypt_secret, encrypt_secret
+from veltrix.jobs.runner import JobContext, JobKind, JobRunner, JobStatus
 from veltrix.messaging.message_schemas import (
     Message,
     MessageStatus,
     When,
-    drafts_of,
-    due_of,
-    group_of,
+    message_drafts,
+    message_due_ms,
+    recipient_filter,
 )
-from veltrix.messaging.past_attendees import Agreed, EarlierPeople, about
+from veltrix.messaging.past_attendees import OptedInContact, PastAttendees, draft_for_past_attendees
 from veltrix.ports.access import ApiKey
 from veltrix.ports.notification.admin_actions import (
     AdminAction,
@@ -43,17 +44,17 @@ from veltrix.ports.notification.notice_partitions import MESSAGE_PARTITION
 from veltrix.ports.notification.notices import WEBHOOK, Wanted
 from veltrix.ports.people_search import PeopleSearch
 from veltrix.ports.registration import NotificationPorts, Ports
-from veltrix.records.store import Record, Records
-from veltrix.registrations.selections import selected
+from veltrix.records.store import Record, RecordStore
+from veltrix.registrations.selections import select_registration_ids
 from veltrix.web.links import Links
 from veltrix.web.problems import Problem
 
 KIND: Final = "message"
 _PAUSE_MS: Final = 1_000
-_PATIENCE_MS: Final = 1_000
-"""A mail server is busy if a mail waits for so long."""
-_READ_AT_ONCE: Final = 20
-_LOOKS: Final = 60
+_BACKLOG_AGE_MS: Final = 1_000
+"""The mail queue has a backlog if a mail has been due for this long."""
+_READS_BETWEEN_PAUSES: Final = 20
+_POLLS_MAX: Final = 60
 
 
 class MessageParams(msgspec.Struct):
@@ -64,9 +65,9 @@ class MessageParams(msgspec.Struct):
 
 
 class MessageProgress(msgspec.Struct, omit_defaults=True):
-    """`polls` counts the waits for the message to be saved. `portion` is the size of the next portion,
-    `last_arrival` the arrival number of the last recipient, and `last_action` the number under which
-    notification got the last portion. `event_index` counts the earlier events that are finished."""
+    """`polls` counts the waits for the message to be saved. `portion` is the size of the next batch,
+    `last_arrival` the arrival number of the last recipient, and `last_action` the number of the admin action
+    that queued the last batch. `event_index` counts the earlier events that are finished."""
 
     polls: int = msgspec.field(default=0, name="looks")
     portion: int = 0
@@ -79,7 +80,7 @@ _Context = JobContext[MessageParams, MessageProgress]
 
 
 class MessageSender:
-    """Begins, sends and stops messages. `records` has them."""
+    """Schedules, sends and stops messages, which are stored in `records`."""
 
     def __init__(
         self,
@@ -89,8 +90,8 @@ class MessageSender:
         random_bytes: RandomBytes,
         notification: NotificationPorts,
         people: PeopleSearch,
-        jobs: Jobs,
-        earlier: EarlierPeople,
+        jobs: JobRunner,
+        earlier: PastAttendees,
     ) -> None:
         self._ports = ports
         self._links = links
@@ -99,23 +100,24 @@ class MessageSender:
         self._notification = notification
         self._people = people
         self._jobs = jobs
-        self.earlier = earlier
-        self.records = Records(ports.documents, links.signer, ports.entropy, KIND, Message)
+        self.past_attendees = earlier
+        self.records = RecordStore(ports.documents, links.signer, ports.entropy, KIND, Message)
         self.job_kind = JobKind(KIND, MessageParams, MessageProgress, self.step)
 
-    async def scheduled(self, key: ApiKey, message_id: str, message: Message, event: Event) -> Message:
-        """The message with the job that will send it, if it has a time. The job waits until it is saved."""
+    async def schedule(self, key: ApiKey, message_id: str, message: Message, event: Event) -> Message:
+        """Start the sending job if the message has a time, and return the message with the job's id. The job
+        waits until the caller has saved the message."""
         if message.body.send is None:
             return message
         params = MessageParams(message_id, message.turn)
-        due_ms = self._look_ms(due_of(message.body.send, event))
+        due_ms = self._next_check_ms(message_due_ms(message.body.send, event))
         started = await self._jobs.start(
             key, self.job_kind, params, event=event.id, once=f"{message_id} {message.turn}", due_ms=due_ms
         )
         return msgspec.structs.replace(message, job=started.id)
 
     async def stop(self, record: Record[Message]) -> None:
-        """Send nothing more of a message that was stopped, or has another time."""
+        """Stop the job and delete the queued text of a message that was stopped or rescheduled."""
         message = record.value
         if message.job:
             with suppress(Problem):  # it ended long ago
@@ -123,8 +125,8 @@ class MessageSender:
         if message.number:
             await self._notification.notification_settings.forget_payload(message.number)
 
-    async def current(self, record: Record[Message]) -> Record[Message]:
-        """The message, stopped if its job was: somebody stopped the job itself, or it failed."""
+    async def sync_with_job(self, record: Record[Message]) -> Record[Message]:
+        """Return the message, after marking it as stopped if its job was stopped directly or has failed."""
         message, organizer = record.value, record.document.organizer
         if message.status not in (MessageStatus.SCHEDULED, MessageStatus.SENDING):
             return record
@@ -141,11 +143,11 @@ class MessageSender:
         return changed or await self.records.get(organizer, record.id) or record
 
     async def step(self, context: _Context) -> int | None:
-        """One step of a message's job: wait for its time, begin, or send it to the next people."""
+        """Wait until the message is due, begin sending, or send the next batch."""
         params = context.params
         record = await self.records.get(context.organizer, params.message)
         if record is None or record.value.turn < params.turn:
-            return self._until_saved(context)
+            return self._wait_until_saved(context)
         if record.value.turn > params.turn:
             return None
         event = (await self._event_cache.find(context.event)).event
@@ -153,47 +155,51 @@ class MessageSender:
             return await self._begin(record, event)
         if record.value.status is not MessageStatus.SENDING:
             return None
-        if await self._others_wait(context):
+        if await self._has_backlog(context):
             return self._ports.clock.now_ms() + _PAUSE_MS
-        send = self._earlier_portion if record.value.body.earlier else self._portion
+        send = self._send_past_attendee_batch if record.value.body.earlier else self._send_batch
         return await send(context, record, event)
 
-    def _until_saved(self, context: _Context) -> int | None:
-        """Wait for a message that is just being saved. If its process died, there never will be one."""
+    def _wait_until_saved(self, context: _Context) -> int | None:
+        """Poll for a message that is still being saved. Give up eventually, because the saving process may
+        have died."""
         context.progress.polls += 1
-        return self._ports.clock.now_ms() + _PAUSE_MS if context.progress.polls < _LOOKS else None
+        return self._ports.clock.now_ms() + _PAUSE_MS if context.progress.polls < _POLLS_MAX else None
 
     async def _begin(self, record: Record[Message], event: Event) -> int | None:
-        """Give the text to notification when the message is due, unless it is not wanted any more."""
+        """Hand the text to the notification service once the message is due, unless it has become
+        obsolete."""
         message, now_ms = record.value, self._ports.clock.now_ms()
         send = message.body.send
         assert send is not None, "it has a time"
-        reason = _why_not(message, event, now_ms)
+        reason = _stop_reason(message, event, now_ms)
         if reason:
             stopped = msgspec.structs.replace(
                 message, status=MessageStatus.STOPPED, reason=reason, ended_ms=now_ms
             )
             return None if await self.records.change(record, stopped) else now_ms
-        due_ms = due_of(send, event)
+        due_ms = message_due_ms(send, event)
         if due_ms > now_ms:
-            return self._look_ms(due_ms)
-        number = await self._give_text(record, event)
+            return self._next_check_ms(due_ms)
+        number = await self._queue_text(record, event)
         begun = msgspec.structs.replace(message, status=MessageStatus.SENDING, number=number, began_ms=now_ms)
         if await self.records.change(record, begun) is None:  # somebody changed or stopped it meanwhile
-            found = await self.records.get(event.organizer, record.id)
-            if found is None or found.value.number != number:
+            current = await self.records.get(event.organizer, record.id)
+            if current is None or current.value.number != number:
                 await self._notification.notification_settings.forget_payload(number)
         return now_ms
 
-    async def _give_text(self, record: Record[Message], event: Event) -> int:
+    async def _queue_text(self, record: Record[Message], event: Event) -> int:
         body = record.value.body
-        drafts = drafts_of(body.texts)
+        drafts = message_drafts(body.texts)
         if body.earlier:
-            drafts = [about(event, self._links.event_page(event.id), each) for each in drafts]
-        texts = tuple(MessageText(each.locale, each.subject, each.text) for each in drafts)
+            drafts = [
+                draft_for_past_attendees(event, self._links.event_page(event.id), draft) for draft in drafts
+            ]
+        texts = tuple(MessageText(draft.locale, draft.subject, draft.text) for draft in drafts)
         before_start = body.send is not None and body.send.when is When.BEFORE_START
         content = MessageContent(texts, event.spec.starts_ms() if before_start else 0)
-        payload = seal_secret(
+        payload = encrypt_secret(
             msgspec.msgpack.encode(content),
             self._notification.secret_key,
             self._random_bytes.token(NONCE_BYTES),
@@ -202,93 +208,109 @@ class MessageSender:
         )
         # A repeated step gets the same number.
         request = f"{record.id} {record.document.version}"
-        return await self._give(event, Wanted(event=event.id), payload=payload, request=request)
+        return await self._queue_action(event, Wanted(event=event.id), payload=payload, request=request)
 
-    async def _portion(self, context: _Context, record: Record[Message], event: Event) -> int | None:
-        """Send the message to the next people, in order of arrival."""
+    async def _send_batch(self, context: _Context, record: Record[Message], event: Event) -> int | None:
+        """Send the message to the next batch of registrations, in order of arrival. The batch size doubles up
+        to a limit."""
         progress, message = context.progress, record.value
-        ids = await selected(self._people, self._links.signer, event, group_of(message.body))
-        most = progress.portion or limits.MESSAGE_PORTION_MIN
+        ids = await select_registration_ids(
+            self._people, self._links.signer, event, recipient_filter(message.body)
+        )
+        batch_size = progress.portion or limits.MESSAGE_PORTION_MIN
         start = await self._first_after(ids, progress.last_arrival)
         context.job.total = context.job.done + len(ids) - start
         if start == len(ids):
-            return await self._end(context, record)
-        registrations, people = list[str](), list[str]()
-        for place, each in enumerate(ids[start : start + most]):
-            if place % _READ_AT_ONCE == 0:
+            return await self._finish(context, record)
+        registration_ids, recipients = list[str](), list[str]()
+        for index, registration_id in enumerate(ids[start : start + batch_size]):
+            if index % _READS_BETWEEN_PAUSES == 0:
                 await context.give_way()
-            registration = await self._ports.queries.registration(each)
+            registration = await self._ports.queries.registration(registration_id)
             if registration is None:
                 continue
-            theirs = _people_of(registration, guests=message.body.guests)
-            if len(people) + len(theirs) > limits.ACTION_IDS_MAX:
+            own_recipients = _recipients_of(registration, guests=message.body.guests)
+            if len(recipients) + len(own_recipients) > limits.ACTION_IDS_MAX:
                 break
-            people += theirs
-            registrations += [each] * len(theirs)
+            recipients += own_recipients
+            registration_ids += [registration_id] * len(own_recipients)
             progress.last_arrival = registration.arrival
             context.count("sent")
-        wanted = Wanted(event=event.id, ids=tuple(registrations))
-        progress.last_action = await self._give(event, wanted, str(message.number), tuple(people))
-        progress.portion = min(2 * most, limits.MESSAGE_PORTION_MAX)
+        notice_filter = Wanted(event=event.id, ids=tuple(registration_ids))
+        progress.last_action = await self._queue_action(
+            event, notice_filter, str(message.number), tuple(recipients)
+        )
+        progress.portion = min(2 * batch_size, limits.MESSAGE_PORTION_MAX)
         return self._ports.clock.now_ms() + _PAUSE_MS
 
-    async def _earlier_portion(self, context: _Context, record: Record[Message], event: Event) -> int | None:
-        """Send the message to the next people of earlier events, one event after the other."""
+    async def _send_past_attendee_batch(
+        self, context: _Context, record: Record[Message], event: Event
+    ) -> int | None:
+        """Send the message to the next batch of past attendees, one event after the other."""
         progress, message, queries = context.progress, record.value, self._ports.queries
-        earlier = await self.earlier.events(context.key, event, message.body.earlier or ())
-        place = progress.event_index
-        if place == len(earlier):
-            return await self._end(context, record)
-        ids = await self.earlier.ids(earlier[place])
+        past_events = await self.past_attendees.load_events(context.key, event, message.body.earlier or ())
+        event_index = progress.event_index
+        if event_index == len(past_events):
+            return await self._finish(context, record)
+        ids = await self.past_attendees.opted_in_ids(past_events[event_index])
         start = await self._first_after(ids, progress.last_arrival)
-        some = ids[start : start + (progress.portion or limits.MESSAGE_PORTION_MIN)]
-        if not some:
-            progress.event_index, progress.last_arrival = place + 1, -1
+        batch = ids[start : start + (progress.portion or limits.MESSAGE_PORTION_MIN)]
+        if not batch:
+            progress.event_index, progress.last_arrival = event_index + 1, -1
             return 0
         entry = await self._event_cache.find(event.id)
-        found = list[Agreed]()
-        for begin in range(0, len(some), limits.EARLIER_READ_AT_ONCE):
+        attendees = list[OptedInContact]()
+        for offset in range(0, len(batch), limits.EARLIER_READ_AT_ONCE):
             await context.give_way()
-            part = some[begin : begin + limits.EARLIER_READ_AT_ONCE]
-            found += await self.earlier.agreed(entry, earlier, place, part)
-        last = await queries.registration(some[-1])
+            part = batch[offset : offset + limits.EARLIER_READ_AT_ONCE]
+            attendees += await self.past_attendees.recipients(entry, past_events, event_index, part)
+        last = await queries.registration(batch[-1])
         if last is not None:
             progress.last_arrival = last.arrival
-        context.count("sent", len(found))
-        if found:
-            registrations = [each.registration for each in found]
-            wanted = Wanted(event=earlier[place].event.id, ids=tuple(each.id for each in registrations))
-            people = tuple(each.person for each in registrations)
-            progress.last_action = await self._give(event, wanted, str(message.number), people)
-        progress.portion = min(2 * len(some), limits.MESSAGE_PORTION_MAX)
+        context.count("sent", len(attendees))
+        if attendees:
+            registrations = [attendee.registration for attendee in attendees]
+            notice_filter = Wanted(
+                event=past_events[event_index].event.id,
+                ids=tuple(registration.id for registration in registrations),
+            )
+            recipients = tuple(registration.person for registration in registrations)
+            progress.last_action = await self._queue_action(
+                event, notice_filter, str(message.number), recipients
+            )
+        progress.portion = min(2 * len(batch), limits.MESSAGE_PORTION_MAX)
         return self._ports.clock.now_ms() + _PAUSE_MS
 
-    async def _end(self, context: _Context, record: Record[Message]) -> int | None:
-        """Everybody was handed to notification: count them."""
+    async def _finish(self, context: _Context, record: Record[Message]) -> int | None:
+        """Mark the message as sent, with the number of its recipients."""
         message, now_ms = record.value, self._ports.clock.now_ms()
-        counted = await self._notification.deliveries.statuses(MESSAGE_PARTITION, message.number)
+        status_counts = await self._notification.deliveries.statuses(MESSAGE_PARTITION, message.number)
         sent = msgspec.structs.replace(
-            message, status=MessageStatus.SENT, ended_ms=now_ms, people=sum(counted.values())
+            message, status=MessageStatus.SENT, ended_ms=now_ms, people=sum(status_counts.values())
         )
         return None if await self.records.change(record, sent) else now_ms
 
-    async def _others_wait(self, context: _Context) -> bool:
-        """Whether the last portion is not planned yet, or any mail has waited for long."""
+    async def _has_backlog(self, context: _Context) -> bool:
+        """Whether the last batch is still unprocessed, or any mail is overdue. If so, the batch size is
+        halved."""
         progress, carried_out = context.progress, self._notification.carried_out
         assert carried_out is not None, "messages are only offered with it"
-        waits = (await carried_out.progress()).seq < progress.last_action
-        if not waits:
-            since_ms = self._ports.clock.now_ms() - _PATIENCE_MS
-            waits = any(
-                each.channel != WEBHOOK and each.oldest_due_ms is not None and each.oldest_due_ms < since_ms
-                for each in await self._notification.deliveries.backlog()
+        busy = (await carried_out.progress()).seq < progress.last_action
+        if not busy:
+            since_ms = self._ports.clock.now_ms() - _BACKLOG_AGE_MS
+            busy = any(
+                backlog.channel != WEBHOOK
+                and backlog.oldest_due_ms is not None
+                and backlog.oldest_due_ms < since_ms
+                for backlog in await self._notification.deliveries.backlog()
             )
-        if waits and progress.portion:  # a slow mail server gets fewer at once
+        if busy and progress.portion:  # a slow mail server gets smaller batches
             progress.portion = max(progress.portion // 2, limits.MESSAGE_PORTION_MIN)
-        return waits
+        return busy
 
     async def _first_after(self, ids: Sequence[str], arrival: int | UnsetType) -> int:
-        """The place of the first registration that arrived later. They are in order of arrival."""
+        """Binary search for the index of the first registration after `arrival`. `ids` are in order of
+        arrival."""
         if arrival is UNSET or arrival < 0:
             return 0
         low, high = 0, len(ids)
@@ -301,10 +323,10 @@ class MessageSender:
                 low = middle + 1
         return low
 
-    async def _give(
+    async def _queue_action(
         self,
         event: Event,
-        wanted: Wanted,
+        notice_filter: Wanted,
         target: str = "",
         addresses: tuple[str, ...] = (),
         *,
@@ -312,50 +334,52 @@ class MessageSender:
         request: str = "",
     ) -> int:
         action = AdminAction(
-            AdminActionKind.MESSAGE, event.organizer, self._ports.clock.now_ms(), wanted, target,
+            AdminActionKind.MESSAGE, event.organizer, self._ports.clock.now_ms(), notice_filter, target,
             addresses, payload, KIND, request=request,
         )  # fmt: skip
         return await self._notification.notification_settings.add_action(action)
 
-    def _look_ms(self, due_ms: int) -> int:
-        """When to look at a message that is due then. Its event may be moved meanwhile."""
+    def _next_check_ms(self, due_ms: int) -> int:
+        """When to check a scheduled message next: periodically before it is due, because its event may be
+        moved."""
         return min(due_ms, self._ports.clock.now_ms() + round(limits.MESSAGE_LOOK_S * 1000))
 
 
 async def read_message(ports: NotificationPorts, organizer: str, number: int) -> MessageContent | None:
-    """The text of a message that was begun; None if it was stopped or deleted."""
+    """The text of a message whose sending has begun; None if it was stopped or deleted."""
     actions = await ports.notification_settings.actions(number - 1, 1)
     if not actions or actions[0].kind is not AdminActionKind.MESSAGE or not actions[0].payload:
         return None
-    opened = open_secret(actions[0].payload, ports.secret_key, organizer, AdminActionKind.MESSAGE)
-    return msgspec.msgpack.decode(opened, type=MessageContent)
+    decrypted = decrypt_secret(actions[0].payload, ports.secret_key, organizer, AdminActionKind.MESSAGE)
+    return msgspec.msgpack.decode(decrypted, type=MessageContent)
 
 
-async def forget_address(
+async def delete_messages_mentioning(
     ports: Ports, signer: Signer, notification: NotificationPorts, event: Event, email: str
 ) -> None:
-    """Delete the messages about an event that name this address, in the text or in the choice of people."""
-    records = Records(ports.documents, signer, ports.entropy, KIND, Message)
-    whole = rf"(?<![\w.+-]){re.escape(email)}(?![\w-]|\.\w)"  # not as a part of another address
-    named = re.compile(whole, re.IGNORECASE)
+    """Delete an event's messages that contain this address in their text or recipient filter. Used by
+    erasure."""
+    records = RecordStore(ports.documents, signer, ports.entropy, KIND, Message)
+    pattern = rf"(?<![\w.+-]){re.escape(email)}(?![\w-]|\.\w)"  # not as a part of another address
+    mention = re.compile(pattern, re.IGNORECASE)
     for record in await records.page(event.organizer, limits.MESSAGES_PER_EVENT_MAX, event=event.id):
-        if any(map(named.search, _texts_in(msgspec.to_builtins(record.value.body)))):
+        if any(map(mention.search, _texts_in(msgspec.to_builtins(record.value.body)))):
             await records.remove(event.organizer, record.id)
             if record.value.number:
                 await notification.notification_settings.forget_payload(record.value.number)
 
 
 def _texts_in(content: Any) -> Iterator[str]:
-    """All texts in lists and dictionaries."""
+    """All strings in nested lists and dictionaries."""
     if isinstance(content, str):
         yield content
     elif isinstance(content, dict | list):
-        for each in content.values() if isinstance(content, dict) else content:
-            yield from _texts_in(each)
+        for item in content.values() if isinstance(content, dict) else content:
+            yield from _texts_in(item)
 
 
-def _why_not(message: Message, event: Event, now_ms: int) -> str:
-    """Why a message that was scheduled is not sent; empty if it is."""
+def _stop_reason(message: Message, event: Event, now_ms: int) -> str:
+    """Why a scheduled message must not be sent; empty if it may be."""
     after_cancellation = message.after_cancellation
     if after_cancellation is None:
         after_cancellation = message.changed_ms >= event.changed_ms
@@ -366,7 +390,9 @@ def _why_not(message: Message, event: Event, now_ms: int) -> str:
     return "late" if too_late else ""
 
 
-def _people_of(registration: Registration, *, guests: bool) -> list[str]:
-    """The people to write to: their keyed hashes, or the keys of holders that have none."""
-    found = everyone(registration, NoticeKind.MESSAGE)
-    return [each.recipient or each.key_id for each in (found if guests else found[:1])]
+def _recipients_of(registration: Registration, *, guests: bool) -> list[str]:
+    """The recipients in a registration: their keyed hashes, or the key ids of holders without a hash."""
+    addressees = everyone(registration, NoticeKind.MESSAGE)
+    return [
+        addressee.recipient or addressee.key_id for addressee in (addressees if guests else addressees[:1])
+    ]

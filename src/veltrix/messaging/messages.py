@@ -1,4 +1,5 @@
-"""Messages to people of an event: write, preview, schedule, follow and stop them."""
+"""API operations on messages, the mails that an organizer writes to a group of an event's attendees: create,
+schedule, preview, test, track and stop them. `message_sending` sends them in a background job."""
 
 from __future__ import annotations
 
@@ -12,11 +13,11 @@ from msgspec import Meta
 
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.settings import LiveSettings
-from veltrix.commands.submitter import CommandSubmitter, canonical
+from veltrix.commands.submitter import CommandSubmitter, canonical_json
 from veltrix.domain import limits
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.identifiers import REGISTRATION, is_id
-from veltrix.events.operations import owned
+from veltrix.events.operations import load_own_event
 from veltrix.formatting.email_addresses import mailable_email
 from veltrix.messaging.mail_templates import send_test_mail
 from veltrix.messaging.message_schemas import (
@@ -28,14 +29,14 @@ from veltrix.messaging.message_schemas import (
     MessageView,
     Texts,
     deliveries_out,
-    drafts_of,
-    group_of,
+    message_drafts,
     message_out,
-    send_faults,
-    text_faults,
+    recipient_filter,
+    validate_message_texts,
+    validate_send_time,
 )
 from veltrix.messaging.message_sending import MessageSender
-from veltrix.messaging.past_attendees import about
+from veltrix.messaging.past_attendees import draft_for_past_attendees
 from veltrix.messaging.webhook_endpoints import Ordered
 from veltrix.messaging.webhook_operations import action_response, request_id
 from veltrix.ports.access import Scope
@@ -48,12 +49,12 @@ from veltrix.records.store import Record
 from veltrix.registrations.selections import people_query
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_requests import check_email
-from veltrix.web.cursors import page_size, read_cursor, write_cursor
+from veltrix.web.cursors import encode_cursor, page_size, parse_cursor
 from veltrix.web.headers import etag
 from veltrix.web.links import Links
-from veltrix.web.operations import CURSOR, LIMIT, MESSAGES, Operation, Shape
-from veltrix.web.problems import FaultAt, Problem, invalid_body
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.operations import CURSOR, LIMIT, MESSAGES, BodySchema, Operation
+from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 MESSAGE: Final = "msg_"
 _CREATE: Final = "POST /v1/events/{event}/messages"
@@ -63,7 +64,7 @@ _EXAMPLE: Final = {
     "texts": {"en": {"subject": "Please pay: {{ title }}", "text": "Hello {{ name }},\n\n{{ link }}"}},
     "send": {"when": "before_start", "hours": 48},
 }
-_WAITING: Final = frozenset({MessageStatus.DRAFT, MessageStatus.SCHEDULED})
+_EDITABLE_STATUSES: Final = frozenset({MessageStatus.DRAFT, MessageStatus.SCHEDULED})
 
 
 class MessagePreviewBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -94,14 +95,12 @@ class MessagePreview(msgspec.Struct):
 
 
 _decoder = msgspec.json.Decoder(MessageIn)
-_preview = msgspec.json.Decoder(MessagePreviewBody)
-_test = msgspec.json.Decoder(MessageTestBody)
-_SHOWN: Final = Shape(MessageView, meaning="The message")
+_preview_decoder = msgspec.json.Decoder(MessagePreviewBody)
+_test_decoder = msgspec.json.Decoder(MessageTestBody)
+_MESSAGE_RESPONSE: Final = BodySchema(MessageView, meaning="The message")
 
 
-class MessageHandlers:
-    """Handlers of messages."""
-
+class MessageOperations:
     def __init__(
         self,
         ports: Ports,
@@ -137,20 +136,20 @@ class MessageHandlers:
         scope=Scope.WRITE,
         keyed=True,
         etag=True,
-        body=(Shape(MessageIn, example=_EXAMPLE),),
-        answers={201: _SHOWN},
+        body=(BodySchema(MessageIn, example=_EXAMPLE),),
+        answers={201: _MESSAGE_RESPONSE},
         problems=("unknown_event", "too_many_messages", "upgrade_in_progress"),
     )
-    async def create(self, call: Call) -> Answer:
+    async def create(self, call: HttpRequest) -> HttpResponse:
         """Save a message, and schedule it if it has a time."""
         call.query()
         body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        entry = await owned(self._event_cache, call)
-        content = hashlib.blake2b(canonical(body), digest_size=16).hexdigest()
+        entry = await load_own_event(self._event_cache, call)
+        body_hash = hashlib.blake2b(canonical_json(body), digest_size=16).hexdigest()
         event, request = entry.event, self._submitter.request(call, f"{_CREATE} {entry.event.id}")
         message_id = MESSAGE + request_id(event.organizer, request).partition("_")[2]
         if await self._records.get(event.organizer, message_id) is None:
-            message = await self._checked(call, entry, message_id, Message(body, 0, content))
+            message = await self._validate_and_schedule(call, entry, message_id, Message(body, 0, body_hash))
             most = limits.MESSAGES_PER_EVENT_MAX
             if len(await self._records.page(event.organizer, most, event=event.id)) == most:
                 raise Problem("too_many_messages", params={"most": most})
@@ -159,10 +158,10 @@ class MessageHandlers:
                     event.organizer, message_id, message, message.changed_ms, event=event.id, about=event.id
                 )
             )
-        record = await self._found(call, message_id)
-        if record.value.request != content:
+        record = await self._load(call, message_id)
+        if record.value.request != body_hash:
             raise Problem("key_reused")
-        return await self._shown(record, event, 201)
+        return await self._response(record, event, 201)
 
     @Operation(
         "GET",
@@ -172,27 +171,26 @@ class MessageHandlers:
         MESSAGES,
         scope=Scope.READ,
         query=(CURSOR, LIMIT),
-        answers={200: Shape(MessagePage, meaning="A page, the newest first")},
+        answers={200: BodySchema(MessagePage, meaning="A page, the newest first")},
         problems=("unknown_event", "bad_cursor"),
     )
-    async def listed(self, call: Call) -> Answer:
-        """A page of an event's messages."""
+    async def list_messages(self, call: HttpRequest) -> HttpResponse:
         query = call.query("cursor", "limit")
-        event = (await owned(self._event_cache, call)).event
+        event = (await load_own_event(self._event_cache, call)).event
         limit = page_size(query)
-        cursor, before = read_cursor(query, "messages", event.id, str), None
+        cursor, before = parse_cursor(query, "messages", event.id, str), None
         if cursor is not None:
             position = _POSITION.fullmatch(cursor)
             if position is None:
                 raise Problem("bad_cursor")
             before = int(position[1]), position[2]
-        found = await self._records.page(event.organizer, limit + 1, event=event.id, before=before)
-        last = found[limit - 1].document if len(found) > limit else None
-        following = (
-            None if last is None else write_cursor("messages", event.id, f"{last.created_ms}.{last.id}")
+        records = await self._records.page(event.organizer, limit + 1, event=event.id, before=before)
+        last = records[limit - 1].document if len(records) > limit else None
+        next_cursor = (
+            None if last is None else encode_cursor("messages", event.id, f"{last.created_ms}.{last.id}")
         )
-        page = [await self._sender.current(each) for each in found[:limit]]
-        return json_answer(MessagePage([message_out(each, event) for each in page], following))
+        page = [await self._sender.sync_with_job(record) for record in records[:limit]]
+        return json_response(MessagePage([message_out(record, event) for record in page], next_cursor))
 
     @Operation(
         "GET",
@@ -202,14 +200,13 @@ class MessageHandlers:
         MESSAGES,
         scope=Scope.READ,
         etag=True,
-        answers={200: _SHOWN},
+        answers={200: _MESSAGE_RESPONSE},
         problems=("unknown_event", "unknown_message"),
     )
-    async def read(self, call: Call) -> Answer:
-        """One message."""
+    async def read(self, call: HttpRequest) -> HttpResponse:
         call.query()
-        event = (await owned(self._event_cache, call)).event
-        return await self._shown(await self._sender.current(await self._found(call)), event)
+        event = (await load_own_event(self._event_cache, call)).event
+        return await self._response(await self._sender.sync_with_job(await self._load(call)), event)
 
     @Operation(
         "PUT",
@@ -221,25 +218,25 @@ class MessageHandlers:
         scope=Scope.WRITE,
         etag=True,
         if_match=True,
-        body=(Shape(MessageIn, example=_EXAMPLE),),
-        answers={200: _SHOWN},
+        body=(BodySchema(MessageIn, example=_EXAMPLE),),
+        answers={200: _MESSAGE_RESPONSE},
         problems=("unknown_event", "unknown_message", "message_sent", "upgrade_in_progress"),
     )
-    async def change(self, call: Call) -> Answer:
-        """Replace a message that waits."""
+    async def change(self, call: HttpRequest) -> HttpResponse:
+        """Replace a draft or a scheduled message."""
         call.query()
         body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        entry = await owned(self._event_cache, call)
-        record = await self._expected(call)
-        if record.value.status not in _WAITING:
+        entry = await load_own_event(self._event_cache, call)
+        record = await self._load_if_match(call)
+        if record.value.status not in _EDITABLE_STATUSES:
             raise Problem("message_sent")
         changed = msgspec.structs.replace(record.value, body=body, turn=record.value.turn + 1, job="")
-        message = await self._checked(call, entry, record.id, changed)
+        message = await self._validate_and_schedule(call, entry, record.id, changed)
         saved = await self._records.change(record, message)
         if saved is None:
             raise Problem("overloaded").retry_after(1)  # it was just changed, or is being sent
         await self._sender.stop(record)
-        return await self._shown(saved, entry.event)
+        return await self._response(saved, entry.event)
 
     @Operation(
         "DELETE",
@@ -254,13 +251,13 @@ class MessageHandlers:
         answers={204: None},
         problems=("unknown_event", "unknown_message"),
     )
-    async def stop(self, call: Call) -> Answer:
-        """Stop a message that is being sent, or delete another."""
+    async def stop(self, call: HttpRequest) -> HttpResponse:
+        """Stop a message that is being sent; delete a message in any other state."""
         call.query()
-        event = (await owned(self._event_cache, call)).event
-        record = await self._expected(call)
-        counted = await self._notification.deliveries.statuses(MESSAGE_PARTITION, record.value.number)
-        waiting = deliveries_out(counted).waiting
+        event = (await load_own_event(self._event_cache, call)).event
+        record = await self._load_if_match(call)
+        status_counts = await self._notification.deliveries.statuses(MESSAGE_PARTITION, record.value.number)
+        waiting = deliveries_out(status_counts).waiting
         sending = record.value.status is MessageStatus.SENDING
         if not sending and not (record.value.status is MessageStatus.SENT and waiting):
             # Stopped first, so that its job does not begin it meanwhile.
@@ -269,15 +266,15 @@ class MessageHandlers:
                 raise Problem("overloaded").retry_after(1)
             await self._sender.stop(record)
             await self._records.remove(event.organizer, record.id)
-            return Answer(204)
-        now_ms, people = self._ports.clock.now_ms(), sum(counted.values())
+            return HttpResponse(204)
+        now_ms, people = self._ports.clock.now_ms(), sum(status_counts.values())
         stopped = msgspec.structs.replace(
             record.value, status=MessageStatus.STOPPED, ended_ms=now_ms, people=people
         )
         if await self._records.change(record, stopped) is None:
             raise Problem("overloaded").retry_after(1)
         await self._sender.stop(record)
-        return Answer(204)
+        return HttpResponse(204)
 
     @Operation(
         "POST",
@@ -287,33 +284,37 @@ class MessageHandlers:
         MESSAGES,
         "To a made-up person, or to the contact of a registration. Links and codes in it open nothing.",
         scope=Scope.READ,
-        body=(Shape(MessagePreviewBody, example={"texts": _EXAMPLE["texts"]}),),
-        answers={200: Shape(MessagePreview, meaning="The mail")},
+        body=(BodySchema(MessagePreviewBody, example={"texts": _EXAMPLE["texts"]}),),
+        answers={200: BodySchema(MessagePreview, meaning="The mail")},
         problems=("unknown_event", "unknown_registration", "person_erased"),
     )
-    async def preview(self, call: Call) -> Answer:
-        """Show a message as one person gets it."""
+    async def preview(self, call: HttpRequest) -> HttpResponse:
+        """Render a message as one recipient would get it, and count the recipients."""
         call.query()
-        body = await call.json(_preview, self._settings.current.body_max_bytes)
-        entry = await owned(self._event_cache, call)
+        body = await call.json(_preview_decoder, self._settings.current.body_max_bytes)
+        entry = await load_own_event(self._event_cache, call)
         event = entry.event
-        self._require(event, body.texts, body.to)
-        drafts = drafts_of(body.texts)
+        self._validate(event, body.texts, body.to)
+        drafts = message_drafts(body.texts)
         if body.earlier:
-            earlier = await self._sender.earlier.events(call.organizer_key, event, body.earlier)
+            past_events = await self._sender.past_attendees.load_events(
+                call.organizer_key, event, body.earlier
+            )
             branding = await self._brandings.find(event.organizer, event.id)
-            draft = about(event, self._links.event_page(event.id), drafts[0])
-            mail = self._previews.preview(draft, earlier[0].event, branding)
-            people, complete = await self._sender.earlier.count(entry, earlier)
-            return json_answer(MessagePreview(mail.subject, mail.text, mail.html, people, complete))
+            draft = draft_for_past_attendees(event, self._links.event_page(event.id), drafts[0])
+            mail = self._previews.preview(draft, past_events[0].event, branding)
+            people, complete = await self._sender.past_attendees.count(entry, past_events)
+            return json_response(MessagePreview(mail.subject, mail.text, mail.html, people, complete))
         if body.registration is None:
             branding = await self._brandings.find(event.organizer, event.id)
             mail = self._previews.preview(drafts[0], event, branding)
         else:
-            mail = await self._to_one(body.registration, event, body)
-        query = people_query(self._links.signer, event, group_of(MessageIn(body.texts, body.to)))
-        found = await self._people.find(replace(query, limit=1))
-        return json_answer(MessagePreview(mail.subject, mail.text, mail.html, found.total, found.complete))
+            mail = await self._preview_for_registration(body.registration, event, body)
+        query = people_query(self._links.signer, event, recipient_filter(MessageIn(body.texts, body.to)))
+        matches = await self._people.find(replace(query, limit=1))
+        return json_response(
+            MessagePreview(mail.subject, mail.text, mail.html, matches.total, matches.complete)
+        )
 
     @Operation(
         "POST",
@@ -324,25 +325,24 @@ class MessageHandlers:
         "Sent within seconds, with sample data.",
         scope=Scope.WRITE,
         keyed=True,
-        body=(Shape(MessageTestBody, example={"texts": _EXAMPLE["texts"], "email": "me@example.org"}),),
-        answers={200: Shape(Ordered, meaning="The request was accepted")},
+        body=(BodySchema(MessageTestBody, example={"texts": _EXAMPLE["texts"], "email": "me@example.org"}),),
+        answers={200: BodySchema(Ordered, meaning="The request was accepted")},
         problems=("unknown_event",),
     )
-    async def test(self, call: Call) -> Answer:
-        """Send a test mail."""
+    async def test(self, call: HttpRequest) -> HttpResponse:
         call.query()
-        body = await call.json(_test, self._settings.current.body_max_bytes)
-        event = (await owned(self._event_cache, call)).event
+        body = await call.json(_test_decoder, self._settings.current.body_max_bytes)
+        event = (await load_own_event(self._event_cache, call)).event
         faults = list(check_email("/email", body.email, self._settings.current.private_domains))
         recipient = mailable_email(body.email)
         if faults or recipient is None:
             raise invalid_body(*faults)
-        self._require(event, body.texts, {})
+        self._validate(event, body.texts, {})
         request = self._submitter.request(call, f"POST /v1/events/{event.id}/message-test")
         identity = request_id(event.organizer, request)
         branding = await self._brandings.find(event.organizer, event.id)
         mail = self._previews.mail(
-            drafts_of(body.texts)[0], event, recipient, identity.replace("cmd_", "tst_"), branding
+            message_drafts(body.texts)[0], event, recipient, identity.replace("cmd_", "tst_"), branding
         )
         number = await send_test_mail(
             self._ports.clock,
@@ -356,24 +356,29 @@ class MessageHandlers:
         )
         return action_response(Ordered(number), request)
 
-    async def _to_one(self, registration: str, event: Event, body: MessagePreviewBody) -> MailPreview:
-        found = None
-        if is_id(REGISTRATION, registration):
-            found = await self._ports.queries.registration(registration)
-        if found is None or found.event != event.id:
+    async def _preview_for_registration(
+        self, registration_id: str, event: Event, body: MessagePreviewBody
+    ) -> MailPreview:
+        registration = None
+        if is_id(REGISTRATION, registration_id):
+            registration = await self._ports.queries.registration(registration_id)
+        if registration is None or registration.event != event.id:
             raise Problem("unknown_registration")
-        (opened,) = await decrypt_registrations(self._ports.vault, [found])
-        if opened.person is None:
+        (decrypted,) = await decrypt_registrations(self._ports.vault, [registration])
+        if decrypted.person is None:
             raise Problem("person_erased")
-        reader = Reader(opened.person.name, opened.person.email, opened.person.locale)
+        reader = Reader(decrypted.person.name, decrypted.person.email, decrypted.person.locale)
         branding = await self._brandings.find(event.organizer, event.id)
-        return self._previews.message(drafts_of(body.texts), event, found, reader, branding)
+        return self._previews.message(message_drafts(body.texts), event, registration, reader, branding)
 
-    async def _checked(self, call: Call, entry: CachedEvent, message_id: str, message: Message) -> Message:
-        """The message as it is stored, scheduled if it has a time. Raises `Problem`."""
+    async def _validate_and_schedule(
+        self, call: HttpRequest, entry: CachedEvent, message_id: str, message: Message
+    ) -> Message:
+        """Validate a message, schedule it if it has a time, and return it ready to be stored. Raises
+        `Problem`."""
         body, now_ms = message.body, self._ports.clock.now_ms()
-        self._require(entry.event, body.texts, body.to, *send_faults(body.send, entry.event, now_ms))
-        await self._sender.earlier.events(call.organizer_key, entry.event, body.earlier or ())
+        self._validate(entry.event, body.texts, body.to, *validate_send_time(body.send, entry.event, now_ms))
+        await self._sender.past_attendees.load_events(call.organizer_key, entry.event, body.earlier or ())
         if body.send is not None:
             await self._submitter.rules.require_ticketing(entry.partition)
         status = MessageStatus.DRAFT if body.send is None else MessageStatus.SCHEDULED
@@ -381,37 +386,41 @@ class MessageHandlers:
         message = msgspec.structs.replace(
             message, status=status, changed_ms=now_ms, after_cancellation=cancelled
         )
-        return await self._sender.scheduled(call.organizer_key, message_id, message, entry.event)
+        return await self._sender.schedule(call.organizer_key, message_id, message, entry.event)
 
-    def _require(self, event: Event, texts: Texts, to: Group, *more: FaultAt) -> None:
-        """Raise `Problem` for faults in the texts or the choice of people."""
-        faults = [*text_faults(self._previews, texts), *more]
+    def _validate(self, event: Event, texts: Texts, to: Group, *other_faults: FieldFault) -> None:
+        """Raise `Problem` if the texts or the recipient filter are invalid, or further faults are given."""
+        faults = [*validate_message_texts(self._previews, texts), *other_faults]
         try:
             people_query(self._links.signer, event, to)
         except Problem as problem:
-            faults += [each._replace(field=f"/to/{each.field.partition(':')[2]}") for each in problem.errors]
+            faults += [
+                fault._replace(field=f"/to/{fault.field.partition(':')[2]}") for fault in problem.errors
+            ]
         if faults:
             raise invalid_body(*faults)
 
-    async def _expected(self, call: Call) -> Record[Message]:
-        """The message, if it has a version that the client expects. Raises `Problem`."""
-        record, accepted = await self._found(call), call.if_match()
+    async def _load_if_match(self, call: HttpRequest) -> Record[Message]:
+        """Load the message and check the If-Match header. Raises `Problem`."""
+        record, accepted = await self._load(call), call.if_match()
         if accepted is not None and record.document.version not in accepted:
             raise Problem("precondition_failed")
         return record
 
-    async def _found(self, call: Call, message_id: str = "") -> Record[Message]:
+    async def _load(self, call: HttpRequest, message_id: str = "") -> Record[Message]:
         record = await self._records.get(call.organizer_key.organizer, message_id or call.params["message"])
         if record is None or record.document.event != call.params["event"]:
             raise Problem("unknown_message")
         return record
 
-    async def _shown(self, record: Record[Message], event: Event, status: int = 200) -> Answer:
+    async def _response(self, record: Record[Message], event: Event, status: int = 200) -> HttpResponse:
         number = record.value.number
-        counted = await self._notification.deliveries.statuses(MESSAGE_PARTITION, number) if number else {}
-        shown = message_out(record, event)
-        shown.people = max(shown.people, sum(counted.values()))
+        status_counts = (
+            await self._notification.deliveries.statuses(MESSAGE_PARTITION, number) if number else {}
+        )
+        body = message_out(record, event)
+        body.people = max(body.people, sum(status_counts.values()))
         headers = [(b"etag", etag(record.document.version))]
         if status == 201:
             headers.append((b"location", f"/v1/events/{event.id}/messages/{record.id}".encode()))
-        return json_answer(MessageView(shown, deliveries_out(counted)), status, headers)
+        return json_response(MessageView(body, deliveries_out(status_counts)), status, headers)

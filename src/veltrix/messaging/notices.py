@@ -1,4 +1,6 @@
-"""Lists notices with their delivery attempts, sends them again, and releases held ones."""
+"""API operations on notices, the stored records of mail and webhook deliveries: list them with their
+attempts, replay them, and release or drop those that are held because they may already have arrived. Changes
+are queued as admin actions for the notification service."""
 
 from __future__ import annotations
 
@@ -21,12 +23,12 @@ from veltrix.ports.notification.channel import Sent
 from veltrix.ports.notification.notices import AttemptRow, Delivery, NoticeStatus, Wanted
 from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock
-from veltrix.schemas.registration_requests import instant
-from veltrix.schemas.registration_responses import time_of
-from veltrix.web.cursors import page_size, read_cursor, write_cursor
-from veltrix.web.operations import CURSOR, LIMIT, NOTICES, Operation, Param, Shape
-from veltrix.web.problems import FaultAt, Problem, invalid_body, invalid_query
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.schemas.registration_requests import parse_instant
+from veltrix.schemas.registration_responses import format_timestamp
+from veltrix.web.cursors import encode_cursor, page_size, parse_cursor
+from veltrix.web.operations import CURSOR, LIMIT, NOTICES, BodySchema, Operation, QueryParam
+from veltrix.web.problems import FieldFault, Problem, invalid_body, invalid_query
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 _Id = Annotated[str, Meta(min_length=1, max_length=64)]
 _Time = Annotated[str, Meta(max_length=40, examples=["2031-10-04T17:00:00Z"])]
@@ -105,36 +107,36 @@ class HeldChosen(NoticesChosen, forbid_unknown_fields=True):
     send: bool = True
 
 
-_replay = msgspec.json.Decoder(NoticesChosen)
-_release = msgspec.json.Decoder(HeldChosen)
+_replay_decoder = msgspec.json.Decoder(NoticesChosen)
+_release_decoder = msgspec.json.Decoder(HeldChosen)
 
 
-def _only(name: str, meaning: str, pattern: str) -> Param:
-    return Param(name, meaning, {"type": "string", "pattern": pattern})
+def _pattern_param(name: str, meaning: str, pattern: str) -> QueryParam:
+    return QueryParam(name, meaning, {"type": "string", "pattern": pattern})
 
 
 _STATUSES: Final = "|".join(NoticeStatus)
 _FILTER_PARAMS: Final = (
-    _only("status", "Only these statuses, separated by commas: " + ", ".join(map(str, NoticeStatus)),
+    _pattern_param("status", "Only these statuses, separated by commas: " + ", ".join(map(str, NoticeStatus)),
           f"^({_STATUSES})(,({_STATUSES}))*$"),
-    Param("channel", "Only this channel: `webhook`, `email` …", {"type": "string", "maxLength": 64}),
-    _only("endpoint", "Only notices to this endpoint.", "^ep_[0-9a-f]{32}$"),
-    _only("event", "Only notices about this event.", "^evt_[0-9a-f]{32}$"),
-    _only("registration", "Only notices about this registration.", "^reg_[0-9a-f]{32}$"),
-    Param("kind", "Only this kind of notice.", {"type": "string", "maxLength": 64}),
-    Param("since", "Only notices about facts from this time on.", {"type": "string", "format": "date-time"}),
-    Param("until", "Only notices about facts before this time.", {"type": "string", "format": "date-time"}),
-    Param("held", "`true`: only notices that wait for an admin action.",
+    QueryParam("channel", "Only this channel: `webhook`, `email` …", {"type": "string", "maxLength": 64}),
+    _pattern_param("endpoint", "Only notices to this endpoint.", "^ep_[0-9a-f]{32}$"),
+    _pattern_param("event", "Only notices about this event.", "^evt_[0-9a-f]{32}$"),
+    _pattern_param("registration", "Only notices about this registration.", "^reg_[0-9a-f]{32}$"),
+    QueryParam("kind", "Only this kind of notice.", {"type": "string", "maxLength": 64}),
+    QueryParam("since", "Only notices about facts from this time on.",
+          {"type": "string", "format": "date-time"}),
+    QueryParam("until", "Only notices about facts before this time.",
+          {"type": "string", "format": "date-time"}),
+    QueryParam("held", "`true`: only notices that wait for an admin action.",
           {"type": "string", "enum": ["true", "false"]}),
-    Param("outcome", "Only notices with an attempt of this outcome. `unknown` finds those that may "
-                     "have arrived twice.", {"type": "string", "enum": [each.value for each in Sent]}),
+    QueryParam("outcome", "Only notices with an attempt of this outcome. `unknown` finds those that may "
+                     "have arrived twice.", {"type": "string", "enum": [sent.value for sent in Sent]}),
 )  # fmt: skip
-_ORDERED: Final = {200: Shape(Ordered, meaning="The request was accepted")}
+_ACCEPTED_RESPONSE: Final = {200: BodySchema(Ordered, meaning="The request was accepted")}
 
 
-class NoticeHandlers:
-    """Handlers of notices."""
-
+class NoticeOperations:
     def __init__(
         self,
         clock: Clock,
@@ -156,22 +158,25 @@ class NoticeHandlers:
         scope=Scope.READ,
         by_event=True,
         query=(*_FILTER_PARAMS, CURSOR, LIMIT),
-        answers={200: Shape(NoticePage, meaning="A page, newest first")},
+        answers={200: BodySchema(NoticePage, meaning="A page, newest first")},
         problems=("bad_cursor",),
     )
-    async def listed(self, call: Call) -> Answer:
-        """A page of notices."""
+    async def list_notices(self, call: HttpRequest) -> HttpResponse:
         query = call.query(*_FILTERS, "cursor", "limit")
         organizer = call.organizer_key.organizer
-        wanted = _asked(organizer, query)
+        notice_filter = _filter_from_query(organizer, query)
         limit = page_size(query)
-        of = "&".join(f"{name}={query.get(name, '')}" for name in _FILTERS) + organizer
-        before = read_cursor(query, "notices", of, int)
-        found = await self._notification_ports.deliveries.search(wanted, before, limit + 1)
-        page = found[:limit]
-        following = write_cursor("notices", of, page[-1].place) if len(found) > limit else None
-        seen = [notice_out(each) for each in page if call.organizer_key.sees(each.notice.event)]
-        return json_answer(NoticePage(seen, following))
+        cursor_scope = "&".join(f"{name}={query.get(name, '')}" for name in _FILTERS) + organizer
+        before = parse_cursor(query, "notices", cursor_scope, int)
+        deliveries = await self._notification_ports.deliveries.search(notice_filter, before, limit + 1)
+        page = deliveries[:limit]
+        next_cursor = (
+            encode_cursor("notices", cursor_scope, page[-1].place) if len(deliveries) > limit else None
+        )
+        visible = [
+            notice_out(delivery) for delivery in page if call.organizer_key.sees(delivery.notice.event)
+        ]
+        return json_response(NoticePage(visible, next_cursor))
 
     @Operation(
         "POST",
@@ -183,13 +188,13 @@ class NoticeHandlers:
         scope=Scope.WRITE,
         by_event=True,
         keyed=True,
-        answers=_ORDERED,
-        body=(Shape(NoticesChosen, example={"statuses": ["dead"]}),),
+        answers=_ACCEPTED_RESPONSE,
+        body=(BodySchema(NoticesChosen, example={"statuses": ["dead"]}),),
     )
-    async def replay(self, call: Call) -> Answer:
+    async def replay(self, call: HttpRequest) -> HttpResponse:
         """Send notices again, with the same ids and a new retry schedule."""
-        body = await call.json(_replay, self._settings.current.body_max_bytes)
-        return await self._give_action(call, AdminActionKind.REPLAY, body)
+        body = await call.json(_replay_decoder, self._settings.current.body_max_bytes)
+        return await self._queue_action(call, AdminActionKind.REPLAY, body)
 
     @Operation(
         "POST",
@@ -202,13 +207,12 @@ class NoticeHandlers:
         scope=Scope.WRITE,
         by_event=True,
         keyed=True,
-        answers=_ORDERED,
-        body=(Shape(HeldChosen, example={"statuses": ["unknown"], "send": True}),),
+        answers=_ACCEPTED_RESPONSE,
+        body=(BodySchema(HeldChosen, example={"statuses": ["unknown"], "send": True}),),
     )
-    async def release(self, call: Call) -> Answer:
-        """Send or drop held notices."""
-        body = await call.json(_release, self._settings.current.body_max_bytes)
-        return await self._give_action(
+    async def release(self, call: HttpRequest) -> HttpResponse:
+        body = await call.json(_release_decoder, self._settings.current.body_max_bytes)
+        return await self._queue_action(
             call, AdminActionKind.RELEASE if body.send else AdminActionKind.DROP, body
         )
 
@@ -220,33 +224,36 @@ class NoticeHandlers:
         NOTICES,
         scope=Scope.READ,
         by_event=True,
-        answers={200: Shape(NoticeView, meaning="The notice")},
+        answers={200: BodySchema(NoticeView, meaning="The notice")},
         problems=("unknown_notice",),
     )
-    async def read(self, call: Call) -> Answer:
-        """One notice with its attempts."""
+    async def read(self, call: HttpRequest) -> HttpResponse:
         call.query()
-        name = call.params["notice"]
-        found = []
-        if is_id(NOTICE, name):
-            wanted = Wanted(organizer=call.organizer_key.organizer, ids=(name,))
-            found = await self._notification_ports.deliveries.search(wanted, None, 1)
-        if not found or not call.organizer_key.sees(found[0].notice.event):
+        notice_id = call.params["notice"]
+        deliveries = []
+        if is_id(NOTICE, notice_id):
+            notice_filter = Wanted(organizer=call.organizer_key.organizer, ids=(notice_id,))
+            deliveries = await self._notification_ports.deliveries.search(notice_filter, None, 1)
+        if not deliveries or not call.organizer_key.sees(deliveries[0].notice.event):
             raise Problem("unknown_notice")
-        attempts = await self._notification_ports.deliveries.attempts(name)
-        return json_answer(NoticeView(notice_out(found[0]), [attempt_out(each) for each in attempts]))
+        attempts = await self._notification_ports.deliveries.attempts(notice_id)
+        return json_response(
+            NoticeView(notice_out(deliveries[0]), [attempt_out(attempt) for attempt in attempts])
+        )
 
-    async def _give_action(self, call: Call, kind: AdminActionKind, body: NoticesChosen) -> Answer:
+    async def _queue_action(
+        self, call: HttpRequest, kind: AdminActionKind, body: NoticesChosen
+    ) -> HttpResponse:
         call.query()
         organizer = call.organizer_key.organizer
         request = self._submitter.request(call, f"POST /v1/notices/{kind}")
-        wanted = chosen(organizer, body)
-        if not call.organizer_key.sees(wanted.event or ""):
+        notice_filter = notice_filter_from_body(organizer, body)
+        if not call.organizer_key.sees(notice_filter.event or ""):
             raise Problem("single_events_only")
-        action = action_on(
+        action = build_notice_action(
             kind,
             organizer,
-            wanted,
+            notice_filter,
             self._clock.now_ms(),
             by=call.organizer_key.id,
             request=request_id(organizer, request),
@@ -255,33 +262,37 @@ class NoticeHandlers:
         return action_response(Ordered(number), request)
 
 
-def action_on(
-    kind: AdminActionKind, organizer: str, wanted: Wanted, now_ms: int, *, by: str, request: str = ""
+def build_notice_action(
+    kind: AdminActionKind, organizer: str, notice_filter: Wanted, now_ms: int, *, by: str, request: str = ""
 ) -> AdminAction:
     """The admin action that replays, releases or drops the selected notices of an organizer."""
-    of_organizer = replace(
-        replayed(wanted) if kind is AdminActionKind.REPLAY else wanted, organizer=organizer
+    scoped_filter = replace(
+        with_replay_defaults(notice_filter) if kind is AdminActionKind.REPLAY else notice_filter,
+        organizer=organizer,
     )
-    return AdminAction(kind, organizer, now_ms, wanted=of_organizer, by=by, request=request)
+    return AdminAction(kind, organizer, now_ms, wanted=scoped_filter, by=by, request=request)
 
 
-def chosen(organizer: str | None, body: NoticesChosen) -> Wanted:
-    """The selected notices of the organizer, or of all if None. Raises `Problem`."""
+def notice_filter_from_body(organizer: str | None, body: NoticesChosen) -> Wanted:
+    """Validate a selection, and build the filter for an organizer's notices, or for all if None. Raises
+    `Problem`."""
     faults = [
-        FaultAt(f"/ids/{index}", "no_id") for index, each in enumerate(body.ids) if not is_id(NOTICE, each)
+        FieldFault(f"/ids/{index}", "no_id")
+        for index, notice_id in enumerate(body.ids)
+        if not is_id(NOTICE, notice_id)
     ]
-    named = (("endpoint", ENDPOINT), ("event", EVENT), ("registration", REGISTRATION))
-    for name, prefix in named:
+    id_fields = (("endpoint", ENDPOINT), ("event", EVENT), ("registration", REGISTRATION))
+    for name, prefix in id_fields:
         value = getattr(body, name)
         if value is not None and not is_id(prefix, value):
-            faults.append(FaultAt(f"/{name}", "no_id"))
+            faults.append(FieldFault(f"/{name}", "no_id"))
     times = {}
     for name in ("since", "until"):
         text = getattr(body, name)
-        times[name] = None if text is None else instant(text)
+        times[name] = None if text is None else parse_instant(text)
         if text is not None and times[name] is None:
-            faults.append(FaultAt(f"/{name}", "no_time"))
-    made = Wanted(
+            faults.append(FieldFault(f"/{name}", "no_time"))
+    notice_filter = Wanted(
         organizer=organizer,
         ids=tuple(body.ids),
         event=body.event,
@@ -291,18 +302,23 @@ def chosen(organizer: str | None, body: NoticesChosen) -> Wanted:
         since_ms=times["since"],
         until_ms=times["until"],
     )
-    if not faults and made == Wanted(organizer=organizer):
-        faults.append(FaultAt("", "nothing_chosen"))
+    if not faults and notice_filter == Wanted(organizer=organizer):
+        faults.append(FieldFault("", "nothing_chosen"))
     if faults:
         raise invalid_body(*faults)
-    return made
+    return notice_filter
 
 
-def replayed(wanted: Wanted) -> Wanted:
+def with_replay_defaults(notice_filter: Wanted) -> Wanted:
     """Apply the default statuses of a replay; see `NoticesChosen`."""
-    if wanted.statuses or wanted.ids or wanted.target is not None or wanted.registration is not None:
-        return wanted
-    return replace(wanted, statuses=frozenset({NoticeStatus.DEAD}))
+    if (
+        notice_filter.statuses
+        or notice_filter.ids
+        or notice_filter.target is not None
+        or notice_filter.registration is not None
+    ):
+        return notice_filter
+    return replace(notice_filter, statuses=frozenset({NoticeStatus.DEAD}))
 
 
 def notice_out(delivery: Delivery) -> NoticeOut:
@@ -320,30 +336,29 @@ def notice_out(delivery: Delivery) -> NoticeOut:
         held=delivery.held,
         attempts=delivery.attempts,
         detail=delivery.detail,
-        created_at=time_of(notice.created_ms),
-        tried_at=None if delivery.tried_ms is None else time_of(delivery.tried_ms),
-        next_attempt_at=None if delivery.due_ms is None else time_of(delivery.due_ms),
+        created_at=format_timestamp(notice.created_ms),
+        tried_at=None if delivery.tried_ms is None else format_timestamp(delivery.tried_ms),
+        next_attempt_at=None if delivery.due_ms is None else format_timestamp(delivery.due_ms),
     )
 
 
 def attempt_out(row: AttemptRow) -> AttemptOut:
-    """The response for an attempt."""
     return AttemptOut(
         row.number,
         row.outcome,
         row.code,
         row.latency_ms,
-        time_of(row.started_ms),
-        time_of(row.ended_ms),
+        format_timestamp(row.started_ms),
+        format_timestamp(row.ended_ms),
         row.detail,
         row.excerpt,
     )
 
 
-def _asked(organizer: str, query: dict[str, str]) -> Wanted:
+def _filter_from_query(organizer: str, query: dict[str, str]) -> Wanted:
     times = {}
     for name in ("since", "until"):
-        times[name] = instant(query[name]) if name in query else None
+        times[name] = parse_instant(query[name]) if name in query else None
         if name in query and times[name] is None:
             raise invalid_query(name, "no_time")
     for name, prefix in (("endpoint", ENDPOINT), ("event", EVENT), ("registration", REGISTRATION)):
@@ -355,26 +370,26 @@ def _asked(organizer: str, query: dict[str, str]) -> Wanted:
         organizer=organizer,
         event=query.get("event"),
         registration=query.get("registration"),
-        statuses=frozenset(_statuses(query.get("status"))),
+        statuses=frozenset(_parse_statuses(query.get("status"))),
         channel=query.get("channel"),
         target=query.get("endpoint"),
         kind=query.get("kind"),
         since_ms=times["since"],
         until_ms=times["until"],
         held=query.get("held") == "true",
-        outcome=_outcome(query.get("outcome")),
+        outcome=_parse_outcome(query.get("outcome")),
     )
 
 
-def _outcome(text: str | None) -> Sent | None:
+def _parse_outcome(text: str | None) -> Sent | None:
     try:
         return None if text is None else Sent(text)
     except ValueError:
         raise invalid_query("outcome", "wrong_value", expected=", ".join(Sent)) from None
 
 
-def _statuses(text: str | None) -> Iterable[NoticeStatus]:
+def _parse_statuses(text: str | None) -> Iterable[NoticeStatus]:
     try:
-        return [NoticeStatus(each) for each in text.split(",")] if text is not None else []
+        return [NoticeStatus(status) for status in text.split(",")] if text is not None else []
     except ValueError:
         raise invalid_query("status", "wrong_value", expected=", ".join(NoticeStatus)) from None

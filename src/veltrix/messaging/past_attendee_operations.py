@@ -1,4 +1,5 @@
-"""Says which earlier events a message can reach people of, and how many they are."""
+"""The API operation that lists the past events whose attendees could opt in to news, and counts how many of
+them a message about a new event would reach."""
 
 from __future__ import annotations
 
@@ -8,14 +9,14 @@ import msgspec
 
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
-from veltrix.events.operations import owned
-from veltrix.messaging.past_attendees import EarlierPeople, asks_for_news
+from veltrix.events.operations import load_own_event
+from veltrix.messaging.past_attendees import PastAttendees, asks_for_news
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Queries
 from veltrix.schemas.payment_methods import TextOut
-from veltrix.web.operations import MESSAGES, Operation, Param, Shape
+from veltrix.web.operations import MESSAGES, BodySchema, Operation, QueryParam
 from veltrix.web.problems import Problem, invalid_query
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 _PAGE: Final = 100
 
@@ -40,13 +41,11 @@ class EarlierReach(msgspec.Struct):
     complete: bool
 
 
-class EarlierOperations:
-    """The handler of the question."""
-
-    def __init__(self, queries: Queries, event_cache: EventCache, earlier: EarlierPeople) -> None:
+class PastAttendeeOperations:
+    def __init__(self, queries: Queries, event_cache: EventCache, past_attendees: PastAttendees) -> None:
         self._queries = queries
         self._event_cache = event_cache
-        self._earlier = earlier
+        self._past_attendees = past_attendees
 
     @Operation(
         "GET",
@@ -57,39 +56,42 @@ class EarlierOperations:
         "They answered yes to a question of the kind `permission` whose key is `news`, are not registered for"
         " this event, and did not unsubscribe.",
         scope=Scope.READ,
-        query=(Param("events", "The ids of the chosen events, separated by commas.", {"type": "string"}),),
-        answers={200: Shape(EarlierReach, meaning="The events and the number of people")},
+        query=(
+            QueryParam("events", "The ids of the chosen events, separated by commas.", {"type": "string"}),
+        ),
+        answers={200: BodySchema(EarlierReach, meaning="The events and the number of people")},
         problems=("unknown_event",),
     )
-    async def found(self, call: Call) -> Answer:
-        """The events to choose from, and the size of the choice."""
-        query, entry = call.query("events"), await owned(self._event_cache, call)
+    async def read_reach(self, call: HttpRequest) -> HttpResponse:
+        query, entry = call.query("events"), await load_own_event(self._event_cache, call)
         ids = list(filter(None, query.get("events", "").split(",")))
         try:
-            chosen = await self._earlier.events(call.organizer_key, entry.event, ids)
+            chosen = await self._past_attendees.load_events(call.organizer_key, entry.event, ids)
         except Problem:
             raise invalid_query("events", "no_earlier_event") from None
-        people, complete = await self._earlier.count(entry, chosen) if chosen else (0, True)
-        return json_answer(EarlierReach(await self._events(call, entry.event.id), people, complete))
+        people, complete = await self._past_attendees.count(entry, chosen) if chosen else (0, True)
+        return json_response(
+            EarlierReach(await self._selectable_events(call, entry.event.id), people, complete)
+        )
 
-    async def _events(self, call: Call, own: str) -> list[EarlierEvent]:
-        key, after, found = call.organizer_key, "", []
+    async def _selectable_events(self, call: HttpRequest, current_event: str) -> list[EarlierEvent]:
+        key, after, events = call.organizer_key, "", []
         for _ in range(limits.EARLIER_SEARCHED_MAX // _PAGE):
             page = await self._queries.events(key.organizer, after, _PAGE)
-            found += [
-                each.event
-                for each in page
-                if each.event.id != own and key.sees(each.event.id) and asks_for_news(each.event)
+            events += [
+                view.event
+                for view in page
+                if view.event.id != current_event and key.sees(view.event.id) and asks_for_news(view.event)
             ]
             if len(page) < _PAGE:
                 break
             after = page[-1].event.id
-        found.sort(key=lambda each: each.spec.starts_ms(), reverse=True)
+        events.sort(key=lambda event: event.spec.starts_ms(), reverse=True)
         return [
             EarlierEvent(
-                each.id,
-                TextOut(each.spec.title.default, dict(each.spec.title.values)),
-                each.spec.starts_local,
+                event.id,
+                TextOut(event.spec.title.default, dict(event.spec.title.values)),
+                event.spec.starts_local,
             )
-            for each in found[: limits.EARLIER_EVENTS_SHOWN]
+            for event in events[: limits.EARLIER_EVENTS_SHOWN]
         ]

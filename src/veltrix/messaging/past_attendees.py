@@ -1,7 +1,7 @@
-"""Finds people of earlier events who agreed to hear about others, for messages about a new one.
+"""Finds attendees of past events who opted in to news, as recipients of a message about a new event.
 
-Registration asks for that with a permission whose key is `news`. To find out whether somebody is registered
-for another event too, their address is hashed with that event's key.
+They opt in by answering a permission question with the key `news`. Address hashes differ between events, so
+to detect a registration for another event, the address is decrypted and hashed with that event's key.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ from veltrix.domain.event import Event, QuestionKind
 from veltrix.domain.notices import NoticeKind, category_of
 from veltrix.domain.registration import ACTIVE, Registration
 from veltrix.encoding.encryption import AddressHashes
-from veltrix.formatting.email_addresses import spellings
-from veltrix.formatting.formats import language_of, span
+from veltrix.formatting.email_addresses import stored_email_forms
+from veltrix.formatting.formats import format_time_span, language_of
 from veltrix.ports.access import ApiKey
 from veltrix.ports.notification.previews import Draft
 from veltrix.ports.notification.settings import EVERY_CATEGORY
@@ -28,25 +28,22 @@ from veltrix.ports.queries import Filter
 from veltrix.ports.registration import NotificationPorts, Ports
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.texts import texts
-from veltrix.web.problems import FaultAt, Problem, invalid_body
+from veltrix.web.problems import FieldFault, Problem, invalid_body
 
-NEWS: Final = "news"
-"""The key of the question."""
+NEWS_QUESTION: Final = "news"
 _VARIABLE: Final = re.compile(r"\{\{\s*(\w+)\s*\}\}")
 _MARKUP: Final = re.compile(r"\{(?=[{%#])")
-_COUNTS_KEPT: Final = 100
+_COUNT_CACHE_SIZE: Final = 100
 
 
-class Agreed(NamedTuple):
-    """A registration whose contact agreed, with the keyed hash and the address."""
+class OptedInContact(NamedTuple):
+    """A registration whose contact opted in to news, with the contact's address."""
 
     registration: Registration
     email: str
 
 
-class EarlierPeople:
-    """Finds these people."""
-
+class PastAttendees:
     def __init__(
         self,
         ports: Ports,
@@ -59,113 +56,126 @@ class EarlierPeople:
         self._event_cache = event_cache
         self._notification = notification
         self._people = people
-        self._hashes = AddressHashes.under(signer.secret)
-        self._counts: dict[tuple[str, ...], tuple[float, tuple[int, bool]]] = {}
+        self._hashes = AddressHashes.from_secret(signer.secret)
+        self._count_cache: dict[tuple[str, ...], tuple[float, tuple[int, bool]]] = {}
 
-    async def events(self, key: ApiKey, event: Event, ids: Sequence[str]) -> list[CachedEvent]:
-        """These events, the latest first. Raises `Problem` for those that are not the organizer's, or not
-        asked for."""
-        found = []
-        for place, each in enumerate(dict.fromkeys(ids)):
+    async def load_events(self, key: ApiKey, event: Event, ids: Sequence[str]) -> list[CachedEvent]:
+        """Load past events, the latest first. Raises `Problem` for an event that the key cannot see, that is
+        `event` itself, or that has no opt-in question."""
+        entries = []
+        for index, event_id in enumerate(dict.fromkeys(ids)):
             entry = None
-            if key.sees(each) and each != event.id:
+            if key.sees(event_id) and event_id != event.id:
                 try:
-                    entry = await self._event_cache.find(each)
+                    entry = await self._event_cache.find(event_id)
                 except Problem:
                     entry = None
             if entry is None or entry.event.organizer != event.organizer or not asks_for_news(entry.event):
-                raise invalid_body(FaultAt(f"/earlier/{place}", "no_earlier_event"))
-            found.append(entry)
-        return sorted(found, key=lambda each: each.event.spec.starts_ms(), reverse=True)
+                raise invalid_body(FieldFault(f"/earlier/{index}", "no_earlier_event"))
+            entries.append(entry)
+        return sorted(entries, key=lambda past_event: past_event.event.spec.starts_ms(), reverse=True)
 
-    async def ids(self, entry: CachedEvent) -> Sequence[str]:
-        """The registrations of an event in which somebody agreed, in order of arrival."""
-        query = PeopleQuery(Filter(entry.event.id, ACTIVE), answer=(NEWS, "true"))
+    async def opted_in_ids(self, entry: CachedEvent) -> Sequence[str]:
+        """The ids of an event's active registrations that opted in, in order of arrival."""
+        query = PeopleQuery(Filter(entry.event.id, ACTIVE), answer=(NEWS_QUESTION, "true"))
         while True:
-            found = await self._people.find(query)  # waits a moment for people who are still being read
-            if found.complete:
-                return found.registrations[::-1]
+            matches = await self._people.find(query)  # waits briefly while the search index is loading
+            if matches.complete:
+                return matches.registrations[::-1]
 
-    async def agreed(
-        self, event: CachedEvent, earlier: Sequence[CachedEvent], place: int, ids: Sequence[str]
-    ) -> list[Agreed]:
-        """The people of these registrations of the event at `place` who get a message about `event`.
+    async def recipients(
+        self, event: CachedEvent, past_events: Sequence[CachedEvent], event_index: int, ids: Sequence[str]
+    ) -> list[OptedInContact]:
+        """Of the registrations `ids` of one past event, the contacts who should get a message about `event`.
 
-        Whoever is registered for it does not. Whoever took part in a later one of the events counts there,
-        because their last answer matters.
+        Contacts who are registered for `event` are left out. So are those who attended a more recent one of
+        the past events, because their latest answer counts.
         """
         queries = self._ports.queries
-        there = [each for each in [await queries.registration(key) for key in ids] if each is not None]
-        opened = await decrypt_registrations(self._ports.vault, there)
-        found = []
-        for registration, data in zip(there, opened, strict=True):
+        registrations = [
+            loaded
+            for loaded in [await queries.registration(registration_id) for registration_id in ids]
+            if loaded is not None
+        ]
+        decrypted = await decrypt_registrations(self._ports.vault, registrations)
+        contacts = []
+        for registration, data in zip(registrations, decrypted, strict=True):
             person = data.person
-            if person is None or not person.email or person.answers.get(NEWS) is not True:
+            if person is None or not person.email or person.answers.get(NEWS_QUESTION) is not True:
                 continue
-            others = (event, *earlier[:place])
-            if not [each for each in others if await self._is_in(each, person.email)]:
-                found.append(Agreed(registration, person.email))
-        return found
+            others = (event, *past_events[:event_index])
+            if not [other for other in others if await self._is_registered(other, person.email)]:
+                contacts.append(OptedInContact(registration, person.email))
+        return contacts
 
-    async def count(self, event: CachedEvent, earlier: Sequence[CachedEvent]) -> tuple[int, bool]:
-        """How many people would get a message, as of a minute ago at most.
+    async def count(self, event: CachedEvent, past_events: Sequence[CachedEvent]) -> tuple[int, bool]:
+        """The number of recipients, cached for up to a minute, and whether it is exact.
 
-        False if there are too many to compare them all: then these are registrations.
+        If there are too many to remove duplicates, registrations are counted instead.
         """
-        key, now_s = tuple(each.event.id for each in (event, *earlier)), self._ports.clock.monotonic_s()
-        known = self._counts.pop(key, None)
-        if known is None or known[0] + limits.EARLIER_COUNT_FRESH_S < now_s:
-            known = now_s, await self._counted(event, earlier)
-        if len(self._counts) >= _COUNTS_KEPT:
-            del self._counts[next(iter(self._counts))]
-        self._counts[key] = known
-        return known[1]
+        key, now_s = tuple(entry.event.id for entry in (event, *past_events)), self._ports.clock.monotonic_s()
+        cached = self._count_cache.pop(key, None)
+        if cached is None or cached[0] + limits.EARLIER_COUNT_FRESH_S < now_s:
+            cached = now_s, await self._count_uncached(event, past_events)
+        if len(self._count_cache) >= _COUNT_CACHE_SIZE:
+            del self._count_cache[next(iter(self._count_cache))]
+        self._count_cache[key] = cached
+        return cached[1]
 
-    async def _counted(self, event: CachedEvent, earlier: Sequence[CachedEvent]) -> tuple[int, bool]:
-        ids = [await self.ids(each) for each in earlier]
+    async def _count_uncached(
+        self, event: CachedEvent, past_events: Sequence[CachedEvent]
+    ) -> tuple[int, bool]:
+        ids = [await self.opted_in_ids(entry) for entry in past_events]
         if sum(map(len, ids)) > limits.EARLIER_COUNTED_MAX:
             return sum(map(len, ids)), False
-        counted = set[str]()
-        for place, theirs in enumerate(ids):
-            for start in range(0, len(theirs), limits.EARLIER_READ_AT_ONCE):
-                some = theirs[start : start + limits.EARLIER_READ_AT_ONCE]
-                found = await self.agreed(event, earlier, place, some)
-                counted |= await self._wanting(event.event.organizer, found)
-        return len(counted), True
+        address_hashes = set[str]()
+        for event_index, registration_ids in enumerate(ids):
+            for start in range(0, len(registration_ids), limits.EARLIER_READ_AT_ONCE):
+                batch = registration_ids[start : start + limits.EARLIER_READ_AT_ONCE]
+                contacts = await self.recipients(event, past_events, event_index, batch)
+                address_hashes |= await self._deliverable_hashes(event.event.organizer, contacts)
+        return len(address_hashes), True
 
-    async def _is_in(self, entry: CachedEvent, email: str) -> bool:
-        """Whether this is the contact of a registration."""
-        wanted = Filter(entry.event.id, ACTIVE, person=entry.hashes.person(email))
-        return bool(await self._ports.queries.registrations(wanted, -1, 1))
+    async def _is_registered(self, entry: CachedEvent, email: str) -> bool:
+        """Whether this address is the contact of an active registration for the event."""
+        query = Filter(entry.event.id, ACTIVE, person=entry.hashes.person(email))
+        return bool(await self._ports.queries.registrations(query, -1, 1))
 
-    async def _wanting(self, organizer: str, people: Sequence[Agreed]) -> set[str]:
-        """The hashes of the addresses that may get messages."""
-        pairs = [(organizer, self._hashes.of(organizer, spellings(each.email)[0])) for each in people]
-        stopped = await self._notification.notification_settings.suppressed(pairs) if pairs else {}
+    async def _deliverable_hashes(self, organizer: str, contacts: Sequence[OptedInContact]) -> set[str]:
+        """The hashes of the addresses that have not bounced and are not suppressed for messages."""
+        pairs = [
+            (organizer, self._hashes.of(organizer, stored_email_forms(contact.email)[0]))
+            for contact in contacts
+        ]
+        suppressed = await self._notification.notification_settings.suppressed(pairs) if pairs else {}
         bounced = await self._notification.deliveries.bounced(pairs) if pairs else set()
-        no = {EVERY_CATEGORY, category_of(NoticeKind.MESSAGE)}
+        blocking_categories = {EVERY_CATEGORY, category_of(NoticeKind.MESSAGE)}
         return {
-            pair[1] for pair in pairs if pair not in bounced and no.isdisjoint(stopped.get(pair, frozenset()))
+            pair[1]
+            for pair in pairs
+            if pair not in bounced and blocking_categories.isdisjoint(suppressed.get(pair, frozenset()))
         }
 
 
 def asks_for_news(event: Event) -> bool:
-    """Whether people can agree when they register."""
+    """Whether the event's form has the opt-in question."""
     return any(
-        each.key == NEWS and each.kind is QuestionKind.PERMISSION for each in event.spec.form.questions
+        question.key == NEWS_QUESTION and question.kind is QuestionKind.PERMISSION
+        for question in event.spec.form.questions
     )
 
 
-def about(event: Event, url: str, draft: Draft) -> Draft:
-    """A message about an event to people who are not registered for it.
+def draft_for_past_attendees(event: Event, url: str, draft: Draft) -> Draft:
+    """Adapt a draft for recipients who are not registered for the event.
 
-    What it says about the event is filled in, and its end says why they get it. Other variables stay.
+    The variables about the event are filled in, others remain, and a footer explains why the recipient gets
+    the mail.
     """
     spec, language = event.spec, language_of(draft.locale, "en")
-    known = {
+    values = {
         "title": spec.title.best(draft.locale),
         "venue": spec.venue.best(draft.locale) if spec.venue else "",
-        "when": span(spec.starts_ms(), spec.ends_ms(), spec.time_zone, language),
+        "when": format_time_span(spec.starts_ms(), spec.ends_ms(), spec.time_zone, language),
         "link": url,
         "seats": "",
         "deadline": "",
@@ -173,7 +183,10 @@ def about(event: Event, url: str, draft: Draft) -> Draft:
 
     def filled(part: str) -> str:
         return _VARIABLE.sub(
-            lambda found: _MARKUP.sub("{\u2060", known[found[1]]) if found[1] in known else found[0], part
+            lambda variable: (
+                _MARKUP.sub("{\u2060", values[variable[1]]) if variable[1] in values else variable[0]
+            ),
+            part,
         )
 
     footer = texts(language, "console")["news"]["footer"]

@@ -1,4 +1,6 @@
-"""Suppressions: addresses that get no mail from an organizer. Only keyed hashes of them are stored."""
+"""Suppressions: addresses to which an organizer sends no mail, or none of one category. Has the API
+operations, and the service that they share with the command line. Only keyed hashes of the addresses are
+stored."""
 
 from __future__ import annotations
 
@@ -14,18 +16,18 @@ from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.notices import CATEGORIES
 from veltrix.encoding.encryption import AddressHashes
-from veltrix.formatting.email_addresses import spellings
+from veltrix.formatting.email_addresses import stored_email_forms
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
 from veltrix.ports.notification.settings import EVERY_CATEGORY, OF_PEOPLE, Reason, Suppression
 from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock
 from veltrix.schemas.registration_requests import Email, check_email, check_line, email_spellings
-from veltrix.schemas.registration_responses import time_of
-from veltrix.web.cursors import page_size, read_cursor, write_cursor
-from veltrix.web.operations import CURSOR, LIMIT, MAIL, Operation, Param, Shape
-from veltrix.web.problems import FaultAt, Problem, invalid_body, invalid_query
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.schemas.registration_responses import format_timestamp
+from veltrix.web.cursors import encode_cursor, page_size, parse_cursor
+from veltrix.web.operations import CURSOR, LIMIT, MAIL, BodySchema, Operation, QueryParam
+from veltrix.web.problems import FieldFault, Problem, invalid_body, invalid_query
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 SUPPRESSION_CATEGORIES: Final = (EVERY_CATEGORY, *CATEGORIES)
 
@@ -88,47 +90,56 @@ class SuppressionService:
         if email is None:
             return await self.notification_ports.notification_settings.suppressions(organizer, after, limit)
         addresses = address_hashes(self.hashes, organizer, email_spellings("query:email", email))
-        found = sorted(
+        suppressions = sorted(
             await suppressions_of(self.notification_ports, organizer, addresses),
-            key=lambda each: (each.address, each.category),
+            key=lambda suppression: (suppression.address, suppression.category),
         )
-        return [each for each in found if after is None or (each.address, each.category) > after][:limit]
+        return [
+            suppression
+            for suppression in suppressions
+            if after is None or (suppression.address, suppression.category) > after
+        ][:limit]
 
     async def add(self, organizer: str, body: SuppressBody) -> tuple[Suppression, bool]:
         """Suppress an address. An existing suppression stays. Returns it, and whether it is new."""
-        faults = list(known("/category", body.category))
+        faults = list(validate_category("/category", body.category))
         if body.detail:
             faults += check_line("/detail", body.detail)
-        found = spellings(body.email)
-        if not found:
+        forms = stored_email_forms(body.email)
+        if not forms:
             faults[:0] = check_email("/email", body.email)
         if faults:
             raise invalid_body(*faults)
-        address, now_ms = self.hashes.of(organizer, found[0]), self.clock.now_ms()
-        made = Suppression(organizer, address, body.category, Reason.MANUAL, now_ms, body.detail)
-        new = await self.notification_ports.notification_settings.suppress([made])
-        kept = await suppressions_of(self.notification_ports, organizer, [address])
-        return next((each for each in kept if each.category == body.category), made), bool(new)
+        address, now_ms = self.hashes.of(organizer, forms[0]), self.clock.now_ms()
+        suppression = Suppression(organizer, address, body.category, Reason.MANUAL, now_ms, body.detail)
+        added = await self.notification_ports.notification_settings.suppress([suppression])
+        stored = await suppressions_of(self.notification_ports, organizer, [address])
+        return next(
+            (existing for existing in stored if existing.category == body.category), suppression
+        ), bool(added)
 
-    async def remove(self, organizer: str, named: str, category: str, by: str) -> None:
-        """Remove the suppression of an address (or of its hash), and forget its bounces.
+    async def remove(self, organizer: str, address: str, category: str, by: str) -> None:
+        """Remove the suppression of an address, given in plain text or as its hash. Removing the suppression
+        of all mail also clears its bounces.
 
         If release 0.1 stored another address under the same hash, that one gets mail again too: nothing
         stored distinguishes them.
         """
         if category not in SUPPRESSION_CATEGORIES:
             raise invalid_query("category", "wrong_value", expected=", ".join(SUPPRESSION_CATEGORIES))
-        addresses = [named]
-        if "@" in named:
-            addresses = address_hashes(self.hashes, organizer, email_spellings("query:email", named))
+        addresses = [address]
+        if "@" in address:
+            addresses = address_hashes(self.hashes, organizer, email_spellings("query:email", address))
         removed = False
-        for each in await suppressions_of(self.notification_ports, organizer, addresses):
-            if each.category == category:
+        for suppression in await suppressions_of(self.notification_ports, organizer, addresses):
+            if suppression.category == category:
                 removed |= await self.notification_ports.notification_settings.unsuppress(
-                    organizer, each.address, category
+                    organizer, suppression.address, category
                 )
-        asked = (organizer, addresses[0])
-        if category == EVERY_CATEGORY and asked in await self.notification_ports.deliveries.bounced([asked]):
+        recipient = (organizer, addresses[0])
+        if category == EVERY_CATEGORY and recipient in await self.notification_ports.deliveries.bounced(
+            [recipient]
+        ):
             now_ms = self.clock.now_ms()
             action = AdminAction(
                 AdminActionKind.UNBOUNCE, organizer, now_ms, addresses=(addresses[0],), by=by
@@ -139,17 +150,15 @@ class SuppressionService:
             raise Problem("unknown_suppression")
 
 
-_EMAIL: Final = Param("email", "Only this address.", {"type": "string", "format": "email"})
-_CATEGORY: Final = Param(
+_EMAIL: Final = QueryParam("email", "Only this address.", {"type": "string", "format": "email"})
+_CATEGORY: Final = QueryParam(
     "category",
     "The category; `*` is all mail.",
     {"type": "string", "enum": list(SUPPRESSION_CATEGORIES), "default": EVERY_CATEGORY},
 )
 
 
-class Suppressions:
-    """Handlers of suppressions."""
-
+class SuppressionOperations:
     def __init__(
         self,
         clock: Clock,
@@ -170,23 +179,27 @@ class Suppressions:
         "Only a keyed hash of each address is stored.",
         scope=Scope.READ,
         query=(_EMAIL, CURSOR, LIMIT),
-        answers={200: Shape(SuppressionPage, meaning="A page")},
+        answers={200: BodySchema(SuppressionPage, meaning="A page")},
         problems=("bad_cursor",),
     )
-    async def listed(self, call: Call) -> Answer:
+    async def list_suppressions(self, call: HttpRequest) -> HttpResponse:
         """A page of an organizer's suppressions, or those of one address."""
         query = call.query("email", "cursor", "limit")
         organizer, limit = call.organizer_key.organizer, page_size(query)
-        of = f"{organizer}?{query.get('email', '')}"
-        place = read_cursor(query, "suppressions", of, str)
-        address, _, category = (place or "").partition(" ")
-        after = None if place is None else (address, category)
-        found = await self._service.page(organizer, query.get("email"), after, limit + 1)
-        page = found[:limit]
-        following = None
-        if len(found) > limit:
-            following = write_cursor("suppressions", of, f"{page[-1].address} {page[-1].category}")
-        return json_answer(SuppressionPage([suppression_out(each) for each in page], following))
+        cursor_scope = f"{organizer}?{query.get('email', '')}"
+        position = parse_cursor(query, "suppressions", cursor_scope, str)
+        address, _, category = (position or "").partition(" ")
+        after = None if position is None else (address, category)
+        suppressions = await self._service.page(organizer, query.get("email"), after, limit + 1)
+        page = suppressions[:limit]
+        next_cursor = None
+        if len(suppressions) > limit:
+            next_cursor = encode_cursor(
+                "suppressions", cursor_scope, f"{page[-1].address} {page[-1].category}"
+            )
+        return json_response(
+            SuppressionPage([suppression_out(suppression) for suppression in page], next_cursor)
+        )
 
     @Operation(
         "POST",
@@ -197,18 +210,17 @@ class Suppressions:
         "For all mail (`*`), or for one category. An existing suppression stays as it is.",
         scope=Scope.WRITE,
         body=(
-            Shape(
+            BodySchema(
                 SuppressBody,
                 example={"email": "ada@example.org", "category": "*", "detail": "asked by phone"},
             ),
         ),
-        answers={200: Shape(SuppressionOut, meaning="The suppression")},
+        answers={200: BodySchema(SuppressionOut, meaning="The suppression")},
     )
-    async def add(self, call: Call) -> Answer:
-        """Suppress an address."""
+    async def add(self, call: HttpRequest) -> HttpResponse:
         body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        kept, _ = await self._service.add(call.organizer_key.organizer, body)
-        return json_answer(suppression_out(kept))
+        suppression, _ = await self._service.add(call.organizer_key.organizer, body)
+        return json_response(suppression_out(suppression))
 
     @Operation(
         "DELETE",
@@ -222,11 +234,10 @@ class Suppressions:
         answers={204: None},
         problems=("unknown_suppression",),
     )
-    async def remove(self, call: Call) -> Answer:
-        """Remove a suppression."""
+    async def remove(self, call: HttpRequest) -> HttpResponse:
         category, key = call.query("category").get("category", EVERY_CATEGORY), call.organizer_key
         await self._service.remove(key.organizer, call.params["address"], category, key.id)
-        return Answer(204)
+        return HttpResponse(204)
 
     @Operation(
         "GET",
@@ -237,60 +248,60 @@ class Suppressions:
         "Addresses that a mail server refused permanently during delivery. Remove one like a suppression.",
         scope=Scope.READ,
         query=(CURSOR, LIMIT),
-        answers={200: Shape(BouncePage, meaning="A page")},
+        answers={200: BodySchema(BouncePage, meaning="A page")},
         problems=("bad_cursor",),
     )
-    async def bounced(self, call: Call) -> Answer:
+    async def list_bounces(self, call: HttpRequest) -> HttpResponse:
         """A page of addresses that bounced while mail was sent."""
         query = call.query("cursor", "limit")
         organizer, limit = call.organizer_key.organizer, page_size(query)
-        after = read_cursor(query, "bounces", organizer, str) or ""
-        found = await self._notification_ports.deliveries.bounces(organizer, after, limit + 1)
-        page = found[:limit]
-        following = write_cursor("bounces", organizer, page[-1].address) if len(found) > limit else None
-        items = [BounceOut(each.address, each.detail, time_of(each.created_ms)) for each in page]
-        return json_answer(BouncePage(items, following))
+        after = parse_cursor(query, "bounces", organizer, str) or ""
+        bounces = await self._notification_ports.deliveries.bounces(organizer, after, limit + 1)
+        page = bounces[:limit]
+        next_cursor = encode_cursor("bounces", organizer, page[-1].address) if len(bounces) > limit else None
+        items = [
+            BounceOut(bounce.address, bounce.detail, format_timestamp(bounce.created_ms)) for bounce in page
+        ]
+        return json_response(BouncePage(items, next_cursor))
 
 
-def known(pointer: str, category: str) -> Iterable[FaultAt]:
-    """The fault of an unknown category."""
+def validate_category(pointer: str, category: str) -> Iterable[FieldFault]:
     if category not in SUPPRESSION_CATEGORIES:
-        yield FaultAt(pointer, "wrong_value", {"expected": ", ".join(SUPPRESSION_CATEGORIES)})
+        yield FieldFault(pointer, "wrong_value", {"expected": ", ".join(SUPPRESSION_CATEGORIES)})
 
 
 def address_hashes(hashes: AddressHashes, organizer: str, forms: Iterable[str]) -> list[str]:
-    """The hash of each of an address's `spellings`."""
-    return [hashes.of(organizer, each) for each in forms]
+    """The hash of each of an address's `stored_email_forms`."""
+    return [hashes.of(organizer, form) for form in forms]
 
 
-def hashes_of(signer: Signer, organizer: str, email: str) -> list[str]:
-    """The hashes of an address's spellings, the present one first."""
-    return address_hashes(AddressHashes.under(signer.secret), organizer, spellings(email))
+def email_hashes(signer: Signer, organizer: str, email: str) -> list[str]:
+    """The hashes of an address's spellings, the canonical one first."""
+    return address_hashes(AddressHashes.from_secret(signer.secret), organizer, stored_email_forms(email))
 
 
 async def suppressions_of(
     notification_ports: NotificationPorts, organizer: str, addresses: Sequence[str]
 ) -> list[Suppression]:
     """All suppressions of one address; `addresses` are the hashes of its spellings."""
-    kept: list[Suppression] = []
+    suppressions: list[Suppression] = []
     for address in addresses:
-        found = await notification_ports.notification_settings.suppressions(
+        page = await notification_ports.notification_settings.suppressions(
             organizer, (address, ""), len(SUPPRESSION_CATEGORIES)
         )
-        kept += [
-            each
-            for each in found
-            if each.address == address and (address == addresses[0] or each.reason in OF_PEOPLE)
+        suppressions += [
+            suppression
+            for suppression in page
+            if suppression.address == address and (address == addresses[0] or suppression.reason in OF_PEOPLE)
         ]
-    return kept
+    return suppressions
 
 
 def suppression_out(suppression: Suppression) -> SuppressionOut:
-    """The response for a suppression."""
     return SuppressionOut(
         suppression.address,
         suppression.category,
         suppression.reason,
         suppression.reported[0],
-        time_of(suppression.created_ms),
+        format_timestamp(suppression.created_ms),
     )

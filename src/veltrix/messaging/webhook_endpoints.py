@@ -1,10 +1,11 @@
-"""Webhook endpoints and their signing secrets: bodies, and the operations for the API and the command line.
+"""Organizers' webhook endpoints and their signing secrets: the API's bodies, and the service that both the
+API and the command line use.
 
-Secrets have the format of Standard Webhooks. `whsec_` is a symmetric key that both sides keep secret. `whsk_`
-is an ed25519 key pair that never leaves the server; the receiver gets its public key, `whpk_`. A pair that
-signs `v2a` ends with `.v2a`.
+Secrets have the Standard Webhooks format. `whsec_` is a symmetric key. `whsk_` is an ed25519 key pair that
+never leaves the server; the receiver gets its public key, `whpk_`. A pair for the scheme `v2a` ends with
+`.v2a`.
 
-Ids are computed from the request, so that a repeated request finds what the first one created.
+Ids are derived from the request, so that a repeated request finds what the first one created.
 """
 
 from __future__ import annotations
@@ -22,9 +23,9 @@ from msgspec import UNSET, Meta, UnsetType
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import Target, TargetState
 from veltrix.domain.identifiers import ENDPOINT, SIGNING, is_id
-from veltrix.encoding.encryption import NONCE_BYTES, PayloadBroken, open_secret, seal_secret
+from veltrix.encoding.encryption import NONCE_BYTES, DecryptionError, decrypt_secret, encrypt_secret
 from veltrix.encoding.public_facts import PUBLIC_KINDS
-from veltrix.formatting.sanitizing import line
+from veltrix.formatting.sanitizing import sanitize_line
 from veltrix.ports.errors import Rejected
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind, ping_id
 from veltrix.ports.notification.channel import Unfit
@@ -32,8 +33,8 @@ from veltrix.ports.notification.settings import Endpoint, OnUnknown, Scheme, Sig
 from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock, Entropy
 from veltrix.schemas.registration_requests import check_line
-from veltrix.schemas.registration_responses import time_of
-from veltrix.web.problems import FaultAt, Problem, invalid_body
+from veltrix.schemas.registration_responses import format_timestamp
+from veltrix.web.problems import FieldFault, Problem, invalid_body
 
 RATE_MAX_PER_S: Final = 10_000
 KNOWN_KINDS: Final = tuple(sorted(kind.value for kind in PUBLIC_KINDS))
@@ -156,22 +157,23 @@ class Ordered(msgspec.Struct):
     idempotency_key: str | UnsetType = UNSET
 
 
-def check_kinds(kinds: Iterable[str]) -> Iterable[FaultAt]:
-    """What is invalid in a list of kinds."""
+def validate_kinds(kinds: Iterable[str]) -> Iterable[FieldFault]:
     for index, kind in enumerate(kinds):
         if kind not in KNOWN_KINDS:
-            yield FaultAt(f"/kinds/{index}", "wrong_value", {"expected": ", ".join(KNOWN_KINDS)})
+            yield FieldFault(f"/kinds/{index}", "wrong_value", {"expected": ", ".join(KNOWN_KINDS)})
 
 
-def check_description(description: str) -> Iterable[FaultAt]:
-    """What is invalid in a description."""
+def validate_description(description: str) -> Iterable[FieldFault]:
     return check_line("/description", description) if description else ()
 
 
 def endpoint_out(
-    endpoint: Endpoint, secrets: Sequence[SigningSecret], public: Mapping[str, str], target: Target | None
+    endpoint: Endpoint,
+    secrets: Sequence[SigningSecret],
+    public_keys: Mapping[str, str],
+    target: Target | None,
 ) -> EndpointOut:
-    """The response for an endpoint; `public` has the public keys by the ids of their secrets."""
+    """The response for an endpoint; `public_keys` has the public keys by the ids of their secrets."""
     return EndpointOut(
         endpoint.id,
         endpoint.url,
@@ -181,32 +183,32 @@ def endpoint_out(
         endpoint.description,
         endpoint.rate_per_s,
         endpoint.enabled,
-        _contact(target),
-        [_secret(secret, public.get(secret.id)) for secret in secrets],
-        time_of(endpoint.created_ms),
-        time_of(endpoint.changed_ms),
+        _circuit_breaker_out(target),
+        [_secret_out(secret, public_keys.get(secret.id)) for secret in secrets],
+        format_timestamp(endpoint.created_ms),
+        format_timestamp(endpoint.changed_ms),
     )
 
 
-def _contact(target: Target | None) -> ContactState:
+def _circuit_breaker_out(target: Target | None) -> ContactState:
     if target is None:
         return ContactState(TargetState.CLOSED.value, None, "", 0, None)
-    over = target.state is TargetState.DISABLED  # an earlier pause no longer counts
+    disabled = target.state is TargetState.DISABLED  # an earlier pause no longer counts
     return ContactState(
         target.state.value,
-        time_of(target.since_ms) if target.since_ms else None,
+        format_timestamp(target.since_ms) if target.since_ms else None,
         target.why,
         target.failures,
-        time_of(target.blocked_until_ms) if target.blocked_until_ms and not over else None,
+        format_timestamp(target.blocked_until_ms) if target.blocked_until_ms and not disabled else None,
     )
 
 
-def _secret(secret: SigningSecret, public_key: str | None) -> SecretOut:
+def _secret_out(secret: SigningSecret, public_key: str | None) -> SecretOut:
     return SecretOut(
         secret.id,
         secret.scheme.value,
-        time_of(secret.created_ms),
-        None if secret.ends_ms is None else time_of(secret.ends_ms),
+        format_timestamp(secret.created_ms),
+        None if secret.ends_ms is None else format_timestamp(secret.ends_ms),
         UNSET if public_key is None else public_key,
     )
 
@@ -216,39 +218,37 @@ _PRIVATE: Final = "whsk_"
 _PUBLIC: Final = "whpk_"
 _KEY_BYTES: Final = 32
 _V2A: Final = ".v2a"
-"""At the end, so that release 0.1 still finds the public key, and refuses to sign with the pair."""
+"""A suffix, so that release 0.1 still finds the public key but refuses to sign with the pair."""
 
 
 def new_secret(scheme: Scheme, entropy: Entropy) -> str:
-    """A new secret for this scheme."""
     seed = entropy.token(_KEY_BYTES)
     if scheme is Scheme.V1:
         return _SYMMETRIC + base64.b64encode(seed).decode()
-    pair = _PRIVATE + base64.b64encode(seed + _public_of(seed)).decode()
+    pair = _PRIVATE + base64.b64encode(seed + _public_key(seed)).decode()
     return pair + _V2A if scheme is Scheme.V2A else pair
 
 
 def scheme_of(secret: str) -> Scheme:
-    """The scheme of a secret."""
     if not secret.startswith(_PRIVATE):
         return Scheme.V1
     return Scheme.V2A if secret.endswith(_V2A) else Scheme.V1A
 
 
-def for_receiver(secret: str) -> str:
+def verification_key(secret: str) -> str:
     """What the receiver needs to verify signatures: the secret itself, or the public key of a pair."""
     if not secret.startswith(_PRIVATE):
         return secret
     seed = base64.b64decode(secret.removeprefix(_PRIVATE).removesuffix(_V2A))[:_KEY_BYTES]
-    return _PUBLIC + base64.b64encode(_public_of(seed)).decode()
+    return _PUBLIC + base64.b64encode(_public_key(seed)).decode()
 
 
-def _public_of(seed: bytes) -> bytes:
+def _public_key(seed: bytes) -> bytes:
     return Ed25519PrivateKey.from_private_bytes(seed).public_key().public_bytes_raw()
 
 
 _HEX_CHARS: Final = 32
-_FAULTS: Final = {
+_URL_FAULTS: Final = {
     Unfit.NO_URL: "no_url",
     Unfit.NOT_HTTPS: "url_not_https",
     Unfit.CREDENTIALS: "url_credentials",
@@ -259,8 +259,8 @@ _FAULTS: Final = {
 
 @dataclass(frozen=True, slots=True)
 class EndpointWithSecret:
-    """An endpoint with its new secret, as the receiver needs it; None if that has ended since. `replayed`: an
-    earlier request with the same key had created it."""
+    """An endpoint with the key that verifies its new secret; None if that secret has expired since.
+    `replayed`: an earlier request with the same Idempotency-Key created it."""
 
     endpoint: Endpoint
     secret: str | None
@@ -275,38 +275,39 @@ class EndpointService:
     clock: Clock
     entropy: Entropy
 
-    async def owned(self, organizer: str, endpoint: str) -> Endpoint:
+    async def find(self, organizer: str, endpoint_id: str) -> Endpoint:
         """The endpoint. Raises `Problem` unless it belongs to the organizer."""
-        found = (
-            await self.notification_ports.notification_settings.endpoint(endpoint)
-            if is_id(ENDPOINT, endpoint)
+        endpoint = (
+            await self.notification_ports.notification_settings.endpoint(endpoint_id)
+            if is_id(ENDPOINT, endpoint_id)
             else None
         )
-        if found is None or found.organizer != organizer:
+        if endpoint is None or endpoint.organizer != organizer:
             raise Problem("unknown_endpoint")
-        return found
+        return endpoint
 
     async def create(
         self, organizer: str, request: str, fingerprint: str, body: EndpointIn
     ) -> EndpointWithSecret:
-        """Create an endpoint with its first secret. `fingerprint` is the fingerprint of the request."""
-        name = ENDPOINT + request[-_HEX_CHARS:]
-        first = _secret_id(request, fingerprint)
-        known = await self.notification_ports.notification_settings.endpoint(name)
-        if known is not None:
-            return await self._repeated(known, first, body.scheme)
-        faults = await self._faults(body.url, body.kinds, body.description)
+        """Create an endpoint with its first secret. `request` is the request's id, and `fingerprint` the hash
+        of its body."""
+        endpoint_id = ENDPOINT + request[-_HEX_CHARS:]
+        first_secret_id = _secret_id(request, fingerprint)
+        existing = await self.notification_ports.notification_settings.endpoint(endpoint_id)
+        if existing is not None:
+            return await self._replay_creation(existing, first_secret_id, body.scheme)
+        faults = await self._validate(body.url, body.kinds, body.description)
         if faults:
             raise invalid_body(*faults)
         now_ms = self.clock.now_ms()
         endpoint = Endpoint(
-            name,
+            endpoint_id,
             organizer,
             body.url,
             frozenset(body.kinds),
             body.ordered,
             body.on_unknown,
-            line(body.description),
+            sanitize_line(body.description),
             enabled=False,  # until it has a secret, because nothing is posted unsigned
             created_ms=now_ms,
             changed_ms=now_ms,
@@ -316,21 +317,23 @@ class EndpointService:
             await self.notification_ports.notification_settings.put_endpoint(endpoint)
         except Rejected:
             raise Problem("too_many_endpoints", params={"most": limits.ENDPOINTS_PER_ORGANIZER_MAX}) from None
-        return await self._complete(endpoint, first, body.scheme)
+        return await self._activate(endpoint, first_secret_id, body.scheme)
 
-    async def _complete(self, endpoint: Endpoint, first: str, scheme: Scheme) -> EndpointWithSecret:
-        secret = await self._add(endpoint, first, scheme, None)
+    async def _activate(self, endpoint: Endpoint, first_secret_id: str, scheme: Scheme) -> EndpointWithSecret:
+        secret = await self._add_secret(endpoint, first_secret_id, scheme, None)
         enabled = replace(endpoint, enabled=True)
         await self.notification_ports.notification_settings.put_endpoint(enabled)
         return EndpointWithSecret(enabled, secret)
 
-    async def _repeated(self, endpoint: Endpoint, first: str, scheme: Scheme) -> EndpointWithSecret:
+    async def _replay_creation(
+        self, endpoint: Endpoint, first_secret_id: str, scheme: Scheme
+    ) -> EndpointWithSecret:
         """The request was repeated: return what it created, or complete what a crash interrupted."""
         secrets = await self.notification_ports.notification_settings.secrets([endpoint.id])
         if not secrets:
-            return await self._complete(endpoint, first, scheme)
+            return await self._activate(endpoint, first_secret_id, scheme)
         for secret in secrets:
-            if secret.id == first:
+            if secret.id == first_secret_id:
                 return EndpointWithSecret(endpoint, self._receiver_secret(secret), replayed=True)
         if any(secret.created_ms == endpoint.created_ms for secret in secrets):
             raise Problem("key_reused")
@@ -338,7 +341,7 @@ class EndpointService:
 
     async def change(self, endpoint: Endpoint, body: EndpointChange) -> Endpoint:
         """Change the given fields."""
-        faults = await self._faults(
+        faults = await self._validate(
             None if body.url is UNSET else body.url,
             () if body.kinds is UNSET else body.kinds,
             "" if body.description is UNSET else body.description,
@@ -349,7 +352,7 @@ class EndpointService:
             name: value for name in body.__struct_fields__ if (value := getattr(body, name)) is not UNSET
         }
         if "description" in changes:
-            changes["description"] = line(changes["description"])
+            changes["description"] = sanitize_line(changes["description"])
         if "kinds" in changes:
             changes["kinds"] = frozenset(changes["kinds"])
         changed = replace(endpoint, **changes)
@@ -359,22 +362,24 @@ class EndpointService:
         return changed
 
     async def rotate(self, endpoint: Endpoint, request: str, body: RotateBody) -> EndpointWithSecret:
-        """Add a secret. The others end after the overlap."""
-        name = _secret_id(request, "")
+        """Add a secret. The other secrets expire after the overlap."""
+        secret_id = _secret_id(request, "")
         secrets = await self.active_secrets(endpoint.id)
         for secret in secrets:
-            if secret.id == name:
+            if secret.id == secret_id:
                 return EndpointWithSecret(endpoint, self._receiver_secret(secret), replayed=True)
-        current = next((secret.scheme for secret in secrets if secret.ends_ms is None), Scheme.V1)
-        scheme = body.scheme or current
+        current_scheme = next((secret.scheme for secret in secrets if secret.ends_ms is None), Scheme.V1)
+        scheme = body.scheme or current_scheme
         ends_ms = self.clock.now_ms() + body.overlap_s * 1000
-        made = await self._add(endpoint, name, scheme, ends_ms)
+        receiver_secret = await self._add_secret(endpoint, secret_id, scheme, ends_ms)
         for secret in secrets:  # those of the other scheme
             if secret.scheme is not scheme and (secret.ends_ms is None or secret.ends_ms > ends_ms):
                 await self.notification_ports.notification_settings.end_secret(secret.id, ends_ms)
-        return EndpointWithSecret(endpoint, made)
+        return EndpointWithSecret(endpoint, receiver_secret)
 
-    async def request(self, endpoint: Endpoint, kind: AdminActionKind, by: str, request: str = "") -> Ordered:
+    async def queue_action(
+        self, endpoint: Endpoint, kind: AdminActionKind, by: str, request: str = ""
+    ) -> Ordered:
         """Request a test webhook (`PING`), or re-enable a disabled or paused endpoint (`ENABLE`)."""
         if kind is AdminActionKind.ENABLE:
             await self.change(endpoint, EndpointChange(enabled=True))
@@ -383,89 +388,93 @@ class EndpointService:
                 kind, endpoint.organizer, self.clock.now_ms(), target=endpoint.id, by=by, request=request
             )
         )
-        answer = Ordered(number)
+        response = Ordered(number)
         if kind is AdminActionKind.PING:
-            answer.notice = ping_id(number, endpoint.id)
-        return answer
+            response.notice = ping_id(number, endpoint.id)
+        return response
 
-    async def end_secret(self, endpoint: Endpoint, secret: str) -> None:
-        """End a secret immediately. An endpoint keeps at least one without an end."""
+    async def end_secret(self, endpoint: Endpoint, secret_id: str) -> None:
+        """Revoke a secret immediately. An endpoint must keep at least one secret that does not expire."""
         secrets = await self.active_secrets(endpoint.id)
-        if all(each.id != secret for each in secrets):
+        if all(active.id != secret_id for active in secrets):
             raise Problem("unknown_secret")
-        if all(each.id == secret or each.ends_ms is not None for each in secrets):
+        if all(active.id == secret_id or active.ends_ms is not None for active in secrets):
             raise Problem("last_secret")
-        await self.notification_ports.notification_settings.end_secret(secret, self.clock.now_ms())
+        await self.notification_ports.notification_settings.end_secret(secret_id, self.clock.now_ms())
 
     async def active_secrets(self, endpoint: str) -> list[SigningSecret]:
         """The active secrets, newest first."""
         return self._active(await self.notification_ports.notification_settings.secrets([endpoint]))
 
     def _active(self, secrets: Iterable[SigningSecret]) -> list[SigningSecret]:
-        """The active ones, each with its actual scheme."""
+        """The secrets that have not expired, each with its actual scheme: `v2a` is stored as `v1a`."""
         now_ms = self.clock.now_ms()
         return [
-            secret if (text := self._decrypted(secret)) is None else replace(secret, scheme=scheme_of(text))
+            secret if (text := self._decrypt(secret)) is None else replace(secret, scheme=scheme_of(text))
             for secret in secrets
             if secret.ends_ms is None or secret.ends_ms > now_ms
         ]
 
     async def responses(self, endpoints: list[Endpoint]) -> list[EndpointOut]:
-        """The responses for endpoints."""
-        names = [endpoint.id for endpoint in endpoints]
-        targets = {target.name: target for target in await self.notification_ports.deliveries.targets(names)}
-        secrets: dict[str, list[SigningSecret]] = {name: [] for name in names}
-        for secret in self._active(await self.notification_ports.notification_settings.secrets(names)):
+        endpoint_ids = [endpoint.id for endpoint in endpoints]
+        targets = {
+            target.name: target for target in await self.notification_ports.deliveries.targets(endpoint_ids)
+        }
+        secrets: dict[str, list[SigningSecret]] = {endpoint_id: [] for endpoint_id in endpoint_ids}
+        for secret in self._active(await self.notification_ports.notification_settings.secrets(endpoint_ids)):
             secrets[secret.endpoint].append(secret)
-        public = {
-            secret.id: told
-            for each in secrets.values()
-            for secret in each
-            if secret.scheme is not Scheme.V1 and (told := self._receiver_secret(secret)) is not None
+        public_keys = {
+            secret.id: public_key
+            for endpoint_secrets in secrets.values()
+            for secret in endpoint_secrets
+            if secret.scheme is not Scheme.V1 and (public_key := self._receiver_secret(secret)) is not None
         }
         return [
-            endpoint_out(endpoint, secrets[endpoint.id], public, targets.get(endpoint.id))
+            endpoint_out(endpoint, secrets[endpoint.id], public_keys, targets.get(endpoint.id))
             for endpoint in endpoints
         ]
 
-    async def _faults(self, url: str | None, kinds: Any, description: str) -> list[FaultAt]:
-        faults = [*check_kinds(kinds), *check_description(description)]
+    async def _validate(self, url: str | None, kinds: Any, description: str) -> list[FieldFault]:
+        faults = [*validate_kinds(kinds), *validate_description(description)]
         finding = None if url is None else await self.notification_ports.destinations.judge(url)
         if finding is not None:
-            faults.insert(0, FaultAt("/url", _FAULTS[finding.unfit], {"shown": finding.shown}))
+            faults.insert(0, FieldFault("/url", _URL_FAULTS[finding.unfit], {"shown": finding.shown}))
         return faults
 
-    async def _add(
-        self, endpoint: Endpoint, name: str, scheme: Scheme, others_end_ms: int | None
+    async def _add_secret(
+        self, endpoint: Endpoint, secret_id: str, scheme: Scheme, others_end_ms: int | None
     ) -> str | None:
         text = new_secret(scheme, self.entropy)
         nonce = self.entropy.token(NONCE_BYTES)
-        sealed = seal_secret(text.encode(), self.notification_ports.secret_key, nonce, endpoint.id, name)
+        encrypted = encrypt_secret(
+            text.encode(), self.notification_ports.secret_key, nonce, endpoint.id, secret_id
+        )
         now_ms = endpoint.created_ms if others_end_ms is None else self.clock.now_ms()
-        stored = Scheme.V1 if scheme is Scheme.V1 else Scheme.V1A
+        stored_scheme = Scheme.V1 if scheme is Scheme.V1 else Scheme.V1A
         try:
             await self.notification_ports.notification_settings.add_secret(
-                SigningSecret(name, endpoint.id, stored, sealed, now_ms), others_end_ms=others_end_ms
+                SigningSecret(secret_id, endpoint.id, stored_scheme, encrypted, now_ms),
+                others_end_ms=others_end_ms,
             )
         except Rejected:
             for secret in await self.notification_ports.notification_settings.secrets([endpoint.id]):
-                if secret.id == name:  # the same request came twice at the same time
+                if secret.id == secret_id:  # the same request came twice at the same time
                     return self._receiver_secret(secret)
             raise Problem("too_many_secrets", params={"most": limits.WEBHOOK_SECRETS_MAX}) from None
-        return for_receiver(text)
+        return verification_key(text)
 
     def _receiver_secret(self, secret: SigningSecret) -> str | None:
         """What the receiver verifies with; None if it was encrypted under a lost master key."""
-        text = self._decrypted(secret)
-        return None if text is None else for_receiver(text)
+        text = self._decrypt(secret)
+        return None if text is None else verification_key(text)
 
-    def _decrypted(self, secret: SigningSecret) -> str | None:
-        """The decrypted secret, or None likewise."""
+    def _decrypt(self, secret: SigningSecret) -> str | None:
+        """The decrypted secret; None if it was encrypted under a lost master key."""
         try:
-            return open_secret(
+            return decrypt_secret(
                 secret.sealed, self.notification_ports.secret_key, secret.endpoint, secret.id
             ).decode()
-        except PayloadBroken:
+        except DecryptionError:
             return None
 
 

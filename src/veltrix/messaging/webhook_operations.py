@@ -1,4 +1,5 @@
-"""HTTP handlers for webhook endpoints and their secrets."""
+"""API operations on an organizer's webhook endpoints and their signing secrets. The logic is in
+`webhook_endpoints`, which the command line also uses."""
 
 from __future__ import annotations
 
@@ -7,7 +8,7 @@ from typing import Final
 import msgspec
 
 from veltrix.commands.settings import LiveSettings
-from veltrix.commands.submitter import CommandSubmitter, Request, content_of
+from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, fingerprint_content
 from veltrix.domain.identifiers import command_id
 from veltrix.messaging.webhook_endpoints import (
     EndpointChange,
@@ -25,21 +26,23 @@ from veltrix.ports.notification.admin_actions import AdminActionKind
 from veltrix.ports.notification.settings import Endpoint
 from veltrix.ports.registration import NotificationPorts, Ports
 from veltrix.web.links import Links
-from veltrix.web.operations import WEBHOOKS, Operation, Shape
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.operations import WEBHOOKS, BodySchema, Operation
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 _CREATE: Final = "POST /v1/endpoints"
 _ROTATE: Final = "POST /v1/endpoints/{endpoint}/secrets"
 _REPLAYED: Final = (b"idempotent-replayed", b"true")
-_create = msgspec.json.Decoder(EndpointIn)
-_change = msgspec.json.Decoder(EndpointChange)
-_rotate = msgspec.json.Decoder(RotateBody)
+_create_decoder = msgspec.json.Decoder(EndpointIn)
+_change_decoder = msgspec.json.Decoder(EndpointChange)
+_rotate_decoder = msgspec.json.Decoder(RotateBody)
 _EXAMPLE: Final = {
     "url": "https://crm.example.org/hooks/veltrix",
     "kinds": ["registration.confirmed", "registration.cancelled"],
 }
-_SHOWN: Final = {200: Shape(EndpointOut, meaning="The endpoint")}
-_MADE: Final = Shape(EndpointMade, meaning="The endpoint with its secret, which is shown only once")
+_ENDPOINT_RESPONSE: Final = {200: BodySchema(EndpointOut, meaning="The endpoint")}
+_SECRET_RESPONSE: Final = BodySchema(
+    EndpointMade, meaning="The endpoint with its secret, which is shown only once"
+)
 
 
 def _admin_operation(name: str, summary: str) -> Operation:
@@ -52,14 +55,12 @@ def _admin_operation(name: str, summary: str) -> Operation:
         "Takes effect within seconds.",
         scope=Scope.WRITE,
         keyed=True,
-        answers={200: Shape(Ordered, meaning="The request was accepted")},
+        answers={200: BodySchema(Ordered, meaning="The request was accepted")},
         problems=("unknown_endpoint",),
     )
 
 
-class Webhooks:
-    """Handlers of endpoints."""
-
+class WebhookOperations:
     def __init__(
         self,
         ports: Ports,
@@ -84,18 +85,19 @@ class Webhooks:
         "same Idempotency-Key returns the secret again.",
         scope=Scope.WRITE,
         keyed=True,
-        body=(Shape(EndpointIn, example=_EXAMPLE),),
-        answers={201: _MADE},
+        body=(BodySchema(EndpointIn, example=_EXAMPLE),),
+        answers={201: _SECRET_RESPONSE},
         problems=("too_many_endpoints", "too_many_secrets"),
     )
-    async def create(self, call: Call) -> Answer:
-        """Create an endpoint with its first secret."""
-        body = await call.json(_create, self._settings.current.body_max_bytes)
+    async def create(self, call: HttpRequest) -> HttpResponse:
+        body = await call.json(_create_decoder, self._settings.current.body_max_bytes)
         organizer = call.organizer_key.organizer
         request = self._submitter.request(call, _CREATE)
-        asked = request_id(organizer, request)
-        fingerprint = self._links.fingerprint(content_of((_CREATE,), body))
-        return await self._made(await self._service.create(organizer, asked, fingerprint, body), request)
+        identity = request_id(organizer, request)
+        fingerprint = self._links.fingerprint(fingerprint_content((_CREATE,), body))
+        return await self._response_with_secret(
+            await self._service.create(organizer, identity, fingerprint, body), request
+        )
 
     @Operation(
         "GET",
@@ -104,15 +106,14 @@ class Webhooks:
         "List your endpoints",
         WEBHOOKS,
         scope=Scope.READ,
-        answers={200: Shape(EndpointPage, meaning="All of them")},
+        answers={200: BodySchema(EndpointPage, meaning="All of them")},
     )
-    async def listed(self, call: Call) -> Answer:
-        """All endpoints of the organizer."""
+    async def list_endpoints(self, call: HttpRequest) -> HttpResponse:
         call.query()
         endpoints = await self._notification_ports.notification_settings.endpoints(
             call.organizer_key.organizer
         )
-        return json_answer(EndpointPage(await self._service.responses(endpoints)))
+        return json_response(EndpointPage(await self._service.responses(endpoints)))
 
     @Operation(
         "GET",
@@ -121,13 +122,12 @@ class Webhooks:
         "Read an endpoint",
         WEBHOOKS,
         scope=Scope.READ,
-        answers=_SHOWN,
+        answers=_ENDPOINT_RESPONSE,
         problems=("unknown_endpoint",),
     )
-    async def read(self, call: Call) -> Answer:
-        """One endpoint."""
+    async def read(self, call: HttpRequest) -> HttpResponse:
         call.query()
-        return await self._shown(await self._owned(call))
+        return await self._response(await self._load(call))
 
     @Operation(
         "PATCH",
@@ -137,14 +137,13 @@ class Webhooks:
         WEBHOOKS,
         "Omitted fields stay as they are.",
         scope=Scope.WRITE,
-        answers=_SHOWN,
-        body=(Shape(EndpointChange, example={"description": "The CRM", "on_unknown": "hold"}),),
+        answers=_ENDPOINT_RESPONSE,
+        body=(BodySchema(EndpointChange, example={"description": "The CRM", "on_unknown": "hold"}),),
         problems=("unknown_endpoint",),
     )
-    async def change(self, call: Call) -> Answer:
-        """Change an endpoint; omitted fields stay."""
-        body = await call.json(_change, self._settings.current.body_max_bytes)
-        return await self._shown(await self._service.change(await self._owned(call), body))
+    async def change(self, call: HttpRequest) -> HttpResponse:
+        body = await call.json(_change_decoder, self._settings.current.body_max_bytes)
+        return await self._response(await self._service.change(await self._load(call), body))
 
     @Operation(
         "DELETE",
@@ -157,12 +156,12 @@ class Webhooks:
         answers={204: None},
         problems=("unknown_endpoint",),
     )
-    async def remove(self, call: Call) -> Answer:
+    async def remove(self, call: HttpRequest) -> HttpResponse:
         """Remove an endpoint with its secrets. Unsent notices to it are dropped."""
         call.query()
-        endpoint = await self._owned(call)
+        endpoint = await self._load(call)
         await self._notification_ports.notification_settings.remove_endpoint(endpoint.id)
-        return Answer(204)
+        return HttpResponse(204)
 
     @Operation(
         "POST",
@@ -173,17 +172,16 @@ class Webhooks:
         "Until the overlap ends, webhooks are signed with the old secrets and the new one.",
         scope=Scope.WRITE,
         keyed=True,
-        body=(Shape(RotateBody, example={"overlap_s": 86_400}),),
+        body=(BodySchema(RotateBody, example={"overlap_s": 86_400}),),
         body_required=False,
-        answers={201: _MADE},
+        answers={201: _SECRET_RESPONSE},
         problems=("unknown_endpoint", "too_many_secrets"),
     )
-    async def rotate(self, call: Call) -> Answer:
-        """Create a new secret; the old ones stay valid for an overlap."""
-        body = await call.json(_rotate, self._settings.current.body_max_bytes, b"{}")
-        endpoint = await self._owned(call)
+    async def rotate(self, call: HttpRequest) -> HttpResponse:
+        body = await call.json(_rotate_decoder, self._settings.current.body_max_bytes, b"{}")
+        endpoint = await self._load(call)
         request = self._submitter.request(call, f"{_ROTATE} {endpoint.id}")
-        return await self._made(
+        return await self._response_with_secret(
             await self._service.rotate(endpoint, request_id(endpoint.organizer, request), body), request
         )
 
@@ -194,62 +192,61 @@ class Webhooks:
         "Revoke a secret",
         WEBHOOKS,
         scope=Scope.WRITE,
-        answers=_SHOWN,
+        answers=_ENDPOINT_RESPONSE,
         problems=("unknown_endpoint", "unknown_secret", "last_secret"),
     )
-    async def end_secret(self, call: Call) -> Answer:
-        """End a secret immediately."""
+    async def end_secret(self, call: HttpRequest) -> HttpResponse:
         call.query()
-        endpoint = await self._owned(call)
+        endpoint = await self._load(call)
         await self._service.end_secret(endpoint, call.params["secret"])
-        return await self._shown(endpoint)
+        return await self._response(endpoint)
 
     @_admin_operation("ping", "Send a test webhook")
-    async def ping(self, call: Call) -> Answer:
-        """Send a test notice."""
-        return await self._give_action(call, AdminActionKind.PING)
+    async def ping(self, call: HttpRequest) -> HttpResponse:
+        return await self._queue_action(call, AdminActionKind.PING)
 
     @_admin_operation("enable", "Re-enable a disabled or paused endpoint")
-    async def enable(self, call: Call) -> Answer:
-        """Re-enable a disabled or paused endpoint."""
-        return await self._give_action(call, AdminActionKind.ENABLE)
+    async def enable(self, call: HttpRequest) -> HttpResponse:
+        return await self._queue_action(call, AdminActionKind.ENABLE)
 
-    async def _give_action(self, call: Call, kind: AdminActionKind) -> Answer:
-        await without_body(self._settings, call)
-        endpoint = await self._owned(call)
+    async def _queue_action(self, call: HttpRequest, kind: AdminActionKind) -> HttpResponse:
+        await read_empty_body(self._settings, call)
+        endpoint = await self._load(call)
         request = self._submitter.request(call, f"POST /v1/endpoints/{endpoint.id}/{kind}")
-        answer = await self._service.request(
+        accepted = await self._service.queue_action(
             endpoint, kind, call.organizer_key.id, request_id(endpoint.organizer, request)
         )
-        return action_response(answer, request)
+        return action_response(accepted, request)
 
-    async def _owned(self, call: Call) -> Endpoint:
-        return await self._service.owned(call.organizer_key.organizer, call.params["endpoint"])
+    async def _load(self, call: HttpRequest) -> Endpoint:
+        return await self._service.find(call.organizer_key.organizer, call.params["endpoint"])
 
-    async def _shown(self, endpoint: Endpoint) -> Answer:
-        return json_answer((await self._service.responses([endpoint]))[0])
+    async def _response(self, endpoint: Endpoint) -> HttpResponse:
+        return json_response((await self._service.responses([endpoint]))[0])
 
-    async def _made(self, made: EndpointWithSecret, request: Request) -> Answer:
-        body = EndpointMade((await self._service.responses([made.endpoint]))[0], made.secret)
-        if request.made_key:
+    async def _response_with_secret(
+        self, created: EndpointWithSecret, request: RequestIdentity
+    ) -> HttpResponse:
+        body = EndpointMade((await self._service.responses([created.endpoint]))[0], created.secret)
+        if request.generated_key:
             body.idempotency_key = request.key
-        headers = [(b"location", f"/v1/endpoints/{made.endpoint.id}".encode())]
-        return json_answer(body, 201, headers + [_REPLAYED] * made.replayed)
+        headers = [(b"location", f"/v1/endpoints/{created.endpoint.id}".encode())]
+        return json_response(body, 201, headers + [_REPLAYED] * created.replayed)
 
 
-def request_id(organizer: str, request: Request) -> str:
-    """The id of a request; repetitions have the same."""
+def request_id(organizer: str, request: RequestIdentity) -> str:
+    """A deterministic id for a request: a repetition with the same Idempotency-Key gets the same id."""
     return command_id((organizer, request.route, "", request.credential, request.key))
 
 
-def action_response(answer: Ordered, request: Request) -> Answer:
+def action_response(accepted: Ordered, request: RequestIdentity) -> HttpResponse:
     """The response to an accepted admin action."""
-    if request.made_key:
-        answer.idempotency_key = request.key
-    return json_answer(answer)
+    if request.generated_key:
+        accepted.idempotency_key = request.key
+    return json_response(accepted)
 
 
-async def without_body(settings: LiveSettings, call: Call) -> None:
+async def read_empty_body(settings: LiveSettings, call: HttpRequest) -> None:
     """Read the body of a request that needs none. If there is one, it must be JSON."""
     call.query()
-    await call.no_body(settings.current.body_max_bytes)
+    await call.discard_body(settings.current.body_max_bytes)

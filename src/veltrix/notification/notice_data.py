@@ -16,7 +16,7 @@ from veltrix.domain.facts import ADDRESS_CORRECTED, Fact, FactKind, NumberedFact
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.notices import NoticeKind, awaits_transfer
 from veltrix.domain.registration import ACTIVE, EncryptedPayload, Registration, RegistrationStatus, Seat
-from veltrix.encoding.encryption import PayloadBroken, Person, decrypt_payload
+from veltrix.encoding.encryption import DecryptionError, Person, decrypt_payload
 from veltrix.notification.sender import NoMessage
 from veltrix.ports.notification.notices import BOOKED_TOGETHER, Claimed, Notice, NoticeStatus
 from veltrix.ports.queries import Queries
@@ -344,7 +344,7 @@ def _payload_of(registration: Registration, person: str) -> EncryptedPayload | N
 def _decrypted(notice: Notice, data: _Encrypted, keys: dict[str, bytes]) -> NoticeData | NoMessage:
     try:
         person = decrypt_payload(data.payload, notice.event, keys.get(data.payload.key_id))
-    except PayloadBroken as error:
+    except DecryptionError as error:
         return NoMessage(NoticeStatus.DEAD, str(error))
     if person is None:
         return NoMessage(NoticeStatus.SUPPRESSED, "the person was erased")
@@ -383,7 +383,7 @@ def _names(
     for payload in payloads:
         try:
             person = decrypt_payload(payload, event, keys.get(payload.key_id))
-        except PayloadBroken:  # it only costs the name
+        except DecryptionError:  # it only costs the name
             continue
         if person is not None:
             yield payload.key_id, person.name

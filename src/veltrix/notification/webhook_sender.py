@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from veltrix.domain.facts import NumberedFact
-from veltrix.encoding.encryption import PayloadBroken, open_secret
+from veltrix.encoding.encryption import DecryptionError, decrypt_secret
 from veltrix.encoding.public_facts import PUBLIC_KINDS, encode_ping, encode_public_fact
 from veltrix.notification.notice_data import NoticeDataLoader
 from veltrix.notification.retry import WEBHOOKS, Schedule
@@ -65,9 +65,9 @@ class WebhookEndpoints:
         ]
 
     def secrets(self, endpoint: str, now_ms: int) -> tuple[str, ...]:
-        """The texts of an endpoint's valid secrets, the newest first. Raises `PayloadBroken`."""
+        """The texts of an endpoint's valid secrets, the newest first. Raises `DecryptionError`."""
         return tuple(
-            open_secret(each.sealed, self.secret_key, endpoint, each.id).decode()
+            decrypt_secret(each.sealed, self.secret_key, endpoint, each.id).decode()
             for each in self._secrets.get(endpoint, ())
             if each.ends_ms is None or now_ms < each.ends_ms
         )
@@ -118,7 +118,7 @@ class WebhookSender:
         now_ms = self.clock.now_ms()
         try:
             secrets = self.endpoints.secrets(endpoint.id, now_ms)
-        except PayloadBroken as error:
+        except DecryptionError as error:
             return Attempt(Sent.NOT_SENT, f"it cannot be signed: {error}", own_fault=True)
         return await self.transport.post(
             Post(notice.id, endpoint.id, endpoint.url, body, secrets, now_ms // 1000, notice.trace)

@@ -14,10 +14,10 @@ from veltrix.config import Config
 from veltrix.domain import limits
 from veltrix.ops.findings import CheckResult, failed, ok, skipped, warning
 from veltrix.ops.stores import documents, links_signer
-from veltrix.payments.online.accounts import KIND, StoredAccount
+from veltrix.payments.online.accounts import KIND, StoredProviderAccount
 from veltrix.ports.errors import OutcomeUnknown, PortError, Rejected, Unavailable
 from veltrix.ports.payment_books import BookedProvider
-from veltrix.records.store import Record, Records
+from veltrix.records.store import Record, RecordStore
 
 _TIMEOUT_S: Final = 5.0
 _PAGE: Final = "Organization → Payment"
@@ -29,7 +29,7 @@ async def examine_payment_accounts(config: Config, url: str) -> list[CheckResult
     """The accounts of all organizers. `url` is where registration answers."""
     try:
         async with documents(config) as store:
-            records = Records(store, links_signer(config), SystemEntropy(), KIND, StoredAccount)
+            records = RecordStore(store, links_signer(config), SystemEntropy(), KIND, StoredProviderAccount)
             found = await records.due(SystemClock().now_ms(), limits.PAGE_MAX_ROWS)
     except PortError as error:
         return [skipped("payment accounts", str(error), "fix the data or PostgreSQL first")]
@@ -47,7 +47,7 @@ async def examine_payment_accounts(config: Config, url: str) -> list[CheckResult
 
 
 async def _examine(
-    record: Record[StoredAccount], provider: BookedProvider, config: Config, url: str
+    record: Record[StoredProviderAccount], provider: BookedProvider, config: Config, url: str
 ) -> list[CheckResult]:
     """The key and the webhook of one account."""
     organizer, value = record.document.organizer, record.value
@@ -71,7 +71,7 @@ async def _examine(
 
 
 async def _webhook(
-    name: str, value: StoredAccount, provider: BookedProvider, address: str
+    name: str, value: StoredProviderAccount, provider: BookedProvider, address: str
 ) -> list[CheckResult]:
     """Whether the provider sends notices to us, in the version that we read."""
     try:
@@ -94,7 +94,7 @@ async def _webhook(
     return [ok(name, f"enabled at Stripe, for {address}")]
 
 
-def _notice(name: str, value: StoredAccount, address: str) -> list[CheckResult]:
+def _notice(name: str, value: StoredProviderAccount, address: str) -> list[CheckResult]:
     """Whether registration takes a notice that is signed with the secret."""
     if not value.notice_secret:
         remedy = f"copy the webhook's signing secret from Stripe to {_PAGE}"

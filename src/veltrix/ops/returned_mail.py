@@ -23,7 +23,7 @@ from veltrix.ports.vault import Vault
 def suppression_book(config: Config, notification_ports: NotificationPorts) -> SuppressionService:
     """The suppression operations of the API."""
     return SuppressionService(
-        notification_ports, AddressHashes.under(links_signer(config).secret), SystemClock()
+        notification_ports, AddressHashes.from_secret(links_signer(config).secret), SystemClock()
     )
 
 
@@ -40,7 +40,7 @@ async def opened_returns(config: Config) -> AsyncIterator[BounceHandler]:
             queries,
             vault,
             signer,
-            AddressHashes.under(signer.secret),
+            AddressHashes.from_secret(signer.secret),
             SystemClock(),
         )
 

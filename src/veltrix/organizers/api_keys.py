@@ -11,11 +11,11 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.registration import Ports
-from veltrix.schemas.registration_responses import time_of
+from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.web.authentication import new_api_key
-from veltrix.web.operations import TEAM, Operation, Shape
+from veltrix.web.operations import TEAM, BodySchema, Operation
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 
 class ApiKeyIn(msgspec.Struct, forbid_unknown_fields=True):
@@ -50,9 +50,7 @@ class NewApiKey(msgspec.Struct):
 _decoder: Final = msgspec.json.Decoder(ApiKeyIn)
 
 
-class ApiKeys:
-    """Handlers of API keys."""
-
+class ApiKeyOperations:
     def __init__(self, ports: Ports, settings: LiveSettings) -> None:
         self._ports = ports
         self._settings = settings
@@ -64,12 +62,11 @@ class ApiKeys:
         "List API keys",
         TEAM,
         scope=Scope.ADMIN,
-        answers={200: Shape(ApiKeyPage, meaning="All of them")},
+        answers={200: BodySchema(ApiKeyPage, meaning="All of them")},
     )
-    async def listed(self, call: Call) -> Answer:
-        """All keys of the organizer."""
+    async def list_keys(self, call: HttpRequest) -> HttpResponse:
         call.query()
-        return json_answer(ApiKeyPage([_shown(each) for each in await self._keys(call)]))
+        return json_response(ApiKeyPage([_api_key_out(key) for key in await self._keys(call)]))
 
     @Operation(
         "POST",
@@ -79,12 +76,11 @@ class ApiKeys:
         TEAM,
         "The secret is shown once.",
         scope=Scope.ADMIN,
-        body=(Shape(ApiKeyIn, example={"scopes": ["read"], "label": "Website"}),),
-        answers={200: Shape(NewApiKey, meaning="The key with its secret")},
+        body=(BodySchema(ApiKeyIn, example={"scopes": ["read"], "label": "Website"}),),
+        answers={200: BodySchema(NewApiKey, meaning="The key with its secret")},
         problems=("too_many_api_keys",),
     )
-    async def create(self, call: Call) -> Answer:
-        """Create a key."""
+    async def create(self, call: HttpRequest) -> HttpResponse:
         call.query()
         body = await call.json(_decoder, self._settings.current.body_max_bytes)
         if len(await self._keys(call)) >= limits.API_KEYS_PER_ORGANIZER_MAX:
@@ -93,7 +89,7 @@ class ApiKeys:
         organizer = call.organizer_key.organizer
         stored, secret = new_api_key(organizer, body.scopes, ports.entropy, ports.clock, body.label)
         await ports.access.add(stored)
-        return json_answer(NewApiKey(_shown(stored), secret))
+        return json_response(NewApiKey(_api_key_out(stored), secret))
 
     @Operation(
         "DELETE",
@@ -106,19 +102,18 @@ class ApiKeys:
         answers={204: None},
         problems=("unknown_api_key",),
     )
-    async def revoke(self, call: Call) -> Answer:
-        """Revoke a key."""
+    async def revoke(self, call: HttpRequest) -> HttpResponse:
         call.query()
-        key = call.params["key"]
-        if all(each.id != key for each in await self._keys(call)):
+        key_id = call.params["key"]
+        if all(key.id != key_id for key in await self._keys(call)):
             raise Problem("unknown_api_key")
-        await self._ports.access.revoke(key)
-        return Answer(204)
+        await self._ports.access.revoke(key_id)
+        return HttpResponse(204)
 
-    async def _keys(self, call: Call) -> list[ApiKey]:
+    async def _keys(self, call: HttpRequest) -> list[ApiKey]:
         organizer = call.organizer_key.organizer
-        return [each for each in await self._ports.access.keys() if each.organizer == organizer]
+        return [key for key in await self._ports.access.keys() if key.organizer == organizer]
 
 
-def _shown(key: ApiKey) -> ApiKeyOut:
-    return ApiKeyOut(key.id, sorted(key.scopes), key.label, time_of(key.created_ms))
+def _api_key_out(key: ApiKey) -> ApiKeyOut:
+    return ApiKeyOut(key.id, sorted(key.scopes), key.label, format_timestamp(key.created_ms))

@@ -1,4 +1,5 @@
-"""Lists what organizers changed."""
+"""GET /v1/audit-log: lists the changes that an organizer's API keys and members made. The entries are written
+by `records.audit_log`."""
 
 from __future__ import annotations
 
@@ -7,14 +8,14 @@ from typing import Final
 import msgspec
 
 from veltrix.domain import limits
-from veltrix.formatting.name_matching import folded
+from veltrix.formatting.name_matching import fold_name
 from veltrix.ports.access import ApiKey, Scope
-from veltrix.records.audit_log import AuditLog, Entry
+from veltrix.records.audit_log import AuditLog, AuditLogRecord
 from veltrix.records.store import Record
-from veltrix.schemas.registration_responses import time_of
-from veltrix.web.cursors import page_size, read_position, write_position
-from veltrix.web.operations import CURSOR, LIMIT, ORGANIZER, Operation, Param, Shape
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.schemas.registration_responses import format_timestamp
+from veltrix.web.cursors import encode_time_cursor, page_size, parse_time_cursor
+from veltrix.web.operations import CURSOR, LIMIT, ORGANIZER, BodySchema, Operation, QueryParam
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 _FILTERS: Final = ("event", "registration", "by", "operation")
 
@@ -47,9 +48,7 @@ class AuditPage(msgspec.Struct):
     next_cursor: str | None
 
 
-class AuditOperations:
-    """The handler of the audit log."""
-
+class AuditLogOperations:
     def __init__(self, audit_log: AuditLog) -> None:
         self._audit_log = audit_log
 
@@ -64,57 +63,64 @@ class AuditOperations:
         scope=Scope.WRITE,
         by_event=True,
         query=(
-            Param("event", "Only changes of this event.", {"type": "string"}),
-            Param("registration", "Only changes of this registration.", {"type": "string"}),
-            Param("by", "Only changes by this id, or by names that contain this text.", {"type": "string"}),
-            Param("operation", "Only these operations, separated by commas.", {"type": "string"}),
+            QueryParam("event", "Only changes of this event.", {"type": "string"}),
+            QueryParam("registration", "Only changes of this registration.", {"type": "string"}),
+            QueryParam(
+                "by", "Only changes by this id, or by names that contain this text.", {"type": "string"}
+            ),
+            QueryParam("operation", "Only these operations, separated by commas.", {"type": "string"}),
             CURSOR,
             LIMIT,
         ),
-        answers={200: Shape(AuditPage, meaning="A page")},
+        answers={200: BodySchema(AuditPage, meaning="A page")},
         problems=("bad_cursor",),
     )
-    async def listed(self, call: Call) -> Answer:
-        """A page of the organizer's changes. Looks through a limited number of them."""
+    async def list_entries(self, call: HttpRequest) -> HttpResponse:
+        """A page of entries. Only a limited number is scanned, so a filtered page may be short although more
+        follow."""
         query = call.query(*_FILTERS, "cursor", "limit")
         limit, organizer = page_size(query), call.organizer_key.organizer
-        of = repr([organizer, *(query.get(name, "") for name in _FILTERS)])[:200]
-        before = read_position(query, "audit", of)
-        await self._audit_log.store()  # what this process did a moment ago
-        found, left = await self._find(call.organizer_key, query, before, limit + 1)
-        if len(found) > limit:
-            left = found[limit - 1]
-        following = None
-        if left is not None:
-            following = write_position("audit", of, left.document.created_ms, left.id)
-        return json_answer(AuditPage([entry_out(each) for each in found[:limit]], following))
+        cursor_scope = repr([organizer, *(query.get(name, "") for name in _FILTERS)])[:200]
+        before = parse_time_cursor(query, "audit", cursor_scope)
+        await self._audit_log.flush()  # flush this process's buffered entries
+        records, resume_after = await self._find(call.organizer_key, query, before, limit + 1)
+        if len(records) > limit:
+            resume_after = records[limit - 1]
+        next_cursor = None
+        if resume_after is not None:
+            next_cursor = encode_time_cursor(
+                "audit", cursor_scope, resume_after.document.created_ms, resume_after.id
+            )
+        return json_response(AuditPage([audit_entry_out(record) for record in records[:limit]], next_cursor))
 
     async def _find(
-        self, key: ApiKey, query: dict[str, str], before: tuple[int, str] | None, most: int
-    ) -> tuple[list[Record[Entry]], Record[Entry] | None]:
-        """Up to `most` changes that the query selects. If it looked at too many others, also the last one."""
-        found: list[Record[Entry]] = []
-        last: Record[Entry] | None = None
+        self, key: ApiKey, query: dict[str, str], before: tuple[int, str] | None, limit: int
+    ) -> tuple[list[Record[AuditLogRecord]], Record[AuditLogRecord] | None]:
+        """The matching entries, up to a limit. If the scan limit was reached first, also the last entry
+        scanned, from which to continue."""
+        records: list[Record[AuditLogRecord]] = []
+        last: Record[AuditLogRecord] | None = None
         filters = "by" in query or "operation" in query or key.events
-        size = limits.PAGE_MAX_ROWS if filters else most
+        size = limits.PAGE_MAX_ROWS if filters else limit
         for _ in range(limits.AUDIT_SCANNED_MAX // limits.PAGE_MAX_ROWS):
             page = await self._audit_log.records.page(
                 key.organizer, size, event=query.get("event", ""), about=query.get("registration", ""),
                 before=before,
             )  # fmt: skip
-            found += [each for each in page if key.sees(each.document.event) and _wanted(each.value, query)]
-            if len(found) >= most or len(page) < size:
-                return found[:most], None
+            records += [
+                record for record in page if key.sees(record.document.event) and _matches(record.value, query)
+            ]
+            if len(records) >= limit or len(page) < size:
+                return records[:limit], None
             last = page[-1]
             before = last.document.created_ms, last.id
-        return found, last
+        return records, last
 
 
-def entry_out(record: Record[Entry]) -> AuditEntry:
-    """A change as the API shows it."""
+def audit_entry_out(record: Record[AuditLogRecord]) -> AuditEntry:
     entry, document = record.value, record.document
     return AuditEntry(
-        time_of(document.created_ms),
+        format_timestamp(document.created_ms),
         Changer(entry.by, entry.name),
         entry.operation,
         document.event or None,
@@ -123,8 +129,8 @@ def entry_out(record: Record[Entry]) -> AuditEntry:
     )
 
 
-def _wanted(entry: Entry, query: dict[str, str]) -> bool:
+def _matches(entry: AuditLogRecord, query: dict[str, str]) -> bool:
     by, operations = query.get("by", ""), query.get("operation", "")
-    return (not by or entry.by == by or folded(by) in folded(entry.name)) and (
+    return (not by or entry.by == by or fold_name(by) in fold_name(entry.name)) and (
         not operations or entry.operation in operations.split(",")
     )

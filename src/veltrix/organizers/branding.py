@@ -1,4 +1,5 @@
-"""Operations on an organizer's branding, and the style sheet of its colour."""
+"""API operations on branding: the name, logo, colour and legal links on public pages and in mails. An event
+can override its organizer's branding field by field. Also serves the style sheet for an accent colour."""
 
 from __future__ import annotations
 
@@ -14,16 +15,16 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.colours import is_colour, shades_of
-from veltrix.events.operations import owned
-from veltrix.organizers.images import Images
+from veltrix.events.operations import load_own_event
+from veltrix.organizers.images import ImageOperations
 from veltrix.ports.access import Scope
 from veltrix.records.brandings import BrandingStore, StoredBranding, image_path
 from veltrix.schemas.registration_requests import check_email, check_line
-from veltrix.web.authorization import Who
+from veltrix.web.authorization import Audience
 from veltrix.web.links import Links
-from veltrix.web.operations import WEBSITE, Operation, Shape
-from veltrix.web.problems import FaultAt, Problem, invalid_body
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.operations import WEBSITE, BodySchema, Operation
+from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 _STYLE: Final = """\
 .branded, .branded-light {{ --accent: {light}; --accent-ink: {light_ink}; }}
@@ -81,19 +82,17 @@ _EXAMPLE: Final = {
     "imprint": "https://www.example.org/imprint",
     "privacy": "https://www.example.org/privacy",
 }
-_SHOWN: Final = {200: Shape(BrandingOut, meaning="The branding")}
+_BRANDING_RESPONSE: Final = {200: BodySchema(BrandingOut, meaning="The branding")}
 
 
-class BrandingHandlers:
-    """Handlers of branding."""
-
+class BrandingOperations:
     def __init__(
         self,
         settings: LiveSettings,
         links: Links,
         event_cache: EventCache,
         brandings: BrandingStore,
-        images: Images,
+        images: ImageOperations,
     ) -> None:
         self._settings = settings
         self._links = links
@@ -102,12 +101,17 @@ class BrandingHandlers:
         self._images = images
 
     @Operation(
-        "GET", "/v1/branding", "getBranding", "Read your branding", WEBSITE, scope=Scope.READ, answers=_SHOWN
+        "GET",
+        "/v1/branding",
+        "getBranding",
+        "Read your branding",
+        WEBSITE,
+        scope=Scope.READ,
+        answers=_BRANDING_RESPONSE,
     )
-    async def read(self, call: Call) -> Answer:
-        """The branding of the organizer."""
+    async def read(self, call: HttpRequest) -> HttpResponse:
         call.query()
-        return await self._shown(call, "")
+        return await self._response(call, "")
 
     @Operation(
         "PUT",
@@ -117,11 +121,10 @@ class BrandingHandlers:
         WEBSITE,
         "Pages and mails show it within seconds.",
         scope=Scope.WRITE,
-        body=(Shape(BrandingIn, example=_EXAMPLE),),
-        answers=_SHOWN,
+        body=(BodySchema(BrandingIn, example=_EXAMPLE),),
+        answers=_BRANDING_RESPONSE,
     )
-    async def save(self, call: Call) -> Answer:
-        """Replace the branding of the organizer."""
+    async def save(self, call: HttpRequest) -> HttpResponse:
         return await self._save(call, "")
 
     @Operation(
@@ -131,13 +134,12 @@ class BrandingHandlers:
         "Read how an event's branding differs",
         WEBSITE,
         scope=Scope.READ,
-        answers=_SHOWN,
+        answers=_BRANDING_RESPONSE,
         problems=("unknown_event",),
     )
-    async def read_event(self, call: Call) -> Answer:
-        """What differs for an event."""
+    async def read_event(self, call: HttpRequest) -> HttpResponse:
         call.query()
-        return await self._shown(call, (await owned(self._event_cache, call)).event.id)
+        return await self._response(call, (await load_own_event(self._event_cache, call)).event.id)
 
     @Operation(
         "PUT",
@@ -147,13 +149,12 @@ class BrandingHandlers:
         WEBSITE,
         "Fields that are empty or left out are as for all your events.",
         scope=Scope.WRITE,
-        body=(Shape(BrandingIn, example={"colour": "#a3182a"}),),
-        answers=_SHOWN,
+        body=(BodySchema(BrandingIn, example={"colour": "#a3182a"}),),
+        answers=_BRANDING_RESPONSE,
         problems=("unknown_event",),
     )
-    async def save_event(self, call: Call) -> Answer:
-        """Replace what differs for an event."""
-        return await self._save(call, (await owned(self._event_cache, call)).event.id)
+    async def save_event(self, call: HttpRequest) -> HttpResponse:
+        return await self._save(call, (await load_own_event(self._event_cache, call)).event.id)
 
     @Operation(
         "GET",
@@ -161,54 +162,53 @@ class BrandingHandlers:
         "colour",
         "The style sheet of a colour",
         documented=False,
-        open_to=Who.EVERYBODY,
+        open_to=Audience.EVERYBODY,
     )
-    async def style(self, call: Call) -> Answer:
-        """The readable shades of the colour in the path. It never changes."""
-        named = _SHEET.fullmatch(call.params["sheet"])
-        if named is None:
+    async def style_sheet(self, call: HttpRequest) -> HttpResponse:
+        """Serve CSS with readable shades of the colour in the path. The response never changes."""
+        sheet_match = _SHEET.fullmatch(call.params["sheet"])
+        if sheet_match is None:
             raise Problem("not_found")
-        text = _STYLE.format_map(shades_of(f"#{named[1]}")._asdict())
+        text = _STYLE.format_map(shades_of(f"#{sheet_match[1]}")._asdict())
         headers = [
             (b"cache-control", b"public, max-age=31536000, immutable"),
             (b"x-content-type-options", b"nosniff"),
         ]
-        return Answer(200, text.encode(), headers, b"text/css; charset=utf-8", private=False)
+        return HttpResponse(200, text.encode(), headers, b"text/css; charset=utf-8", private=False)
 
-    async def _save(self, call: Call, event: str) -> Answer:
+    async def _save(self, call: HttpRequest, event: str) -> HttpResponse:
         call.query()
         body = await call.json(_decoder, self._settings.current.body_max_bytes)
         organizer = call.organizer_key.organizer
         body.colour = body.colour.lower()
-        faults = list(_faults(body, self._settings.current.private_domains))
+        faults = list(_validate(body, self._settings.current.private_domains))
         for name in ("logo", "picture"):
             image = getattr(body, name)
             if image and not await self._images.exists(organizer, image):
-                faults.append(FaultAt(f"/{name}", "unknown_image"))
+                faults.append(FieldFault(f"/{name}", "unknown_image"))
         if faults:
             raise invalid_body(*faults)
         stored = StoredBranding(**msgspec.structs.asdict(body))
         if not await self._brandings.save(organizer, event, stored):
             raise Problem("overloaded").retry_after(1)
-        return await self._shown(call, event)
+        return await self._response(call, event)
 
-    async def _shown(self, call: Call, event: str) -> Answer:
+    async def _response(self, call: HttpRequest, event: str) -> HttpResponse:
         organizer = call.organizer_key.organizer
-        found = await self._brandings.stored(organizer, event)
+        branding = await self._brandings.stored(organizer, event)
         logo, picture = (
             self._links.file(image_path(organizer, name)) if name else None
-            for name in (found.logo, found.picture)
+            for name in (branding.logo, branding.picture)
         )
-        own = {name: getattr(found, name) for name in BrandingIn.__struct_fields__}
-        return json_answer(BrandingOut(**own, logo_url=logo, picture_url=picture))
+        fields = {name: getattr(branding, name) for name in BrandingIn.__struct_fields__}
+        return json_response(BrandingOut(**fields, logo_url=logo, picture_url=picture))
 
 
-def _faults(body: BrandingIn, private_domains: tuple[str, ...]) -> Iterator[FaultAt]:
-    """What is invalid in a branding."""
+def _validate(body: BrandingIn, private_domains: tuple[str, ...]) -> Iterator[FieldFault]:
     if body.name:
         yield from check_line("/name", body.name)
     if body.colour and not is_colour(body.colour):
-        yield FaultAt("/colour", "no_colour")
+        yield FieldFault("/colour", "no_colour")
     if body.contact:
         yield from check_email("/contact", body.contact, private_domains)
     if body.address:
@@ -216,7 +216,7 @@ def _faults(body: BrandingIn, private_domains: tuple[str, ...]) -> Iterator[Faul
     for name in ("imprint", "privacy", "terms"):
         address = getattr(body, name)
         if address and not is_web_address(address):
-            yield FaultAt(f"/{name}", "no_web_address")
+            yield FieldFault(f"/{name}", "no_web_address")
 
 
 def is_web_address(text: str) -> bool:
@@ -226,5 +226,5 @@ def is_web_address(text: str) -> bool:
         port = parts.port
     except ValueError:
         return False
-    plain = text.isprintable() and not re.search(r'[\s"<>\\]', text)
-    return plain and parts.scheme in ("http", "https") and bool(parts.hostname) and port != 0
+    is_clean = text.isprintable() and not re.search(r'[\s"<>\\]', text)
+    return is_clean and parts.scheme in ("http", "https") and bool(parts.hostname) and port != 0

@@ -1,4 +1,5 @@
-"""Forms that an organizer has begun to fill in: saved while one types, and continued on any device."""
+"""API operations on form drafts: the unfinished input for a new event, which the console saves while the
+organizer types, so that they can continue on any device. These are not events with the status `draft`."""
 
 from __future__ import annotations
 
@@ -13,11 +14,11 @@ from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.ports.access import Scope
 from veltrix.ports.registration import Ports
-from veltrix.records.store import Record, Records
-from veltrix.schemas.registration_responses import time_of
-from veltrix.web.operations import EVENTS, Operation, Shape
+from veltrix.records.store import Record, RecordStore
+from veltrix.schemas.registration_responses import format_timestamp
+from veltrix.web.operations import EVENTS, BodySchema, Operation
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 _ID: Final = re.compile(r"[0-9a-f]{16,64}", re.ASCII)
 
@@ -50,16 +51,14 @@ class DraftList(msgspec.Struct):
 
 
 _decoder = msgspec.json.Decoder(DraftIn)
-_SAVED: Final = {200: Shape(DraftOut, meaning="The draft")}
+_DRAFT_RESPONSE: Final = {200: BodySchema(DraftOut, meaning="The draft")}
 
 
-class Drafts:
-    """Handlers of drafts."""
-
+class DraftOperations:
     def __init__(self, ports: Ports, settings: LiveSettings, signer: Signer) -> None:
         self._ports = ports
         self._settings = settings
-        self._records = Records(ports.documents, signer, ports.entropy, "draft", DraftIn)
+        self._records = RecordStore(ports.documents, signer, ports.entropy, "draft", DraftIn)
 
     @Operation(
         "GET",
@@ -68,13 +67,12 @@ class Drafts:
         "List events that are not created yet",
         EVENTS,
         scope=Scope.WRITE,
-        answers={200: Shape(DraftList, meaning="The newest drafts")},
+        answers={200: BodySchema(DraftList, meaning="The newest drafts")},
     )
-    async def listed(self, call: Call) -> Answer:
-        """The newest drafts."""
+    async def list_drafts(self, call: HttpRequest) -> HttpResponse:
         call.query()
-        found = await self._records.page(call.organizer_key.organizer, limits.DRAFTS_SHOWN)
-        return json_answer(DraftList([_out(each) for each in found]))
+        records = await self._records.page(call.organizer_key.organizer, limits.DRAFTS_SHOWN)
+        return json_response(DraftList([_draft_out(record) for record in records]))
 
     @Operation(
         "GET",
@@ -83,16 +81,15 @@ class Drafts:
         "Read a draft",
         EVENTS,
         scope=Scope.WRITE,
-        answers=_SAVED,
+        answers=_DRAFT_RESPONSE,
         problems=("not_found",),
     )
-    async def read(self, call: Call) -> Answer:
-        """One draft."""
+    async def read(self, call: HttpRequest) -> HttpResponse:
         call.query()
-        found = await self._records.get(call.organizer_key.organizer, call.params["draft"])
-        if found is None:
+        record = await self._records.get(call.organizer_key.organizer, call.params["draft"])
+        if record is None:
             raise Problem("not_found")
-        return json_answer(_out(found))
+        return json_response(_draft_out(record))
 
     @Operation(
         "PUT",
@@ -102,29 +99,31 @@ class Drafts:
         EVENTS,
         "You choose the id: 16 to 64 hexadecimal digits. It is deleted after 30 days without a change.",
         scope=Scope.WRITE,
-        body=(Shape(DraftIn, example={"title": "Autumn evening", "fields": {"title": "Autumn evening"}}),),
-        answers=_SAVED,
+        body=(
+            BodySchema(DraftIn, example={"title": "Autumn evening", "fields": {"title": "Autumn evening"}}),
+        ),
+        answers=_DRAFT_RESPONSE,
         problems=("not_found",),
     )
-    async def save(self, call: Call) -> Answer:
-        """Save a draft; the last one wins."""
+    async def save(self, call: HttpRequest) -> HttpResponse:
+        """Create or replace a draft; the last write wins."""
         call.query()
         body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        organizer, draft = call.organizer_key.organizer, call.params["draft"]
-        if not _ID.fullmatch(draft):
+        organizer, draft_id = call.organizer_key.organizer, call.params["draft"]
+        if not _ID.fullmatch(draft_id):
             raise Problem("not_found")
         now_ms = self._ports.clock.now_ms()
         expires_ms = now_ms + limits.DRAFT_DAYS * limits.DAY_MS
-        made = self._records.new(organizer, draft, body, now_ms, expires_ms=expires_ms)
-        (new,) = await self._records.add(made)
-        while not new:
-            known = await self._records.get(organizer, draft)
-            if known is None:  # it was deleted meanwhile, because the event was created
+        record = self._records.new(organizer, draft_id, body, now_ms, expires_ms=expires_ms)
+        (added,) = await self._records.add(record)
+        while not added:
+            existing = await self._records.get(organizer, draft_id)
+            if existing is None:  # it was deleted meanwhile, because the event was created
                 break
-            changed = await self._records.change(known, body, expires_ms=expires_ms)
+            changed = await self._records.change(existing, body, expires_ms=expires_ms)
             if changed is not None:
-                return json_answer(_out(changed))
-        return json_answer(_out(made))
+                return json_response(_draft_out(changed))
+        return json_response(_draft_out(record))
 
     @Operation(
         "DELETE",
@@ -135,13 +134,12 @@ class Drafts:
         scope=Scope.WRITE,
         answers={204: None},
     )
-    async def remove(self, call: Call) -> Answer:
-        """Delete a draft, if it is still there."""
+    async def remove(self, call: HttpRequest) -> HttpResponse:
         call.query()
         await self._records.remove(call.organizer_key.organizer, call.params["draft"])
-        return Answer(204)
+        return HttpResponse(204)
 
 
-def _out(record: Record[DraftIn]) -> DraftOut:
-    value = record.value
-    return DraftOut(record.id, value.title, time_of(record.document.created_ms), value.fields)
+def _draft_out(record: Record[DraftIn]) -> DraftOut:
+    draft = record.value
+    return DraftOut(record.id, draft.title, format_timestamp(record.document.created_ms), draft.fields)

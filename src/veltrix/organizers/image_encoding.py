@@ -1,6 +1,7 @@
-"""Encodes an uploaded image anew, in a process of its own: only its pixels are left.
+"""Re-encodes an uploaded image so that only its pixels remain. Uploads are untrusted, so `images` runs this
+in an isolated process.
 
-The output begins with a line: the format, width and height, or the code of a fault.
+The output starts with one line: the format, width and height, followed by the image; or only an error code.
 """
 
 from __future__ import annotations
@@ -13,30 +14,30 @@ from PIL import Image, ImageOps
 
 from veltrix.domain import limits
 
-READ: Final = ("PNG", "JPEG", "WEBP")
-_SMALL_BYTES: Final = 100_000
+INPUT_FORMATS: Final = ("PNG", "JPEG", "WEBP")
+_PNG_MAX_BYTES: Final = 100_000
 _QUALITY: Final = 88
 _PHOTO_QUALITY: Final = 80
 _Encode = Callable[[Image.Image], tuple[str, bytes]]
 
 
 def encode_logo(source: BinaryIO, output: BinaryIO, _folder: str) -> None:
-    """Make a logo of an image: upright, at most as large as pages show it, without metadata."""
-    _encode(source, output, (limits.LOGO_MAX_WIDTH, limits.LOGO_MAX_HEIGHT), _encoded)
+    """Encode an image as a logo: upright, no larger than pages show it, without metadata."""
+    _encode(source, output, (limits.LOGO_MAX_WIDTH, limits.LOGO_MAX_HEIGHT), _logo_bytes)
 
 
 def encode_picture(source: BinaryIO, output: BinaryIO, _folder: str) -> None:
-    """Make the picture of an event's page, in the same way."""
-    _encode(source, output, (limits.PICTURE_MAX_PIXELS, limits.PICTURE_MAX_PIXELS), _photo)
+    """Encode an image as the picture of an event's page: upright, limited in size, without metadata."""
+    _encode(source, output, (limits.PICTURE_MAX_PIXELS, limits.PICTURE_MAX_PIXELS), _photo_bytes)
 
 
-def _encode(source: BinaryIO, output: BinaryIO, most: tuple[int, int], encoded: _Encode) -> None:
+def _encode(source: BinaryIO, output: BinaryIO, max_size: tuple[int, int], encoder: _Encode) -> None:
     try:
-        with Image.open(BytesIO(source.read()), formats=READ) as image:
+        with Image.open(BytesIO(source.read()), formats=INPUT_FORMATS) as image:
             if image.width * image.height > limits.IMAGE_MAX_PIXELS:
                 output.write(b"large_image\n")
                 return
-            made = _smaller(image, most)
+            scaled = _downscale(image, max_size)
     except Image.DecompressionBombError:
         output.write(b"large_image\n")
     except MemoryError:
@@ -44,44 +45,45 @@ def _encode(source: BinaryIO, output: BinaryIO, most: tuple[int, int], encoded: 
     except Exception:  # damaged files make the decoders raise errors of every kind
         output.write(b"no_image\n")
     else:
-        kind, content = encoded(made)
-        output.write(f"{kind} {made.width} {made.height}\n".encode() + content)
+        kind, content = encoder(scaled)
+        output.write(f"{kind} {scaled.width} {scaled.height}\n".encode() + content)
 
 
-def _smaller(image: Image.Image, most: tuple[int, int]) -> Image.Image:
-    """The pixels alone, at most of this size."""
-    image.draft("RGB", (2 * most[0], 2 * most[1]))
+def _downscale(image: Image.Image, max_size: tuple[int, int]) -> Image.Image:
+    """An upright copy without metadata, scaled down to fit the size."""
+    image.draft("RGB", (2 * max_size[0], 2 * max_size[1]))
     upright = ImageOps.exif_transpose(image)
     mode = "RGBA" if upright.has_transparency_data else "RGB"
     pixels = upright.convert(mode)
-    pixels.thumbnail(most, Image.Resampling.LANCZOS)
+    pixels.thumbnail(max_size, Image.Resampling.LANCZOS)
     clean = Image.new(mode, pixels.size)
     clean.paste(pixels)
     return clean
 
 
-def _encoded(logo: Image.Image) -> tuple[str, bytes]:
-    """As PNG, which keeps edges sharp. Photos become JPEG, and large transparent images get fewer colours.
+def _logo_bytes(logo: Image.Image) -> tuple[str, bytes]:
+    """Encode as PNG, which keeps edges sharp. If that is too large, use JPEG, or fewer colours for a
+    transparent image.
 
-    Mail programs show both, but not all show WebP.
+    All mail programs show these formats, unlike WebP.
     """
-    content = _saved(logo, "PNG", optimize=True)
-    if len(content) <= _SMALL_BYTES:
+    content = _to_bytes(logo, "PNG", optimize=True)
+    if len(content) <= _PNG_MAX_BYTES:
         return "png", content
     if logo.mode == "RGB":
-        return "jpg", _saved(logo, "JPEG", quality=_QUALITY, optimize=True)
-    return "png", _saved(logo.quantize(method=Image.Quantize.FASTOCTREE), "PNG", optimize=True)
+        return "jpg", _to_bytes(logo, "JPEG", quality=_QUALITY, optimize=True)
+    return "png", _to_bytes(logo.quantize(method=Image.Quantize.FASTOCTREE), "PNG", optimize=True)
 
 
-def _photo(picture: Image.Image) -> tuple[str, bytes]:
-    """As JPEG, which all messengers show. What was transparent is white."""
+def _photo_bytes(picture: Image.Image) -> tuple[str, bytes]:
+    """Encode as JPEG, which all messengers show. Transparent areas become white."""
     if picture.mode == "RGBA":
-        paper = Image.new("RGBA", picture.size, "white")
-        picture = Image.alpha_composite(paper, picture).convert("RGB")
-    return "jpg", _saved(picture, "JPEG", quality=_PHOTO_QUALITY, optimize=True, progressive=True)
+        background = Image.new("RGBA", picture.size, "white")
+        picture = Image.alpha_composite(background, picture).convert("RGB")
+    return "jpg", _to_bytes(picture, "JPEG", quality=_PHOTO_QUALITY, optimize=True, progressive=True)
 
 
-def _saved(image: Image.Image, form: str, **options: object) -> bytes:
-    written = BytesIO()
-    image.save(written, form, **options)
-    return written.getvalue()
+def _to_bytes(image: Image.Image, image_format: str, **options: object) -> bytes:
+    buffer = BytesIO()
+    image.save(buffer, image_format, **options)
+    return buffer.getvalue()

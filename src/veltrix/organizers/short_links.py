@@ -1,6 +1,7 @@
-"""Short addresses of events for posters, such as `example.org/s/harbour`. All organizers share the words.
+"""Short links to events for posters, such as `example.org/s/harbour` ("short addresses" in the API). All
+organizers share one namespace of words.
 
-The newest word of an event is its short address. Earlier ones keep working, because posters cannot change.
+An event's newest word is its short link. Earlier words keep working, because printed posters cannot change.
 """
 
 from __future__ import annotations
@@ -16,23 +17,23 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import EventStatus
-from veltrix.events.operations import owned
+from veltrix.events.operations import load_own_event
 from veltrix.ports.access import Scope
 from veltrix.ports.registration import Ports
-from veltrix.records.cache import RecentRecords
-from veltrix.records.store import Record, Records
-from veltrix.web.authorization import Who
-from veltrix.web.operations import WEBSITE, Operation, Shape, html_page
-from veltrix.web.problems import FaultAt, Problem, invalid_body
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.records.cache import RecordCache
+from veltrix.records.store import Record, RecordStore
+from veltrix.web.authorization import Audience
+from veltrix.web.operations import WEBSITE, BodySchema, Operation, html_page
+from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
-_EVERYBODY: Final = ""
-"""Stands for the organizer, because a word leads to one event only."""
+_SHARED_NAMESPACE: Final = ""
+"""Used as the organizer of all records, because words are unique across organizers."""
 _WORD: Final = re.compile(r"[a-z0-9](?:[a-z0-9-]*[a-z0-9])?", re.ASCII)
-_SHORT: Final = "/s/"
+_PATH_PREFIX: Final = "/s/"
 
 
-class Target(msgspec.Struct, frozen=True):
+class ShortLinkTarget(msgspec.Struct, frozen=True):
     """The event that a word leads to."""
 
     event: str = ""
@@ -53,28 +54,25 @@ class ShortAddressOut(msgspec.Struct):
 
 
 _decoder = msgspec.json.Decoder(ShortAddressIn)
-_SHOWN: Final = {200: Shape(ShortAddressOut, meaning="The short address")}
+_LINK_RESPONSE: Final = {200: BodySchema(ShortAddressOut, meaning="The short address")}
 
 
-class ShortAddresses:
-    """Handlers of short addresses."""
-
+class ShortLinkOperations:
     def __init__(self, ports: Ports, settings: LiveSettings, signer: Signer, event_cache: EventCache) -> None:
         self._ports = ports
         self._settings = settings
         self._event_cache = event_cache
-        self._records = Records(ports.documents, signer, ports.entropy, "short-address", Target)
-        self._recent = RecentRecords(self._records, ports.clock, Target())
+        self._records = RecordStore(ports.documents, signer, ports.entropy, "short-address", ShortLinkTarget)
+        self._cache = RecordCache(self._records, ports.clock, ShortLinkTarget())
 
-    @html_page("GET", "/s/{word}", "shortAddress", Who.EVERYBODY)
-    async def follow(self, call: Call) -> Answer:
-        """Lead to the event."""
+    @html_page("GET", "/s/{word}", "shortAddress", Audience.EVERYBODY)
+    async def redirect(self, call: HttpRequest) -> HttpResponse:
         word = call.params["word"].lower()
-        found = await self._recent.get(_EVERYBODY, word) if _is_word(word) else Target()
-        if not found.event:
+        target = await self._cache.get(_SHARED_NAMESPACE, word) if _is_word(word) else ShortLinkTarget()
+        if not target.event:
             raise Problem("unknown_event")
-        headers = [(b"location", f"/e/{found.event}".encode()), (b"cache-control", b"public, max-age=60")]
-        return Answer(302, b"", headers, private=False)
+        headers = [(b"location", f"/e/{target.event}".encode()), (b"cache-control", b"public, max-age=60")]
+        return HttpResponse(302, b"", headers, private=False)
 
     @Operation(
         "GET",
@@ -83,13 +81,12 @@ class ShortAddresses:
         "Read an event's short address",
         WEBSITE,
         scope=Scope.READ,
-        answers=_SHOWN,
+        answers=_LINK_RESPONSE,
         problems=("unknown_event",),
     )
-    async def read(self, call: Call) -> Answer:
-        """The newest short address."""
+    async def read(self, call: HttpRequest) -> HttpResponse:
         call.query()
-        return json_answer(await self.of((await owned(self._event_cache, call)).event.id))
+        return json_response(await self.for_event((await load_own_event(self._event_cache, call)).event.id))
 
     @Operation(
         "PUT",
@@ -99,53 +96,59 @@ class ShortAddresses:
         WEBSITE,
         "Earlier ones keep working. A word is free again for your other events once its event is over.",
         scope=Scope.WRITE,
-        body=(Shape(ShortAddressIn, example={"word": "harbour"}),),
-        answers=_SHOWN,
+        body=(BodySchema(ShortAddressIn, example={"word": "harbour"}),),
+        answers=_LINK_RESPONSE,
         problems=("unknown_event",),
     )
-    async def save(self, call: Call) -> Answer:
-        """Choose a word."""
+    async def save(self, call: HttpRequest) -> HttpResponse:
         call.query()
         body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        event, word = (await owned(self._event_cache, call)).event, body.word.strip().lower()
+        event, word = (await load_own_event(self._event_cache, call)).event, body.word.strip().lower()
         if not _is_word(word):
-            raise invalid_body(FaultAt("/word", "no_short_address", {"most": limits.SHORT_ADDRESS_MAX_CHARS}))
-        kept = await self._records.page(_EVERYBODY, limits.SHORT_ADDRESSES_PER_EVENT_MAX, event=event.id)
-        if kept and kept[0].id == word:
-            return json_answer(self._out(word))
-        if len(kept) == limits.SHORT_ADDRESSES_PER_EVENT_MAX and all(each.id != word for each in kept):
-            raise invalid_body(FaultAt("/word", "many_entries", {"count": len(kept) + 1, "most": len(kept)}))
-        known: Record[Target] | None = await self._records.get(_EVERYBODY, word)
-        if known is not None:
-            if not await self._is_free(known.value, Target(event.id, event.organizer)):
-                raise invalid_body(FaultAt("/word", "short_address_taken"))
-            await self._records.remove(_EVERYBODY, word)
-        target, now_ms = Target(event.id, event.organizer), self._ports.clock.now_ms()
+            raise invalid_body(
+                FieldFault("/word", "no_short_address", {"most": limits.SHORT_ADDRESS_MAX_CHARS})
+            )
+        links = await self._records.page(
+            _SHARED_NAMESPACE, limits.SHORT_ADDRESSES_PER_EVENT_MAX, event=event.id
+        )
+        if links and links[0].id == word:
+            return json_response(self._out(word))
+        if len(links) == limits.SHORT_ADDRESSES_PER_EVENT_MAX and all(link.id != word for link in links):
+            raise invalid_body(
+                FieldFault("/word", "many_entries", {"count": len(links) + 1, "most": len(links)})
+            )
+        existing: Record[ShortLinkTarget] | None = await self._records.get(_SHARED_NAMESPACE, word)
+        if existing is not None:
+            if not await self._may_reassign(existing.value, ShortLinkTarget(event.id, event.organizer)):
+                raise invalid_body(FieldFault("/word", "short_address_taken"))
+            await self._records.remove(_SHARED_NAMESPACE, word)
+        target, now_ms = ShortLinkTarget(event.id, event.organizer), self._ports.clock.now_ms()
         # The time decides which word is the newest, so it must rise even if the clock does not.
-        created_ms = max(now_ms, kept[0].document.created_ms + 1) if kept else now_ms
+        created_ms = max(now_ms, links[0].document.created_ms + 1) if links else now_ms
         (added,) = await self._records.add(
-            self._records.new(_EVERYBODY, word, target, created_ms, event=event.id)
+            self._records.new(_SHARED_NAMESPACE, word, target, created_ms, event=event.id)
         )
         if not added:
-            raise invalid_body(FaultAt("/word", "short_address_taken"))
-        self._recent.forget(_EVERYBODY, word)
-        return json_answer(self._out(word))
+            raise invalid_body(FieldFault("/word", "short_address_taken"))
+        self._cache.invalidate(_SHARED_NAMESPACE, word)
+        return json_response(self._out(word))
 
-    async def of(self, event: str) -> ShortAddressOut:
-        """The short address of an event."""
-        found = await self._records.page(_EVERYBODY, 1, event=event)
-        return self._out(found[0].id if found else None)
+    async def for_event(self, event: str) -> ShortAddressOut:
+        """An event's newest short link."""
+        links = await self._records.page(_SHARED_NAMESPACE, 1, event=event)
+        return self._out(links[0].id if links else None)
 
     def _out(self, word: str | None) -> ShortAddressOut:
-        url = None if word is None else f"{self._settings.current.base_url}{_SHORT}{word}"
+        url = None if word is None else f"{self._settings.current.base_url}{_PATH_PREFIX}{word}"
         return ShortAddressOut(word, url)
 
-    async def _is_free(self, known: Target, wanted: Target) -> bool:
-        """Whether a word that leads to one event may lead to another one."""
-        if known.organizer != wanted.organizer:
+    async def _may_reassign(self, current: ShortLinkTarget, requested: ShortLinkTarget) -> bool:
+        """Whether a word may get a new target: only within one organizer, and for another event only if the
+        current one is over, cancelled or deleted."""
+        if current.organizer != requested.organizer:
             return False
-        view = await self._ports.queries.event(known.event)
-        if view is None or known.event == wanted.event or view.event.status is EventStatus.CANCELLED:
+        view = await self._ports.queries.event(current.event)
+        if view is None or current.event == requested.event or view.event.status is EventStatus.CANCELLED:
             return True
         return view.event.spec.ends_ms() < self._ports.clock.now_ms()
 

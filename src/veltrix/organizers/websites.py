@@ -1,4 +1,5 @@
-"""The websites that may show an organizer's forms, and the events that the public list leaves out."""
+"""An organizer's website settings and their API operations: the origins that may embed the registration
+forms, and the events that are hidden from the public list."""
 
 from __future__ import annotations
 
@@ -14,15 +15,15 @@ from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.ports.access import Scope
 from veltrix.ports.registration import Ports
-from veltrix.records.cache import RecentRecords
-from veltrix.records.store import Records
-from veltrix.web.operations import WEBSITE, Operation, Shape
-from veltrix.web.problems import FaultAt, Problem, invalid_body
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.records.cache import RecordCache
+from veltrix.records.store import RecordStore
+from veltrix.web.operations import WEBSITE, BodySchema, Operation
+from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
-_RECORD: Final = "organizer"
+_RECORD_ID: Final = "organizer"
 _HOST: Final = re.compile(r"[a-z0-9.-]+|\[[0-9a-f:.]+\]", re.ASCII)
-"""Only what cannot be mistaken for another part of a content security policy."""
+"""Allows only characters that cannot be mistaken for another part of a Content-Security-Policy."""
 
 
 class Website(msgspec.Struct, forbid_unknown_fields=True):
@@ -39,17 +40,15 @@ class Website(msgspec.Struct, forbid_unknown_fields=True):
 
 
 _decoder = msgspec.json.Decoder(Website)
-_SHOWN: Final = {200: Shape(Website, meaning="The settings")}
+_SETTINGS_RESPONSE: Final = {200: BodySchema(Website, meaning="The settings")}
 
 
-class Websites:
-    """Handlers of these settings. Pages ask `find`."""
-
+class WebsiteOperations:
     def __init__(self, ports: Ports, settings: LiveSettings, signer: Signer) -> None:
         self._ports = ports
         self._settings = settings
-        self._records = Records(ports.documents, signer, ports.entropy, "website", Website)
-        self._recent = RecentRecords(self._records, ports.clock, Website())
+        self._records = RecordStore(ports.documents, signer, ports.entropy, "website", Website)
+        self._cache = RecordCache(self._records, ports.clock, Website())
 
     @Operation(
         "GET",
@@ -58,13 +57,12 @@ class Websites:
         "Read where your forms may be embedded",
         WEBSITE,
         scope=Scope.READ,
-        answers=_SHOWN,
+        answers=_SETTINGS_RESPONSE,
     )
-    async def read(self, call: Call) -> Answer:
-        """The organizer's settings."""
+    async def read(self, call: HttpRequest) -> HttpResponse:
         call.query()
-        found = await self._records.get(call.organizer_key.organizer, _RECORD)
-        return json_answer(Website() if found is None else found.value)
+        record = await self._records.get(call.organizer_key.organizer, _RECORD_ID)
+        return json_response(Website() if record is None else record.value)
 
     @Operation(
         "PUT",
@@ -74,45 +72,46 @@ class Websites:
         WEBSITE,
         "Only registration forms and free seats can be embedded, and only on these websites.",
         scope=Scope.WRITE,
-        body=(Shape(Website, example={"sites": ["https://www.example.org"]}),),
-        answers=_SHOWN,
+        body=(BodySchema(Website, example={"sites": ["https://www.example.org"]}),),
+        answers=_SETTINGS_RESPONSE,
     )
-    async def save(self, call: Call) -> Answer:
-        """Replace the settings."""
+    async def save(self, call: HttpRequest) -> HttpResponse:
         call.query()
         body = await call.json(_decoder, self._settings.current.body_max_bytes)
         sites = [origin_of(site) for site in body.sites]
-        faults = [FaultAt(f"/sites/{at}", "no_web_address") for at, site in enumerate(sites) if not site]
+        faults = [
+            FieldFault(f"/sites/{index}", "no_web_address") for index, site in enumerate(sites) if not site
+        ]
         if faults:
             raise invalid_body(*faults)
-        wanted = Website(list(dict.fromkeys(sites)), list(dict.fromkeys(body.unlisted)))
+        website = Website(list(dict.fromkeys(sites)), list(dict.fromkeys(body.unlisted)))
         organizer = call.organizer_key.organizer
-        known = await self._records.get(organizer, _RECORD)
+        existing = await self._records.get(organizer, _RECORD_ID)
         now_ms = self._ports.clock.now_ms()
-        saved = await self._records.put(organizer, _RECORD, known, wanted, now_ms)
-        self._recent.forget(organizer, _RECORD)
+        saved = await self._records.put(organizer, _RECORD_ID, existing, website, now_ms)
+        self._cache.invalidate(organizer, _RECORD_ID)
         if not saved:
             raise Problem("overloaded").retry_after(1)
-        return json_answer(wanted)
+        return json_response(website)
 
     async def find(self, organizer: str) -> Website:
-        """The settings of an organizer, a few seconds old at most."""
-        return await self._recent.get(organizer, _RECORD)
+        """An organizer's settings for public pages, cached for a few seconds."""
+        return await self._cache.get(organizer, _RECORD_ID)
 
 
 def origin_of(address: str) -> str:
-    """The website of an address, as browsers compare it: `https://www.example.org`. Empty if it has none.
+    """The origin of a URL, such as `https://www.example.org`; empty if the URL is invalid.
 
-    Without a scheme it is https. International names become ASCII.
+    The default scheme is https. International domain names are converted to ASCII.
     """
-    given = address.strip().lower()
+    url = address.strip().lower()
     try:
-        parts = urlsplit(given if "://" in given else f"https://{given}")
+        parts = urlsplit(url if "://" in url else f"https://{url}")
         host, port = parts.hostname or "", parts.port
-        named = f"[{host}]" if ":" in host else host.encode("idna").decode("ascii")
+        ascii_host = f"[{host}]" if ":" in host else host.encode("idna").decode("ascii")
     except ValueError:  # UnicodeError is one
         return ""
-    if parts.scheme not in ("http", "https") or not _HOST.fullmatch(named) or parts.username is not None:
+    if parts.scheme not in ("http", "https") or not _HOST.fullmatch(ascii_host) or parts.username is not None:
         return ""
-    usual = {"http": 80, "https": 443}[parts.scheme]
-    return f"{parts.scheme}://{named}" + (f":{port}" if port and port != usual else "")
+    default_port = {"http": 80, "https": 443}[parts.scheme]
+    return f"{parts.scheme}://{ascii_host}" + (f":{port}" if port and port != default_port else "")

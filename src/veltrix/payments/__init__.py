@@ -1,1 +1,2 @@
-"""Payments and refunds: recorded by hand, by bank transfer, or at a payment provider."""
+"""Payments and refunds: recorded manually, imported from bank statements, or made through a payment
+provider."""

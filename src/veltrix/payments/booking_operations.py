@@ -1,5 +1,5 @@
-"""Operations on all dates that somebody booked together: read them, pay for them, give them back, and decide
-about their money."""
+"""API operations on a whole booking (several occurrences of a series booked at once): read it, pay for it,
+cancel it, and decide on its refund."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from veltrix.commands.booked_occurrences import (
-    DateTogether,
-    is_shown,
-    keepable_together,
-    owed_together,
-    refund_together,
+    BookedOccurrence,
+    is_active_or_unsettled,
+    total_amount_due,
+    total_refund_due,
+    total_retainable,
 )
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import RandomBytes
@@ -26,20 +26,20 @@ from veltrix.domain.registration import RegistrationStatus
 from veltrix.payments.operations import PaymentBody, earlier_day, read_payment
 from veltrix.ports.access import Scope
 from veltrix.ports.registration import Ports
-from veltrix.registrations.actions import Registrations, Subject
+from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.schemas.payment_methods import TextOut
-from veltrix.series.bookings.booking_actions import AllDates, SharedPayment, is_given_up
-from veltrix.web.authorization import Who
+from veltrix.series.bookings.booking_actions import BookingActions, SharedPayment, all_cancelled
+from veltrix.web.authorization import Audience
 from veltrix.web.operations import (
     BY_REF,
     BY_REF_CHANGING,
     ORGANIZER,
     PUBLIC,
+    BodySchema,
     Operation,
-    Shape,
 )
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 
 class DateTogetherOut(msgspec.Struct):
@@ -87,10 +87,10 @@ class DatesTogetherOut(msgspec.Struct):
 
 
 _return = msgspec.json.Decoder(DatesReturnBody)
-_BODY: Final = Shape(DatesTogetherOut, meaning="The dates")
+_BODY: Final = BodySchema(DatesTogetherOut, meaning="The dates")
 
 
-class DateOperations:
+class BookingPaymentOperations:
     """Handlers of these operations."""
 
     def __init__(
@@ -99,8 +99,8 @@ class DateOperations:
         settings: LiveSettings,
         signer: Signer,
         random_bytes: RandomBytes,
-        registrations: Registrations,
-        all_dates: AllDates,
+        registrations: RegistrationOperations,
+        all_dates: BookingActions,
     ) -> None:
         self._ports = ports
         self._settings = settings
@@ -117,14 +117,14 @@ class DateOperations:
         PUBLIC,
         "With a registration for a single date, only this one.",
         scope=Scope.READ,
-        open_to=Who.CONTACT,
+        open_to=Audience.CONTACT,
         problems=BY_REF,
         answers={200: _BODY},
     )
-    async def read(self, call: Call) -> Answer:
+    async def read(self, call: HttpRequest) -> HttpResponse:
         """The dates that belong to a registration."""
         call.query()
-        return json_answer(await self._shown(call, await self._registrations.subject(call)))
+        return json_response(await self._shown(call, await self._registrations.resolve(call)))
 
     @Operation(
         "POST",
@@ -136,21 +136,21 @@ class DateOperations:
         " each gives what it owes, and then the last dates what was paid for them.",
         scope=Scope.WRITE,
         keyed=True,
-        body=(Shape(PaymentBody, example={"amount_minor": 28000, "reference": "statement 4, line 17"}),),
-        answers={200: Shape(DatesTogetherOut, meaning="The dates after the payment")},
+        body=(BodySchema(PaymentBody, example={"amount_minor": 28000, "reference": "statement 4, line 17"}),),
+        answers={200: BodySchema(DatesTogetherOut, meaning="The dates after the payment")},
         problems=(*BY_REF, Refusal.PAYMENT_REFUSED, "organizers_only", "upgrade_in_progress", "overloaded"),
     )
-    async def pay(self, call: Call) -> Answer:
+    async def pay(self, call: HttpRequest) -> HttpResponse:
         """Record a payment, or a refund."""
         body = await read_payment(call, self._settings.current.body_max_bytes)
-        subject = await self._registrations.subject(call)
+        subject = await self._registrations.resolve(call)
         await self._check_sees_all(call, subject)
         day = earlier_day(self._ports.clock, subject, body.day) if body.day else ""
         payment = SharedPayment(
             "recordPayment", body.amount_minor, body.reference, body.source, body.accept_less, day=day
         )
         await self._all.pay(call.organizer_key, subject.registration, payment, self._once(call))
-        return json_answer(await self._shown(call, subject))
+        return json_response(await self._shown(call, subject))
 
     @Operation(
         "POST",
@@ -160,9 +160,9 @@ class DateOperations:
         PUBLIC,
         "Those that have taken place stay, and others that their event does not let people give back.",
         scope=Scope.WRITE,
-        open_to=Who.CONTACT,
+        open_to=Audience.CONTACT,
         keyed=True,
-        answers={200: Shape(DatesTogetherOut, meaning="The dates after that")},
+        answers={200: BodySchema(DatesTogetherOut, meaning="The dates after that")},
         problems=(
             *BY_REF_CHANGING,
             Refusal.EVENT_ENDED,
@@ -171,13 +171,13 @@ class DateOperations:
             "overloaded",
         ),
     )
-    async def cancel(self, call: Call) -> Answer:
+    async def cancel(self, call: HttpRequest) -> HttpResponse:
         """Give everything back."""
-        subject = await self._registrations.subject(call)
+        subject = await self._registrations.resolve(call)
         await self._check_sees_all(call, subject)
         key = None if subject.link is not None else call.organizer_key
-        await self._all.give_back(key, subject.registration, self._once(call))
-        return json_answer(await self._shown(call, subject))
+        await self._all.cancel(key, subject.registration, self._once(call))
+        return json_response(await self._shown(call, subject))
 
     @Operation(
         "POST",
@@ -188,40 +188,42 @@ class DateOperations:
         "As `returnMoney` does for one. People get one mail about all.",
         scope=Scope.WRITE,
         keyed=True,
-        body=(Shape(DatesReturnBody, example={"keep": True}),),
+        body=(BodySchema(DatesReturnBody, example={"keep": True}),),
         body_required=False,
-        answers={200: Shape(DatesTogetherOut, meaning="The dates after the decision")},
+        answers={200: BodySchema(DatesTogetherOut, meaning="The dates after the decision")},
         problems=(*BY_REF, "organizers_only", "upgrade_in_progress", "overloaded"),
     )
-    async def decide(self, call: Call) -> Answer:
+    async def decide(self, call: HttpRequest) -> HttpResponse:
         """Keep the money, or let it go back."""
         body = await call.json(_return, self._settings.current.body_max_bytes, empty=b"{}")
-        subject = await self._registrations.subject(call)
+        subject = await self._registrations.resolve(call)
         await self._check_sees_all(call, subject)
-        await self._all.decide(call.organizer_key, subject.registration, self._once(call), keep=body.keep)
-        return json_answer(await self._shown(call, subject))
+        await self._all.decide_refund(
+            call.organizer_key, subject.registration, self._once(call), keep=body.keep
+        )
+        return json_response(await self._shown(call, subject))
 
-    def _once(self, call: Call) -> str:
+    def _once(self, call: HttpRequest) -> str:
         return call.idempotency_key() or self._random_bytes.token(16).hex()
 
-    async def _check_sees_all(self, call: Call, subject: Subject) -> None:
+    async def _check_sees_all(self, call: HttpRequest, subject: RegistrationAccess) -> None:
         """Raise `Problem` if a key is only for some of the dates."""
         if subject.link is None and call.key is not None:
-            dates = await self._all.dates.of(subject.registration)
+            dates = await self._all.dates.occurrences_of(subject.registration)
             if not all(call.key.sees(each.event.id) for each in dates):
                 raise Problem("forbidden", params={"scope": Scope.WRITE.value})
 
-    async def _shown(self, call: Call, subject: Subject) -> DatesTogetherOut:
+    async def _shown(self, call: HttpRequest, subject: RegistrationAccess) -> DatesTogetherOut:
         """The dates that whoever asks may see, as they are now."""
         signer, queries = self._signer, self._ports.queries
         own = await queries.registration(subject.registration.id) or subject.registration
-        found = theirs = await self._all.dates.of(own)
+        found = theirs = await self._all.dates.occurrences_of(own)
         if subject.link is None and call.key is not None:
             found = [each for each in found if call.key.sees(each.event.id)]
         dates = []
         for each in found:
             registration, spec = each.registration, each.event.spec
-            if not is_shown(each) and registration.id != own.id:
+            if not is_active_or_unsettled(each) and registration.id != own.id:
                 continue
             shown = DateTogetherOut(
                 registration.id,
@@ -231,28 +233,28 @@ class DateOperations:
                 registration.status,
                 registration.total_minor(),
                 each.due_minor,
-                each.is_called_off,
+                each.is_event_cancelled,
                 spec.ends_ms() <= self._ports.clock.now_ms(),
             )
             if subject.link is not None:
                 shown.link = signer.link(registration.id, registration.holder)
             dates.append(shown)
-        total_minor = sum(each.registration.total_minor() for each in found if each.stands)
+        total_minor = sum(each.registration.total_minor() for each in found if each.is_active)
         currency = own.seats[0].currency
-        made = DatesTogetherOut(dates, currency, total_minor, owed_together(found))
+        made = DatesTogetherOut(dates, currency, total_minor, total_amount_due(found))
         if len(found) == len(theirs) > 1:
-            made.given_up = is_given_up(found) or UNSET
-            made.refund = _refund_out(await self._all.dates.given_back_with(own))
+            made.given_up = all_cancelled(found) or UNSET
+            made.refund = _refund_out(await self._all.dates.cancelled_with(own))
         return made
 
 
-def _refund_out(dates: list[DateTogether]) -> DatesRefundOut | UnsetType:
-    if len(dates) == 1 or not refund_together(dates):
+def _refund_out(dates: list[BookedOccurrence]) -> DatesRefundOut | UnsetType:
+    if len(dates) == 1 or not total_refund_due(dates):
         return UNSET
     return DatesRefundOut(
-        refund_together(dates),
+        total_refund_due(dates),
         any(undecided_minor(each.registration) for each in dates),
-        keepable_together(dates),
+        total_retainable(dates),
         not any(is_owed_by_organizer(each.registration) for each in dates),
     )
 

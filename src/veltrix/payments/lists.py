@@ -1,4 +1,4 @@
-"""Lists the payments of an event: GET /v1/events/{event}/payments."""
+"""Lists the payments and refunds of an event: GET /v1/events/{event}/payments."""
 
 from __future__ import annotations
 
@@ -7,15 +7,15 @@ import msgspec
 from veltrix.commands.consistent_reads import wait_for_consistency
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain.money.refunds import undecided_minor
-from veltrix.events.operations import owned
+from veltrix.events.operations import load_own_event
 from veltrix.ports.access import Scope
 from veltrix.ports.people_search import PeopleSearch
 from veltrix.ports.registration import Ports
 from veltrix.schemas.personal_data import decrypt_registrations
-from veltrix.schemas.registration_responses import time_of
-from veltrix.web.cursors import page_size, read_cursor, write_cursor
-from veltrix.web.operations import CURSOR, LIMIT, ORGANIZER, STRONG, Operation, Shape
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.schemas.registration_responses import format_timestamp
+from veltrix.web.cursors import encode_cursor, page_size, parse_cursor
+from veltrix.web.operations import CURSOR, LIMIT, ORGANIZER, STRONG, BodySchema, Operation
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 
 class PaymentRow(msgspec.Struct):
@@ -45,7 +45,7 @@ class PaymentPage(msgspec.Struct):
     complete: bool
 
 
-class PaymentLists:
+class PaymentListOperations:
     """The handler of this list."""
 
     def __init__(self, ports: Ports, event_cache: EventCache, people: PeopleSearch) -> None:
@@ -62,15 +62,15 @@ class PaymentLists:
         "What arrived, and what was given back.",
         scope=Scope.READ,
         query=(CURSOR, LIMIT, STRONG),
-        answers={200: Shape(PaymentPage, meaning="A page, the newest first")},
+        answers={200: BodySchema(PaymentPage, meaning="A page, the newest first")},
         problems=("unknown_event", "bad_cursor"),
     )
-    async def listed(self, call: Call) -> Answer:
+    async def listed(self, call: HttpRequest) -> HttpResponse:
         """A page of an event's payments."""
         query = call.query("cursor", "limit", "consistency")
-        event = (await owned(self._event_cache, call)).event
+        event = (await load_own_event(self._event_cache, call)).event
         await wait_for_consistency(self._ports.queries, query)
-        offset, limit = read_cursor(query, "payments", event.id, int) or 0, page_size(query)
+        offset, limit = parse_cursor(query, "payments", event.id, int) or 0, page_size(query)
         found = await self._people.money(event.id, offset, limit)
         queries, ports = self._ports.queries, self._ports
         ids = dict.fromkeys(each.registration for each in found.items)
@@ -85,7 +85,7 @@ class PaymentLists:
                 PaymentRow(
                     each.registration,
                     None if person is None else person.name,
-                    time_of(each.at_ms) if each.at_ms else None,
+                    format_timestamp(each.at_ms) if each.at_ms else None,
                     each.source,
                     each.amount_minor,
                     registration.seats[0].currency,
@@ -95,5 +95,5 @@ class PaymentLists:
                 )
             )
         end = offset + len(found.items)
-        following = write_cursor("payments", event.id, end) if end < found.total else None
-        return json_answer(PaymentPage(items, following, found.total, found.complete))
+        following = encode_cursor("payments", event.id, end) if end < found.total else None
+        return json_response(PaymentPage(items, following, found.total, found.complete))

@@ -1,4 +1,5 @@
-"""Records a payment or a refund by hand."""
+"""API operations with which an organizer manually records a payment or refund, or decides to refund cancelled
+seats."""
 
 from __future__ import annotations
 
@@ -10,9 +11,9 @@ import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.commands.event_cache import CachedEvent
-from veltrix.commands.rules_versions import RulesInForce
+from veltrix.commands.rules_versions import RulesVersions
 from veltrix.commands.settings import LiveSettings
-from veltrix.commands.submitter import CommandSubmitter, content_of
+from veltrix.commands.submitter import CommandSubmitter, fingerprint_content
 from veltrix.domain import limits
 from veltrix.domain.commands import RecordPayment, ReturnMoney
 from veltrix.domain.money.refunds import bought_ms
@@ -24,12 +25,12 @@ from veltrix.domain.rules.version_8 import VERSION_8
 from veltrix.formatting.formats import local_day
 from veltrix.ports.access import Scope
 from veltrix.ports.system import Clock
-from veltrix.registrations.actions import Registrations, Subject
+from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.schemas.registration_requests import check_line
 from veltrix.schemas.registration_responses import Changed
-from veltrix.web.operations import BY_REF_CHANGING, ORGANIZER, Operation, Shape
-from veltrix.web.problems import FaultAt, Problem, invalid_body
-from veltrix.web.requests import Answer, Call
+from veltrix.web.operations import BY_REF_CHANGING, ORGANIZER, BodySchema, Operation
+from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.requests import HttpRequest, HttpResponse
 
 _AMOUNT_MAX: Final = limits.PRICE_MAX_MINOR
 Amount = Annotated[int, Meta(ge=-_AMOUNT_MAX, le=_AMOUNT_MAX)]
@@ -64,31 +65,31 @@ _payment = msgspec.json.Decoder(PaymentBody)
 _return = msgspec.json.Decoder(ReturnBody)
 
 
-async def read_payment(call: Call, max_bytes: int) -> PaymentBody:
+async def read_payment(call: HttpRequest, max_bytes: int) -> PaymentBody:
     """The payment in a request. Raises `Problem`."""
     body = await call.json(_payment, max_bytes)
     faults = list(check_line("/reference", body.reference)) if body.reference else []
     if not body.amount_minor and not body.accept_less:
-        faults.append(FaultAt("/amount_minor", "zero_amount"))
+        faults.append(FieldFault("/amount_minor", "zero_amount"))
     if body.day is not None and not _is_day(body.day):
-        faults.append(FaultAt("/day", "no_day"))
+        faults.append(FieldFault("/day", "no_day"))
     if body.mistaken and body.amount_minor >= 0:
-        faults.append(FaultAt("/amount_minor", "not_taken_back"))
+        faults.append(FieldFault("/amount_minor", "not_taken_back"))
     if faults:
         raise invalid_body(*faults)
     return body
 
 
-def earlier_day(clock: Clock, subject: Subject, day: str) -> str:
+def earlier_day(clock: Clock, subject: RegistrationAccess, day: str) -> str:
     """The day on which money moved; empty for today. Raises `Problem` if it is still to come."""
     today = _day_at(subject.entry, clock.now_ms())
     if day > today:
-        raise invalid_body(FaultAt("/day", "coming_day"))
+        raise invalid_body(FieldFault("/day", "coming_day"))
     return "" if day == today else day
 
 
 async def bank_day(
-    clock: Clock, rules: RulesInForce, entry: CachedEvent, found: Registration, day: str
+    clock: Clock, rules: RulesVersions, entry: CachedEvent, found: Registration, day: str
 ) -> str | UnsetType:
     """The day on which a bank booked a payment, if that was before today. One before the order is not
     believed, because spreadsheets mix up days and months. Raises `Problem` upgrade_in_progress."""
@@ -109,11 +110,15 @@ def _is_day(text: str) -> bool:
         return False
 
 
-class Payments:
+class ManualPaymentOperations:
     """Handlers of payments."""
 
     def __init__(
-        self, clock: Clock, settings: LiveSettings, submitter: CommandSubmitter, registrations: Registrations
+        self,
+        clock: Clock,
+        settings: LiveSettings,
+        submitter: CommandSubmitter,
+        registrations: RegistrationOperations,
     ) -> None:
         self._clock = clock
         self._settings = settings
@@ -133,14 +138,14 @@ class Payments:
         waits=True,
         etag=True,
         if_match=True,
-        body=(Shape(PaymentBody, example={"amount_minor": 2500, "reference": "statement 4, line 17"}),),
-        answers={200: Shape(Changed, meaning="The registration after the payment")},
+        body=(BodySchema(PaymentBody, example={"amount_minor": 2500, "reference": "statement 4, line 17"}),),
+        answers={200: BodySchema(Changed, meaning="The registration after the payment")},
         problems=(*BY_REF_CHANGING, Refusal.PAYMENT_REFUSED, "organizers_only", "upgrade_in_progress"),
     )
-    async def record(self, call: Call) -> Answer:
+    async def record(self, call: HttpRequest) -> HttpResponse:
         """Record one payment."""
         body = await read_payment(call, self._settings.current.body_max_bytes)
-        subject = await self._registrations.subject(call)
+        subject = await self._registrations.resolve(call)
         if body.accept_less:
             await self._submitter.rules.require(subject.entry.partition, MONEY_SOURCES)
         await self._submitter.rules.require_ticketing(subject.entry.partition)
@@ -155,17 +160,17 @@ class Payments:
         if body.mistaken:
             await self._submitter.rules.require(subject.entry.partition, VERSION_7)
             await self._check_mistake(call, subject, command, body)
-        return await self._registrations.act(call, "payments", subject, command, body)
+        return await self._registrations.submit_action(call, "payments", subject, command, body)
 
     async def _check_mistake(
-        self, call: Call, subject: Subject, command: RecordPayment, body: PaymentBody
+        self, call: HttpRequest, subject: RegistrationAccess, command: RecordPayment, body: PaymentBody
     ) -> None:
         """Raise `Problem` if so much was not recorded last, unless this request took it back already."""
         payment = subject.registration.payment
         if payment is not UNSET and payment.last_typed_minor() >= -body.amount_minor:
             return
-        request = self._registrations.request(call, "POST", "payments", subject)
-        content = content_of((request.route, subject.registration.id), body)
+        request = self._registrations.build_request(call, "POST", "payments", subject)
+        content = fingerprint_content((request.route, subject.registration.id), body)
         envelope = self._submitter.envelope(request, subject.entry, command, content)
         if await self._submitter.gateway.first_decision(envelope.id, envelope.fingerprint) is None:
             raise Problem(Refusal.PAYMENT_REFUSED.value)
@@ -185,15 +190,15 @@ class Payments:
         waits=True,
         etag=True,
         if_match=True,
-        body=(Shape(ReturnBody, example={}),),
+        body=(BodySchema(ReturnBody, example={}),),
         body_required=False,
-        answers={200: Shape(Changed, meaning="The registration after the decision")},
+        answers={200: BodySchema(Changed, meaning="The registration after the decision")},
         problems=(*BY_REF_CHANGING, "organizers_only", "upgrade_in_progress"),
     )
-    async def give_back(self, call: Call) -> Answer:
+    async def give_back(self, call: HttpRequest) -> HttpResponse:
         """Decide that nothing is kept."""
         body = await call.json(_return, self._settings.current.body_max_bytes, empty=b"{}")
-        subject = await self._registrations.subject(call)
+        subject = await self._registrations.resolve(call)
         await self._submitter.rules.require(subject.entry.partition, VERSION_7)
         command = ReturnMoney(subject.registration.id, body.percent or UNSET, body.keep or UNSET)
-        return await self._registrations.act(call, "money-returns", subject, command, body)
+        return await self._registrations.submit_action(call, "money-returns", subject, command, body)

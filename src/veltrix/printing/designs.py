@@ -1,4 +1,5 @@
-"""How badges, certificates and lists look: stored for an organizer, and for each event that differs."""
+"""Print designs: the settings for badges, certificates and attendance lists, and the operations that read and
+save them. An organizer has a default design, which each event can override."""
 
 from __future__ import annotations
 
@@ -14,32 +15,31 @@ from veltrix.domain import limits
 from veltrix.domain.colours import is_colour
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event
-from veltrix.events.operations import owned
+from veltrix.events.operations import load_own_event
 from veltrix.ports.access import Scope
 from veltrix.ports.registration import Ports
-from veltrix.printing.labels import DEFAULT, SHEETS, sheet_of
-from veltrix.records.store import Records
+from veltrix.printing.labels import DEFAULT_LABELS, LABEL_SHEETS, find_label_sheet
+from veltrix.records.store import RecordStore
 from veltrix.schemas.registration_requests import check_line
-from veltrix.web.operations import ORGANIZER, Operation, Shape
-from veltrix.web.problems import FaultAt, Problem, invalid_body
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.operations import ORGANIZER, BodySchema, Operation
+from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
-_ORGANIZER: Final = "organizer"
-"""The id of the organizer's own record. Others have the ids of events."""
-NAME: Final = "{name}"
-"""Where a certificate's text has the name."""
+_DEFAULT_RECORD_ID: Final = "organizer"
+"""The record id of the organizer's default design. Other records have their event's id."""
+NAME_PLACEHOLDER: Final = "{name}"
 _Key = Annotated[str, Meta(max_length=64)]
 _Colour = Annotated[str, Meta(max_length=7, examples=["#c2410c"])]
 
 
 class BadgeDesign(msgspec.Struct, forbid_unknown_fields=True):
-    """What is on a badge beside the name.
+    """What is on a badge besides the name.
 
-    `labels` is as in `printBadges`. The answer to `question`, by its key, stands below the name, such as the
-    company. `colours` of tickets, by their keys.
+    `labels` is as in `printBadges`. The answer to `question`, by its key, is printed below the name, such as
+    the company. `colours` are by ticket category key.
     """
 
-    labels: Annotated[str, Meta(max_length=16)] = DEFAULT
+    labels: Annotated[str, Meta(max_length=16)] = DEFAULT_LABELS
     title: bool = True
     logo: bool = False
     question: _Key = ""
@@ -51,7 +51,7 @@ class BadgeDesign(msgspec.Struct, forbid_unknown_fields=True):
 
 class CertificateDesign(msgspec.Struct, forbid_unknown_fields=True):
     """A certificate. `text` has the person's name at `{name}`. `{event}`, `{dates}`, `{place}` and `{ticket}`
-    are filled in too. `signer` stands below the signature. Empty texts are the usual ones."""
+    are filled in too. `signer` is printed below the signature. Empty texts are replaced by the defaults."""
 
     heading: Annotated[str, Meta(max_length=limits.TEXT_MAX_CHARS)] = ""
     text: Annotated[str, Meta(max_length=limits.CERTIFICATE_MAX_CHARS)] = ""
@@ -78,17 +78,17 @@ _decoder = msgspec.json.Decoder(PrintDesign)
 _EXAMPLE: Final = {
     "badges": {"labels": "L4785", "logo": True, "question": "company", "colours": {"std": "#c2410c"}}
 }
-_SHOWN: Final = {200: Shape(PrintDesign, meaning="The design")}
+_RESPONSES: Final = {200: BodySchema(PrintDesign, meaning="The design")}
 
 
-class Designs:
-    """Handlers of designs. `find` is for those that print."""
+class PrintDesigns:
+    """Stores designs and serves their operations. Printing calls `find`."""
 
     def __init__(self, ports: Ports, settings: LiveSettings, signer: Signer, event_cache: EventCache) -> None:
         self._ports = ports
         self._settings = settings
         self._event_cache = event_cache
-        self._records = Records(ports.documents, signer, ports.entropy, "print-design", PrintDesign)
+        self._records = RecordStore(ports.documents, signer, ports.entropy, "print-design", PrintDesign)
 
     @Operation(
         "GET",
@@ -98,12 +98,13 @@ class Designs:
         ORGANIZER,
         "Also certificates and lists, of all events that have no design of their own.",
         scope=Scope.READ,
-        answers=_SHOWN,
+        answers=_RESPONSES,
     )
-    async def read(self, call: Call) -> Answer:
-        """The organizer's design."""
+    async def read(self, call: HttpRequest) -> HttpResponse:
         call.query()
-        return json_answer(await self._stored(call.organizer_key.organizer, _ORGANIZER) or PrintDesign())
+        return json_response(
+            await self._load(call.organizer_key.organizer, _DEFAULT_RECORD_ID) or PrintDesign()
+        )
 
     @Operation(
         "PUT",
@@ -113,11 +114,10 @@ class Designs:
         ORGANIZER,
         "Also certificates and lists. Events with a design of their own keep it.",
         scope=Scope.WRITE,
-        body=(Shape(PrintDesign, example=_EXAMPLE),),
-        answers=_SHOWN,
+        body=(BodySchema(PrintDesign, example=_EXAMPLE),),
+        answers=_RESPONSES,
     )
-    async def save(self, call: Call) -> Answer:
-        """Replace the organizer's design."""
+    async def save(self, call: HttpRequest) -> HttpResponse:
         return await self._save(call, "")
 
     @Operation(
@@ -128,13 +128,12 @@ class Designs:
         ORGANIZER,
         "Its own design, or else that of the organizer.",
         scope=Scope.READ,
-        answers=_SHOWN,
+        answers=_RESPONSES,
         problems=("unknown_event",),
     )
-    async def read_event(self, call: Call) -> Answer:
-        """The design that an event's badges have."""
+    async def read_event(self, call: HttpRequest) -> HttpResponse:
         call.query()
-        return json_answer(await self.find((await owned(self._event_cache, call)).event))
+        return json_response(await self.find((await load_own_event(self._event_cache, call)).event))
 
     @Operation(
         "PUT",
@@ -144,50 +143,49 @@ class Designs:
         ORGANIZER,
         "Also certificates and lists.",
         scope=Scope.WRITE,
-        body=(Shape(PrintDesign, example=_EXAMPLE),),
-        answers=_SHOWN,
+        body=(BodySchema(PrintDesign, example=_EXAMPLE),),
+        answers=_RESPONSES,
         problems=("unknown_event",),
     )
-    async def save_event(self, call: Call) -> Answer:
-        """Replace an event's design."""
-        return await self._save(call, (await owned(self._event_cache, call)).event.id)
+    async def save_event(self, call: HttpRequest) -> HttpResponse:
+        return await self._save(call, (await load_own_event(self._event_cache, call)).event.id)
 
     async def find(self, event: Event) -> PrintDesign:
-        """The design of an event: its own, the organizer's, or the usual one."""
-        found = await self._stored(event.organizer, event.id)
-        return found or await self._stored(event.organizer, _ORGANIZER) or PrintDesign()
+        """The event's own design, else the organizer's, else the built-in default."""
+        event_design = await self._load(event.organizer, event.id)
+        return event_design or await self._load(event.organizer, _DEFAULT_RECORD_ID) or PrintDesign()
 
-    async def _stored(self, organizer: str, record: str) -> PrintDesign | None:
-        found = await self._records.get(organizer, record)
-        return None if found is None else found.value
+    async def _load(self, organizer: str, record_id: str) -> PrintDesign | None:
+        record = await self._records.get(organizer, record_id)
+        return None if record is None else record.value
 
-    async def _save(self, call: Call, event: str) -> Answer:
+    async def _save(self, call: HttpRequest, event: str) -> HttpResponse:
         call.query()
         design = await call.json(_decoder, self._settings.current.body_max_bytes)
-        check(design)
-        organizer, record = call.organizer_key.organizer, event or _ORGANIZER
-        known, now_ms = await self._records.get(organizer, record), self._ports.clock.now_ms()
-        if not await self._records.put(organizer, record, known, design, now_ms, event=event):
+        validate_design(design)
+        organizer, record_id = call.organizer_key.organizer, event or _DEFAULT_RECORD_ID
+        existing, now_ms = await self._records.get(organizer, record_id), self._ports.clock.now_ms()
+        if not await self._records.put(organizer, record_id, existing, design, now_ms, event=event):
             raise Problem("overloaded").retry_after(1)
-        return json_answer(design)
+        return json_response(design)
 
 
-def check(design: PrintDesign, pointer: str = "") -> None:
+def validate_design(design: PrintDesign, pointer: str = "") -> None:
     """Raise `Problem` if something is invalid in a design."""
     if faults := list(_faults(design, pointer)):
         raise invalid_body(*faults)
 
 
-def _faults(design: PrintDesign, pointer: str) -> Iterator[FaultAt]:
+def _faults(design: PrintDesign, pointer: str) -> Iterator[FieldFault]:
     badges, certificates = design.badges, design.certificates
-    if sheet_of(badges.labels) is None:
-        expected = f"{', '.join(SHEETS)}, 90x55"
-        yield FaultAt(f"{pointer}/badges/labels", "wrong_value", {"expected": expected})
+    if find_label_sheet(badges.labels) is None:
+        expected = f"{', '.join(LABEL_SHEETS)}, 90x55"
+        yield FieldFault(f"{pointer}/badges/labels", "wrong_value", {"expected": expected})
     for key, colour in badges.colours.items():
         if not is_colour(colour):
-            yield FaultAt(f"{pointer}/badges/colours/{key}", "no_colour")
+            yield FieldFault(f"{pointer}/badges/colours/{key}", "no_colour")
     for name in ("heading", "signer"):
         if text := getattr(certificates, name):
             yield from check_line(f"{pointer}/certificates/{name}", text)
-    if certificates.text and certificates.text.count(NAME) != 1:
-        yield FaultAt(f"{pointer}/certificates/text", "no_place_for_name", {"place": NAME})
+    if certificates.text and certificates.text.count(NAME_PLACEHOLDER) != 1:
+        yield FieldFault(f"{pointer}/certificates/text", "no_place_for_name", {"place": NAME_PLACEHOLDER})

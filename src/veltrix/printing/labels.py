@@ -1,4 +1,4 @@
-"""Sizes of labels and the sheets that they come on."""
+"""Paper sizes, and the geometry of the label sheets on which badges are printed."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from veltrix.web.operations import Param
+from veltrix.web.operations import QueryParam
 from veltrix.web.problems import invalid_query
 
 A4: Final = (210.0, 297.0)
@@ -18,10 +18,12 @@ _SIDE_MAX_MM: Final = 420
 
 
 _PAPERS: Final = {"a4": "a4", "letter": "us-letter"}
-PAPER: Final = Param("paper", "Size of the pages.", {"type": "string", "enum": [*_PAPERS], "default": "a4"})
+PAPER_PARAM: Final = QueryParam(
+    "paper", "Size of the pages.", {"type": "string", "enum": [*_PAPERS], "default": "a4"}
+)
 
 
-def paper_of(query: Mapping[str, str]) -> str:
+def parse_paper(query: Mapping[str, str]) -> str:
     """The chosen paper, as Typst calls it. Raises `Problem`."""
     paper = _PAPERS.get(query.get("paper", "a4"))
     if paper is None:
@@ -29,9 +31,9 @@ def paper_of(query: Mapping[str, str]) -> str:
     return paper
 
 
-class Sheet(NamedTuple):
-    """A page with equal labels, in millimetres from its top left corner. `across` and `down` lead from one
-    label to the next."""
+class LabelSheet(NamedTuple):
+    """A page of equal labels, in millimetres from its top left corner. `across` and `down` are the horizontal
+    and vertical pitch: label size plus gap."""
 
     page_width: float
     page_height: float
@@ -51,15 +53,15 @@ def _centred(
     columns: int,
     rows: int,
     gap: tuple[float, float] = (0, 0),
-) -> Sheet:
+) -> LabelSheet:
     """A sheet whose labels have the same margin on both sides."""
     across, down = label[0] + gap[0], label[1] + gap[1]
     left = (page[0] - across * columns + gap[0]) / 2
     top = (page[1] - down * rows + gap[1]) / 2
-    return Sheet(*page, *label, columns, rows, left, top, across, down)
+    return LabelSheet(*page, *label, columns, rows, left, top, across, down)
 
 
-SHEETS: Final = {
+LABEL_SHEETS: Final = {
     "L7160": _centred(A4, (63.5, 38.1), 3, 7, (2.5, 0)),
     "L7163": _centred(A4, (99.1, 38.1), 2, 7, (2.5, 0)),
     "L4785": _centred(A4, (80, 50), 2, 5, (15, 5)),
@@ -68,24 +70,25 @@ SHEETS: Final = {
     "5395": _centred(LETTER, (3.375 * _INCH, 7 / 3 * _INCH), 2, 4, (0.375 * _INCH, _INCH / 6)),
 }
 """Sheets by Avery's product numbers, which other makers use too."""
-DEFAULT: Final = "L4785"
-PATTERN: Final = f"^({'|'.join(SHEETS)}|[0-9]{{2,3}}x[0-9]{{2,3}})$"
-"""What `sheet_of` accepts."""
+DEFAULT_LABELS: Final = "L4785"
+LABELS_PATTERN: Final = f"^({'|'.join(LABEL_SHEETS)}|[0-9]{{2,3}}x[0-9]{{2,3}})$"
+"""What `find_label_sheet` accepts."""
 
 
-def preview_of(sheet: Sheet) -> Sheet:
+def preview_sheet(sheet: LabelSheet) -> LabelSheet:
     """A page with two labels of this size, one below the other."""
     gap = min(sheet.width, sheet.height) * 0.06
     page = (sheet.width + 2 * gap, 2 * sheet.height + 3 * gap)
     return _centred(page, (sheet.width, sheet.height), 1, 2, (0, gap))
 
 
-def sheet_of(name: str) -> Sheet | None:
-    """The sheet with this product number, or a page for each label, such as `90x55` in millimetres."""
-    found = _SIZE.fullmatch(name)
-    if found is None:
-        return SHEETS.get(name)
-    width, height = map(float, found.groups())
+def find_label_sheet(name: str) -> LabelSheet | None:
+    """The sheet with this product number or, for a size in millimetres such as `90x55`, a page with one
+    label. None if the name is invalid."""
+    match = _SIZE.fullmatch(name)
+    if match is None:
+        return LABEL_SHEETS.get(name)
+    width, height = map(float, match.groups())
     if not all(_SIDE_MIN_MM <= side <= _SIDE_MAX_MM for side in (width, height)):
         return None
     return _centred((width, height), (width, height), 1, 1)

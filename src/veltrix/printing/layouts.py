@@ -1,4 +1,5 @@
-"""What the templates of badges, certificates and lists get beside the people."""
+"""Builds the event-level data for the Typst templates of badges, certificates and attendance lists: titles,
+texts and logo. `print_data.py` builds the data about attendees."""
 
 from __future__ import annotations
 
@@ -7,25 +8,24 @@ from typing import Any
 from zoneinfo import ZoneInfo
 
 from veltrix.domain.event import Event, EventSpec
-from veltrix.formatting.formats import calendar_day, span
-from veltrix.formatting.sanitizing import prose
-from veltrix.organizers.images import Images
+from veltrix.formatting.formats import format_day, format_time_span
+from veltrix.formatting.sanitizing import sanitize_multiline
+from veltrix.organizers.images import ImageOperations
 from veltrix.printing.designs import BadgeDesign, CertificateDesign, ListDesign
-from veltrix.printing.labels import Sheet
+from veltrix.printing.labels import LabelSheet
 from veltrix.records.brandings import BrandingStore
 from veltrix.texts import texts
 
 
-class Layouts:
-    """Fills in what an event's documents have in common, in a language."""
-
-    def __init__(self, brandings: BrandingStore, images: Images) -> None:
+class PrintLayouts:
+    def __init__(self, brandings: BrandingStore, images: ImageOperations) -> None:
         self._brandings = brandings
         self._images = images
 
-    async def badges(self, event: Event, design: BadgeDesign, sheet: Sheet, language: str) -> dict[str, Any]:
-        """The data of badges on a sheet."""
-        title = prose(event.spec.title.best(language))
+    async def badges(
+        self, event: Event, design: BadgeDesign, sheet: LabelSheet, language: str
+    ) -> dict[str, Any]:
+        title = sanitize_multiline(event.spec.title.best(language))
         return {
             "title": title,
             "language": language,
@@ -34,18 +34,22 @@ class Layouts:
             "with_addons": design.addons,
             "sheet": sheet._asdict(),
             "skip": 0,
-            "logo": await self._logo(event) if design.logo else None,
+            "logo": await self._load_logo(event) if design.logo else None,
         }
 
     async def certificates(
         self, event: Event, design: CertificateDesign, paper: str, language: str
     ) -> dict[str, Any]:
-        """The data of certificates. Where the texts of the design are empty, they are the usual ones."""
+        """Empty texts of the design are replaced by the defaults."""
         spec, words = event.spec, texts(language, "console")["certificates"]
-        title = prose(spec.title.best(language))
-        place = prose(spec.venue.best(language)) if spec.venue else ""
-        text = design.text or words["text" if place else "text_without_place"]
-        for name, value in {"event": title, "dates": _dates(spec, language), "place": place}.items():
+        title = sanitize_multiline(spec.title.best(language))
+        venue = sanitize_multiline(spec.venue.best(language)) if spec.venue else ""
+        text = design.text or words["text" if venue else "text_without_place"]
+        for name, value in {
+            "event": title,
+            "dates": _format_date_range(spec, language),
+            "place": venue,
+        }.items():
             text = text.replace(f"{{{name}}}", value)
         branding = await self._brandings.find(event.organizer, event.id)
         return {
@@ -56,32 +60,33 @@ class Layouts:
             "text": text,
             "signer": design.signer or branding.name,
             "place": words["place"],
-            "logo": await self._logo(event) if design.logo else None,
+            "logo": await self._load_logo(event) if design.logo else None,
         }
 
     def lists(self, event: Event, design: ListDesign, paper: str, language: str) -> dict[str, Any]:
-        """The data of a list."""
         spec, words = event.spec, texts(language, "console")["attendance"]
-        question = next((each for each in spec.form.questions if each.key == design.question), None)
+        question = next(
+            (candidate for candidate in spec.form.questions if candidate.key == design.question), None
+        )
         return {
-            "title": prose(spec.title.best(language)),
+            "title": sanitize_multiline(spec.title.best(language)),
             "language": language,
             "paper": paper,
             "heads": [words["name"], words["ticket"], words["addons"]],
-            "question": prose(question.label.best(language)) if question else None,
+            "question": sanitize_multiline(question.label.best(language)) if question else None,
             "signature": words["signature"] if design.signature else None,
-            "when": span(spec.starts_ms(), spec.ends_ms(), spec.time_zone, language),
+            "when": format_time_span(spec.starts_ms(), spec.ends_ms(), spec.time_zone, language),
         }
 
-    async def _logo(self, event: Event) -> list[int] | None:
-        """The logo on the event's pages, as bytes."""
+    async def _load_logo(self, event: Event) -> list[int] | None:
+        """The logo of the event's branding as a list of byte values, because template data is JSON."""
         branding = await self._brandings.find(event.organizer, event.id)
-        found = await self._images.content(branding.logo) if branding.logo else None
-        return None if found is None else list(found)
+        content = await self._images.content(branding.logo) if branding.logo else None
+        return None if content is None else list(content)
 
 
-def _dates(spec: EventSpec, language: str) -> str:
+def _format_date_range(spec: EventSpec, language: str) -> str:
     """The first and the last day."""
     zone = ZoneInfo(spec.time_zone)
     days = [datetime.fromtimestamp(ms / 1000, zone).date() for ms in (spec.starts_ms(), spec.ends_ms() - 1)]
-    return " – ".join(dict.fromkeys(calendar_day(day, language) for day in days))
+    return " – ".join(dict.fromkeys(format_day(day, language) for day in days))

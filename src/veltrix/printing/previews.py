@@ -1,4 +1,5 @@
-"""Pictures of badges, certificates and lists, to see a design before it is saved."""
+"""Renders a PNG preview of a badge, certificate or list design before it is saved: POST
+/v1/events/{event}/print-preview."""
 
 from __future__ import annotations
 
@@ -9,22 +10,22 @@ import msgspec
 
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.settings import LiveSettings
-from veltrix.events.operations import owned
+from veltrix.events.operations import load_own_event
 from veltrix.formatting.formats import language_of
 from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
-from veltrix.printing.designs import PrintDesign, check
-from veltrix.printing.labels import preview_of, sheet_of
-from veltrix.printing.layouts import Layouts
-from veltrix.printing.print_data import PrintedPeople, Shown
-from veltrix.printing.typesetting import picture
-from veltrix.web.operations import ORGANIZER, Operation, Shape
-from veltrix.web.requests import Answer, Call
+from veltrix.printing.designs import PrintDesign, validate_design
+from veltrix.printing.labels import find_label_sheet, preview_sheet
+from veltrix.printing.layouts import PrintLayouts
+from veltrix.printing.print_data import AttendeePrintData, PrintedFields
+from veltrix.printing.typesetting import render_png
+from veltrix.web.operations import ORGANIZER, BodySchema, Operation
+from veltrix.web.requests import HttpRequest, HttpResponse
 
 _PNG: Final = "image/png"
 _BADGE_DPI: Final = 200
 _PAGE_DPI: Final = 80
-_LISTED: Final = 12
+_LIST_ROWS: Final = 12
 
 
 class PrintKind(StrEnum):
@@ -46,16 +47,14 @@ _decoder = msgspec.json.Decoder(PrintPreviewIn)
 _EXAMPLE: Final = {"kind": "badges", "design": {"badges": {"labels": "90x55", "codes": True}}}
 
 
-class PrintPreviews:
-    """The handler of previews."""
-
+class PrintPreviewOperations:
     def __init__(
         self,
         settings: LiveSettings,
         event_cache: EventCache,
         isolation: Isolation,
-        people: PrintedPeople,
-        layouts: Layouts,
+        people: AttendeePrintData,
+        layouts: PrintLayouts,
     ) -> None:
         self._settings = settings
         self._event_cache = event_cache
@@ -71,38 +70,43 @@ class PrintPreviews:
         ORGANIZER,
         "With a few people of the event, the longest names first.",
         scope=Scope.READ,
-        body=(Shape(PrintPreviewIn, example=_EXAMPLE),),
-        answers={200: Shape(None, _PNG, "A picture")},
+        body=(BodySchema(PrintPreviewIn, example=_EXAMPLE),),
+        answers={200: BodySchema(None, _PNG, "A picture")},
         problems=("unknown_event",),
     )
-    async def preview(self, call: Call) -> Answer:
-        """A picture of a design."""
+    async def preview(self, call: HttpRequest) -> HttpResponse:
         call.query()
         body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        check(body.design, "/design")
-        entry, language = await owned(self._event_cache, call), language_of(call.language)
+        validate_design(body.design, "/design")
+        cached_event, language = await load_own_event(self._event_cache, call), language_of(call.language)
         kind = body.kind
-        data = await getattr(self, f"_{kind.value}")(entry, body.design, language)
+        data = await getattr(self, f"_{kind.value}")(cached_event, body.design, language)
         template = "attendance" if kind is PrintKind.LISTS else kind.value
         dpi = _BADGE_DPI if kind is PrintKind.BADGES else _PAGE_DPI
-        return Answer(200, await picture(self._isolation, template, data, dpi), [], _PNG.encode())
+        return HttpResponse(200, await render_png(self._isolation, template, data, dpi), [], _PNG.encode())
 
-    async def _badges(self, entry: CachedEvent, design: PrintDesign, language: str) -> dict[str, Any]:
+    async def _badges(self, cached_event: CachedEvent, design: PrintDesign, language: str) -> dict[str, Any]:
         """Two badges, one with a long name; one if there is only one person."""
         badges = design.badges
-        sheet = sheet_of(badges.labels)
+        sheet = find_label_sheet(badges.labels)
         assert sheet is not None, "the design was checked"
-        shown = Shown(badges.question, badges.codes, badges.colours)
-        people = await self._people.some(entry, shown, language)
-        others = [each for each in people if each["name"] != people[0]["name"]]
-        data = await self._layouts.badges(entry.event, badges, preview_of(sheet), language)
+        fields = PrintedFields(badges.question, badges.codes, badges.colours)
+        people = await self._people.load_sample(cached_event, fields, language)
+        others = [person for person in people if person["name"] != people[0]["name"]]
+        data = await self._layouts.badges(cached_event.event, badges, preview_sheet(sheet), language)
         return data | {"people": [people[0], *others[-1:]], "outlined": True}
 
-    async def _certificates(self, entry: CachedEvent, design: PrintDesign, language: str) -> dict[str, Any]:
-        data = await self._layouts.certificates(entry.event, design.certificates, "a4", language)
-        return data | {"people": (await self._people.some(entry, Shown(), language))[:1]}
+    async def _certificates(
+        self, cached_event: CachedEvent, design: PrintDesign, language: str
+    ) -> dict[str, Any]:
+        data = await self._layouts.certificates(cached_event.event, design.certificates, "a4", language)
+        return data | {
+            "people": (await self._people.load_sample(cached_event, PrintedFields(), language))[:1]
+        }
 
-    async def _lists(self, entry: CachedEvent, design: PrintDesign, language: str) -> dict[str, Any]:
-        data = self._layouts.lists(entry.event, design.lists, "a4", language)
-        shown = Shown(design.lists.question)
-        return data | {"people": (await self._people.some(entry, shown, language))[:_LISTED]}
+    async def _lists(self, cached_event: CachedEvent, design: PrintDesign, language: str) -> dict[str, Any]:
+        data = self._layouts.lists(cached_event.event, design.lists, "a4", language)
+        fields = PrintedFields(design.lists.question)
+        return data | {
+            "people": (await self._people.load_sample(cached_event, fields, language))[:_LIST_ROWS]
+        }

@@ -1,4 +1,9 @@
-"""The tickets that are printed: who has them, and what stands on badges, certificates and lists."""
+"""Loads the attendees to print, and builds the data about each ticket for the Typst templates of badges,
+certificates and lists.
+
+The templates read the keys `name`, `ticket`, `more` (add-ons), `line` (an answer), `present`, and optionally
+`code`, `colour` and `ink`.
+"""
 
 from __future__ import annotations
 
@@ -13,120 +18,138 @@ from veltrix.domain.colours import contrast
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event
 from veltrix.domain.registration import RegistrationStatus
-from veltrix.formatting.name_matching import by_last_name
-from veltrix.formatting.sanitizing import prose
-from veltrix.jobs.runner import GiveWay
+from veltrix.formatting.name_matching import last_name_sort_key
+from veltrix.formatting.sanitizing import sanitize_multiline
+from veltrix.jobs.runner import Throttle
 from veltrix.organizers.bulk.actions import read_registrations
 from veltrix.ports.people_search import PeopleQuery, PeopleSearch
 from veltrix.ports.queries import Filter, Queries
-from veltrix.registrations.rows import Rows, SeatRow
-from veltrix.registrations.selections import SELECTION, selected
-from veltrix.schemas.answer_labels import answer_words, in_words
+from veltrix.registrations.rows import RegistrationRows, SeatRow
+from veltrix.registrations.selections import SELECTION, select_registration_ids
+from veltrix.schemas.answer_labels import format_answer, labels_for_answers
 from veltrix.texts import texts
 from veltrix.web.problems import invalid_query
 
-_LIGHT_ENOUGH: Final = 3.0
-"""The contrast of large text (WCAG 2.2)."""
+_MIN_CONTRAST: Final = 3.0
+"""The minimum contrast of large text (WCAG 2.2)."""
 
 
-_PREVIEWED: Final = 50
+_SAMPLE_SIZE: Final = 50
 
 
-class Shown(NamedTuple):
-    """What stands beside names: the answer to a question, the ticket's code, and its colour."""
+class PrintedFields(NamedTuple):
+    """What is printed besides the name: the answer to a question, the ticket's QR code, and a colour by
+    category."""
 
     question: str = ""
     codes: bool = False
     colours: Mapping[str, str] = MappingProxyType({})
 
 
-class PrintedPeople:
-    """Reads people for printing."""
-
-    def __init__(self, queries: Queries, signer: Signer, people: PeopleSearch, rows: Rows) -> None:
+class AttendeePrintData:
+    def __init__(
+        self, queries: Queries, signer: Signer, people: PeopleSearch, rows: RegistrationRows
+    ) -> None:
         self._queries = queries
         self._signer = signer
         self._people = people
         self._rows = rows
 
     async def group(
-        self, entry: CachedEvent, query: dict[str, str], shown: Shown, language: str, give_way: GiveWay
+        self,
+        cached_event: CachedEvent,
+        query: dict[str, str],
+        fields: PrintedFields,
+        language: str,
+        give_way: Throttle,
     ) -> list[dict[str, Any]]:
-        """The tickets of a group of people, by last name. Without `status`, only confirmed ones.
+        """The tickets of the registrations that the query selects, by last name. Without `status`, only
+        confirmed ones.
 
         Raises `Problem` if there are too many.
         """
-        event, signer = entry.event, self._signer
-        chosen = {"status": RegistrationStatus.CONFIRMED.value} | {
+        event, signer = cached_event.event, self._signer
+        selection = {"status": RegistrationStatus.CONFIRMED.value} | {
             name: query[name] for name in SELECTION if name in query
         }
-        ids = await selected(self._people, signer, event, chosen)
-        found: list[dict[str, Any]] = []
+        ids = await select_registration_ids(self._people, signer, event, selection)
+        tickets: list[dict[str, Any]] = []
         pages = read_registrations(self._queries, event.id, ids)
-        async for rows in self._rows.by(entry, pages, "seat"):
-            seats = [each for each in rows if isinstance(each, SeatRow)]
-            found += tickets_of(seats, event, shown, language)
-            if len(found) > limits.PRINTED_MAX:
+        async for rows in self._rows.build_pages(cached_event, pages, "seat"):
+            seats = [row for row in rows if isinstance(row, SeatRow)]
+            tickets += printed_tickets(seats, event, fields, language)
+            if len(tickets) > limits.PRINTED_MAX:
                 raise invalid_query("category", "many_printed", most=limits.PRINTED_MAX)
             await give_way()
-        return sorted(found, key=lambda each: by_last_name(each["name"]))
+        return sorted(tickets, key=lambda ticket: last_name_sort_key(ticket["name"]))
 
-    async def some(self, entry: CachedEvent, shown: Shown, language: str) -> list[dict[str, Any]]:
-        """The tickets of a few people, to preview a design: the longest name first. There is always one."""
-        event, queries = entry.event, self._queries
+    async def load_sample(
+        self, cached_event: CachedEvent, fields: PrintedFields, language: str
+    ) -> list[dict[str, Any]]:
+        """A few tickets to preview a design, the longest name first; a placeholder if the event has none."""
+        event, queries = cached_event.event, self._queries
         confirmed = Filter(event.id, frozenset({RegistrationStatus.CONFIRMED}))
-        found = await self._people.find(PeopleQuery(confirmed, limit=_PREVIEWED))
-        pages = read_registrations(queries, event.id, found.registrations)
-        people = [
-            each
-            async for rows in self._rows.by(entry, pages, "seat")
-            for each in tickets_of([row for row in rows if isinstance(row, SeatRow)], event, shown, language)
+        result = await self._people.find(PeopleQuery(confirmed, limit=_SAMPLE_SIZE))
+        pages = read_registrations(queries, event.id, result.registrations)
+        tickets = [
+            ticket
+            async for rows in self._rows.build_pages(cached_event, pages, "seat")
+            for ticket in printed_tickets(
+                [row for row in rows if isinstance(row, SeatRow)], event, fields, language
+            )
         ]
-        people.sort(key=lambda each: len(each["name"]), reverse=True)
-        return people or [_nobody(event, shown, language)]
+        tickets.sort(key=lambda ticket: len(ticket["name"]), reverse=True)
+        return tickets or [_placeholder_ticket(event, fields, language)]
 
 
-def _nobody(event: Event, shown: Shown, language: str) -> dict[str, Any]:
-    """A ticket of nobody."""
-    category = next(each for each in event.spec.categories if each.addon_to is None)
+def _placeholder_ticket(event: Event, fields: PrintedFields, language: str) -> dict[str, Any]:
+    category = next(candidate for candidate in event.spec.categories if candidate.addon_to is None)
     words = texts(language, "console")["print"]
-    made = {
+    ticket = {
         "name": words["sample"],
-        "ticket": prose(category.title.best(language)),
+        "ticket": sanitize_multiline(category.title.best(language)),
         "more": "",
-        "line": words["sample_answer"] if shown.question else "",
+        "line": words["sample_answer"] if fields.question else "",
         "present": False,
     }
-    return made | ({"code": "-"} if shown.codes else {}) | _coloured(shown.colours.get(category.key))
+    return ticket | ({"code": "-"} if fields.codes else {}) | _colour_fields(fields.colours.get(category.key))
 
 
-def tickets_of(rows: Sequence[SeatRow], event: Event, shown: Shown, language: str) -> list[dict[str, Any]]:
-    """What is printed about each ticket that was not cancelled."""
-    titles = {each.key: prose(each.title.best(language)) for each in event.spec.categories}
-    question = next((each for each in event.spec.form.questions if each.key == shown.question), None)
-    words = {} if question is None else answer_words(question, language)
-    seats = [each for each in rows if each.status == "active"]
+def printed_tickets(
+    rows: Sequence[SeatRow], event: Event, fields: PrintedFields, language: str
+) -> list[dict[str, Any]]:
+    """The template data of each ticket that is not cancelled."""
+    titles = {
+        category.key: sanitize_multiline(category.title.best(language)) for category in event.spec.categories
+    }
+    question = next(
+        (candidate for candidate in event.spec.form.questions if candidate.key == fields.question), None
+    )
+    answer_labels = {} if question is None else labels_for_answers(question, language)
+    seats = [row for row in rows if row.status == "active"]
     addons = defaultdict(list)
-    for each in seats:
-        if each.addon_to is not None:
-            addons[each.registration, each.addon_to].append(titles.get(each.category, each.category))
+    for seat in seats:
+        if seat.addon_to is not None:
+            addons[seat.registration, seat.addon_to].append(titles.get(seat.category, seat.category))
     return [
         {
-            "name": prose(each.name or ""),
-            "ticket": titles.get(each.category, each.category),
-            "more": ", ".join(addons[each.registration, each.number]),
-            "line": prose(str(in_words(each.answers.get(shown.question), words) or "")),
-            "present": each.checked_in_at is not None,
+            "name": sanitize_multiline(seat.name or ""),
+            "ticket": titles.get(seat.category, seat.category),
+            "more": ", ".join(addons[seat.registration, seat.number]),
+            "line": sanitize_multiline(
+                str(format_answer(seat.answers.get(fields.question), answer_labels) or "")
+            ),
+            "present": seat.checked_in_at is not None,
         }
-        | ({"code": each.ticket} if shown.codes and each.ticket else {})
-        | _coloured(shown.colours.get(each.category))
-        for each in seats
-        if each.addon_to is None
+        | ({"code": seat.ticket} if fields.codes and seat.ticket else {})
+        | _colour_fields(fields.colours.get(seat.category))
+        for seat in seats
+        if seat.addon_to is None
     ]
 
 
-def _coloured(colour: str | None) -> dict[str, str]:
-    """A colour, and that of text on it."""
+def _colour_fields(colour: str | None) -> dict[str, str]:
+    """A background colour, and white or black `ink` for text on it."""
     if colour is None:
         return {}
-    return {"colour": colour, "ink": "#ffffff" if contrast(colour, "#ffffff") >= _LIGHT_ENOUGH else "#000000"}
+    return {"colour": colour, "ink": "#ffffff" if contrast(colour, "#ffffff") >= _MIN_CONTRAST else "#000000"}

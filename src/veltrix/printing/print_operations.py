@@ -1,4 +1,8 @@
-"""Prints badges, certificates and lists of an event's people."""
+"""The operations that print an event's badges, certificates and attendance list as PDF.
+
+Attendees are selected with the filters of the registration list. Large documents are rendered and streamed in
+parts.
+"""
 
 from __future__ import annotations
 
@@ -9,52 +13,59 @@ import msgspec
 
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.domain import limits
-from veltrix.events.operations import owned
+from veltrix.events.operations import load_own_event
 from veltrix.formatting.formats import language_of
-from veltrix.jobs.runner import GiveWay
+from veltrix.jobs.runner import Throttle
 from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
-from veltrix.printing.designs import BadgeDesign, Designs
-from veltrix.printing.labels import DEFAULT, PAPER, PATTERN, SHEETS, paper_of, sheet_of
-from veltrix.printing.layouts import Layouts
-from veltrix.printing.print_data import PrintedPeople, Shown
-from veltrix.printing.typesetting import PDF, pdf_answer, pdf_name, typeset, typeset_parts
+from veltrix.printing.designs import BadgeDesign, PrintDesigns
+from veltrix.printing.labels import (
+    DEFAULT_LABELS,
+    LABEL_SHEETS,
+    LABELS_PATTERN,
+    PAPER_PARAM,
+    find_label_sheet,
+    parse_paper,
+)
+from veltrix.printing.layouts import PrintLayouts
+from veltrix.printing.print_data import AttendeePrintData, PrintedFields
+from veltrix.printing.typesetting import PDF, pdf_disposition, pdf_response, render_pdf, render_pdf_in_parts
 from veltrix.registrations.selections import FILTERS, SEARCHES, SELECTION
-from veltrix.web.disconnects import unless_gone
-from veltrix.web.links import Links, read_scan
-from veltrix.web.operations import ORGANIZER, Operation, Param, Shape
+from veltrix.web.disconnects import cancel_on_disconnect
+from veltrix.web.links import Links, parse_scan
+from veltrix.web.operations import ORGANIZER, BodySchema, Operation, QueryParam
 from veltrix.web.problems import Problem, invalid_query
-from veltrix.web.requests import Call, Sendable, StreamedAnswer
+from veltrix.web.requests import HttpRequest, Sendable, StreamingResponse
 
-_LABELS: Final = Param(
+_LABELS: Final = QueryParam(
     "labels",
     "The sheet, by Avery's product number, or one badge a page with its size in millimetres: `90x55`. Without"
     " it, that of the [design](#tag/Organizing/operation/getEventPrintDesign).",
-    {"type": "string", "pattern": PATTERN, "default": DEFAULT},
+    {"type": "string", "pattern": LABELS_PATTERN, "default": DEFAULT_LABELS},
 )
-_CODES: Final = Param(
+_CODES: Final = QueryParam(
     "codes", "Print the ticket's QR code too.", {"type": "string", "enum": ["true", "false"]}
 )
-_SKIP: Final = Param(
+_SKIP: Final = QueryParam(
     "skip",
     "How many labels of the first sheet are already used.",
     {"type": "integer", "minimum": 0, "maximum": limits.LABELS_SKIPPED_MAX, "default": 0},
 )
 
 
-class PrintedLists:
-    """Handlers that answer with a PDF. Printing rests while people register, as jobs do: `courtesy` makes the
-    function for that."""
+class PrintOperations:
+    """Like background jobs, printing pauses while registrations are arriving: `courtesy` creates the function
+    that waits."""
 
     def __init__(
         self,
         links: Links,
         event_cache: EventCache,
         isolation: Isolation,
-        people: PrintedPeople,
-        designs: Designs,
-        layouts: Layouts,
-        courtesy: Callable[[], GiveWay],
+        people: AttendeePrintData,
+        designs: PrintDesigns,
+        layouts: PrintLayouts,
+        courtesy: Callable[[], Throttle],
     ) -> None:
         self._links = links
         self._event_cache = event_cache
@@ -74,17 +85,16 @@ class PrintedLists:
         " confirmed registrations.",
         scope=Scope.READ,
         query=(_LABELS, _CODES, _SKIP, *FILTERS, *SEARCHES),
-        answers={200: Shape(None, PDF, "The badges")},
+        answers={200: BodySchema(None, PDF, "The badges")},
         problems=("unknown_event",),
     )
-    async def badges(self, call: Call) -> Sendable:
-        """Badges of a group of people."""
+    async def badges(self, call: HttpRequest) -> Sendable:
         query = call.query("labels", "codes", "skip", *SELECTION)
         skip = query.get("skip", "0")
         if not (skip.isascii() and skip.isdigit() and int(skip[:9]) <= limits.LABELS_SKIPPED_MAX):
             raise invalid_query("skip", "wrong_value", expected=f"0 … {limits.LABELS_SKIPPED_MAX}")
-        entry = await owned(self._event_cache, call)
-        return await self._badges(call, entry, query, int(skip))
+        cached_event = await load_own_event(self._event_cache, call)
+        return await self._render_badges(call, cached_event, query, int(skip))
 
     @Operation(
         "GET",
@@ -95,23 +105,22 @@ class PrintedLists:
         "For the door: the badge of the ticket that was just scanned.",
         scope=Scope.CHECK_IN,
         query=(
-            Param(
+            QueryParam(
                 "ticket", "The ticket code, or the text of its QR code.", {"type": "string"}, required=True
             ),
             _LABELS,
             _CODES,
         ),
-        answers={200: Shape(None, PDF, "The badge")},
+        answers={200: BodySchema(None, PDF, "The badge")},
         problems=("unknown_event", "invalid_ticket"),
     )
-    async def badge(self, call: Call) -> Sendable:
-        """The badge of one ticket."""
+    async def badge(self, call: HttpRequest) -> Sendable:
         query = call.query("ticket", "labels", "codes")
-        entry = await owned(self._event_cache, call)
-        ticket = read_scan(query.pop("ticket", "")).ticket
-        if self._links.prove_ticket(entry.event.id, ticket) is None:
+        cached_event = await load_own_event(self._event_cache, call)
+        ticket = parse_scan(query.pop("ticket", "")).ticket
+        if self._links.verify_ticket(cached_event.event.id, ticket) is None:
             raise Problem("invalid_ticket")
-        return await self._badges(call, entry, query | {"q": ticket}, 0, ticket)
+        return await self._render_badges(call, cached_event, query | {"q": ticket}, 0, ticket)
 
     @Operation(
         "GET",
@@ -121,26 +130,25 @@ class PrintedLists:
         ORGANIZER,
         "A page for each ticket, by last name. Without `checked_in`, only for people who came.",
         scope=Scope.READ,
-        query=(PAPER, *FILTERS, *SEARCHES),
-        answers={200: Shape(None, PDF, "The certificates")},
+        query=(PAPER_PARAM, *FILTERS, *SEARCHES),
+        answers={200: BodySchema(None, PDF, "The certificates")},
         problems=("unknown_event",),
     )
-    async def certificates(self, call: Call) -> Sendable:
-        """Certificates for people who came."""
+    async def certificates(self, call: HttpRequest) -> Sendable:
         query = {"checked_in": "true"} | call.query("paper", *SELECTION)
-        paper, entry, language = (
-            paper_of(query),
-            await owned(self._event_cache, call),
+        paper, cached_event, language = (
+            parse_paper(query),
+            await load_own_event(self._event_cache, call),
             language_of(call.language),
         )
-        design = (await self._designs.find(entry.event)).certificates
-        data = await self._layouts.certificates(entry.event, design, paper, language)
+        design = (await self._designs.find(cached_event.event)).certificates
+        data = await self._layouts.certificates(cached_event.event, design, paper, language)
         give_way = self._courtesy()
-        people = await self._people.group(entry, query, Shown(), language, give_way)
+        people = await self._people.group(cached_event, query, PrintedFields(), language, give_way)
         if query["checked_in"] == "true":  # others of the same registration may not have come
-            people = [each for each in people if each["present"]]
-        return await self._printed(
-            call, entry, "certificates", people, data, limits.BADGES_TOGETHER, give_way
+            people = [person for person in people if person["present"]]
+        return await self._render_response(
+            call, cached_event, "certificates", people, data, limits.BADGES_TOGETHER, give_way
         )
 
     @Operation(
@@ -152,78 +160,85 @@ class PrintedLists:
         "All tickets by last name, with a box to tick, and room to sign if the event's print design says so."
         " Without `status`, only those of confirmed registrations.",
         scope=Scope.READ,
-        query=(PAPER, *FILTERS, *SEARCHES),
-        answers={200: Shape(None, PDF, "The list")},
+        query=(PAPER_PARAM, *FILTERS, *SEARCHES),
+        answers={200: BodySchema(None, PDF, "The list")},
         problems=("unknown_event",),
     )
-    async def attendance(self, call: Call) -> Sendable:
-        """The attendance list."""
+    async def attendance(self, call: HttpRequest) -> Sendable:
         query = call.query("paper", *SELECTION)
-        paper, entry, language = (
-            paper_of(query),
-            await owned(self._event_cache, call),
+        paper, cached_event, language = (
+            parse_paper(query),
+            await load_own_event(self._event_cache, call),
             language_of(call.language),
         )
-        design = (await self._designs.find(entry.event)).lists
-        data = self._layouts.lists(entry.event, design, paper, language)
+        design = (await self._designs.find(cached_event.event)).lists
+        data = self._layouts.lists(cached_event.event, design, paper, language)
         give_way = self._courtesy()
-        people = await self._people.group(entry, query, Shown(design.question), language, give_way)
-        return await self._printed(call, entry, "attendance", people, data, limits.LISTED_TOGETHER, give_way)
+        people = await self._people.group(
+            cached_event, query, PrintedFields(design.question), language, give_way
+        )
+        return await self._render_response(
+            call, cached_event, "attendance", people, data, limits.LISTED_TOGETHER, give_way
+        )
 
-    async def _badges(
-        self, call: Call, entry: CachedEvent, query: dict[str, str], skip: int, ticket: str = ""
+    async def _render_badges(
+        self, call: HttpRequest, cached_event: CachedEvent, query: dict[str, str], skip: int, ticket: str = ""
     ) -> Sendable:
-        """Badges as the design and the query say; with a `ticket`, only that one."""
+        """Render badges with the event's design and the query's overrides; with a `ticket`, only that one."""
         language = language_of(call.language)
-        design = _asked(query, (await self._designs.find(entry.event)).badges)
-        sheet = sheet_of(design.labels)
+        design = _override_design(query, (await self._designs.find(cached_event.event)).badges)
+        sheet = find_label_sheet(design.labels)
         assert sheet is not None, "the design was checked"
-        shown = Shown(design.question, design.codes or bool(ticket), design.colours)
+        fields = PrintedFields(design.question, design.codes or bool(ticket), design.colours)
         give_way = self._courtesy()
-        people = await self._people.group(entry, query, shown, language, give_way)
+        people = await self._people.group(cached_event, query, fields, language, give_way)
         if ticket:
-            people = [each for each in people if each.get("code") == ticket]
+            people = [person for person in people if person.get("code") == ticket]
             if not people:
                 raise Problem("invalid_ticket")
             if not design.codes:
                 del people[0]["code"]
-        data = await self._layouts.badges(entry.event, design, sheet, language)
-        on_sheet = sheet.columns * sheet.rows
-        together = -(-limits.BADGES_TOGETHER // on_sheet) * on_sheet
-        data["skip"] = skip % on_sheet
-        return await self._printed(call, entry, "badges", people, data, together, give_way)
+        data = await self._layouts.badges(cached_event.event, design, sheet, language)
+        per_sheet = sheet.columns * sheet.rows
+        part_size = -(-limits.BADGES_TOGETHER // per_sheet) * per_sheet
+        data["skip"] = skip % per_sheet
+        return await self._render_response(call, cached_event, "badges", people, data, part_size, give_way)
 
-    async def _printed(
+    async def _render_response(
         self,
-        call: Call,
-        entry: CachedEvent,
+        call: HttpRequest,
+        cached_event: CachedEvent,
         template: str,
         people: list[dict[str, Any]],
         data: dict[str, Any],
-        together: int,
-        give_way: GiveWay,
+        part_size: int,
+        give_way: Throttle,
     ) -> Sendable:
-        """A PDF, which is sent in parts if it has more people than are set `together`."""
-        name = f"{entry.event.spec.slug}-{template}"
-        if len(people) <= together:
-            content = await unless_gone(call, typeset(self._isolation, template, data | {"people": people}))
-            return pdf_answer(content, name)
+        """Respond with a PDF, streamed in parts if there are more than `part_size` people."""
+        name = f"{cached_event.event.spec.slug}-{template}"
+        if len(people) <= part_size:
+            content = await cancel_on_disconnect(
+                call, render_pdf(self._isolation, template, data | {"people": people})
+            )
+            return pdf_response(content, name)
         skip = data.get("skip", 0)
-        ends = range(together - skip, len(people) + together, together)
+        ends = range(part_size - skip, len(people) + part_size, part_size)
         parts = (
-            data | {"people": people[max(0, end - together) : end], "skip": 0 if number else skip}
+            data | {"people": people[max(0, end - part_size) : end], "skip": 0 if number else skip}
             for number, end in enumerate(ends)
         )
-        return StreamedAnswer(
-            lambda: typeset_parts(self._isolation, template, parts, give_way), PDF.encode(), [pdf_name(name)]
+        return StreamingResponse(
+            lambda: render_pdf_in_parts(self._isolation, template, parts, give_way),
+            PDF.encode(),
+            [pdf_disposition(name)],
         )
 
 
-def _asked(query: dict[str, str], design: BadgeDesign) -> BadgeDesign:
-    """The design, with what the query says instead. Raises `Problem`."""
+def _override_design(query: dict[str, str], design: BadgeDesign) -> BadgeDesign:
+    """The design with the query's `labels` and `codes` applied. Raises `Problem`."""
     labels, codes = query.get("labels", design.labels), query.get("codes")
-    if sheet_of(labels) is None:
-        raise invalid_query("labels", "wrong_value", expected=f"{', '.join(SHEETS)}, 90x55")
+    if find_label_sheet(labels) is None:
+        raise invalid_query("labels", "wrong_value", expected=f"{', '.join(LABEL_SHEETS)}, 90x55")
     if codes not in (None, "true", "false"):
         raise invalid_query("codes", "wrong_value", expected="true, false")
     return msgspec.structs.replace(

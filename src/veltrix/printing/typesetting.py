@@ -1,6 +1,6 @@
-"""Sets a PDF with Typst, in a process of its own: see `ports/isolation.py`.
+"""Renders PDFs and PNG previews with Typst, in a separate, resource-limited process (`ports/isolation.py`).
 
-The content is data for a template and never part of its source, so text cannot become markup.
+Content is passed to a template as JSON data and is never part of its source, so text cannot inject markup.
 """
 
 from __future__ import annotations
@@ -13,12 +13,12 @@ import msgspec
 
 from veltrix.domain import limits
 from veltrix.formatting.qr_codes import qr_code
-from veltrix.jobs.runner import GiveWay
+from veltrix.jobs.runner import Throttle
 from veltrix.observability.logging import get_logger
 from veltrix.ports.isolation import Isolation, Limits, TaskFailed
-from veltrix.printing.pdf_merging import JoinedPdf, Part, renumbered
+from veltrix.printing.pdf_merging import PdfMerger, PdfPart, renumber_objects
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer
+from veltrix.web.requests import HttpResponse
 
 _log = get_logger("registration")
 
@@ -28,11 +28,11 @@ PDF_LIMITS: Final = Limits(
 )
 
 
-class PrintOrder(msgspec.Struct):
-    """The template, and its data. Texts below the key `code` become QR codes.
+class RenderRequest(msgspec.Struct):
+    """A template's name and its data. The `code` of each item in `people` becomes a QR code.
 
-    `first` is for parts of a joined PDF: the number of its first object. The output begins with a `Part`.
-    With `dpi`, the output is a picture of the first page.
+    `first` is set for a part of a merged PDF: the number of its first object. The output then begins with a
+    `PdfPart`. With `dpi`, the output is a PNG of the first page.
     """
 
     template: str
@@ -41,72 +41,72 @@ class PrintOrder(msgspec.Struct):
     dpi: int = 0
 
 
-async def picture(isolation: Isolation, template: str, data: Mapping[str, Any], dpi: int) -> bytes:
+async def render_png(isolation: Isolation, template: str, data: Mapping[str, Any], dpi: int) -> bytes:
     """The first page as PNG. Raises `Problem`."""
-    return await _written(isolation, PrintOrder(template, dict(data), dpi=dpi))
+    return await _render(isolation, RenderRequest(template, dict(data), dpi=dpi))
 
 
-async def typeset(isolation: Isolation, template: str, data: Mapping[str, Any]) -> bytes:
+async def render_pdf(isolation: Isolation, template: str, data: Mapping[str, Any]) -> bytes:
     """A PDF made from a template. Raises `Problem`."""
-    return await _written(isolation, PrintOrder(template, dict(data)))
+    return await _render(isolation, RenderRequest(template, dict(data)))
 
 
-async def typeset_parts(
-    isolation: Isolation, template: str, parts: Iterable[Mapping[str, Any]], give_way: GiveWay
+async def render_pdf_in_parts(
+    isolation: Isolation, template: str, parts: Iterable[Mapping[str, Any]], give_way: Throttle
 ) -> AsyncGenerator[bytes, None]:
-    """One PDF that is set and sent in parts, so that memory and the time until something arrives stay small.
+    """Render and stream one PDF in parts, to limit memory use and the time to the first byte.
 
-    Each part begins on a new page, whose number its data gets as `first_page`. Raises `Problem`.
+    Each part begins on a new page, whose number is added to its data as `first_page`. Raises `Problem`.
     """
-    joined = JoinedPdf()
+    merger = PdfMerger()
     for data in parts:
-        order = PrintOrder(template, {**data, "first_page": joined.pages + 1}, joined.next_object)
+        request = RenderRequest(template, {**data, "first_page": merger.pages + 1}, merger.next_object)
         await give_way()
-        head, _, content = (await _written(isolation, order)).partition(b"\n")
-        yield joined.add(msgspec.json.decode(head, type=Part), content)
-    yield joined.end()
+        header, _, content = (await _render(isolation, request)).partition(b"\n")
+        yield merger.add(msgspec.json.decode(header, type=PdfPart), content)
+    yield merger.end()
 
 
-async def _written(isolation: Isolation, order: PrintOrder) -> bytes:
+async def _render(isolation: Isolation, request: RenderRequest) -> bytes:
     async def content() -> AsyncIterator[bytes]:
-        yield msgspec.json.encode(order)
+        yield msgspec.json.encode(request)
 
     try:
-        with await isolation.run(write_pdf, content(), PDF_LIMITS) as written:
-            return written.read()
+        with await isolation.run(write_pdf, content(), PDF_LIMITS) as output:
+            return output.read()
     except TaskFailed as error:
         _log.warning("pdf_not_written", error=str(error))
         raise Problem("unavailable") from None
 
 
-def pdf_answer(content: bytes, name: str) -> Answer:
-    """A PDF that browsers open."""
-    return Answer(200, content, [pdf_name(name)], PDF.encode())
+def pdf_response(content: bytes, name: str) -> HttpResponse:
+    """A response with a PDF that browsers display inline."""
+    return HttpResponse(200, content, [pdf_disposition(name)], PDF.encode())
 
 
-def pdf_name(name: str) -> tuple[bytes, bytes]:
-    """The header with the name of a PDF that browsers open."""
+def pdf_disposition(name: str) -> tuple[bytes, bytes]:
+    """The Content-Disposition header of an inline PDF."""
     return b"content-disposition", f'inline; filename="{name}.pdf"'.encode()
 
 
 def write_pdf(source: BinaryIO, target: BinaryIO, _folder: str) -> None:
-    """Read a `PrintOrder`, and write its PDF. The task of the separate process."""
+    """The entry point of the separate process: read a `RenderRequest`, and write its PDF or PNG."""
     import typst  # only this process needs its 60 MB
 
-    order = msgspec.json.decode(source.read(), type=PrintOrder)
-    for each in order.data.get("people", ()):
-        if each.get("code"):
-            each["code"] = qr_code(each["code"]).svg(border_modules=0)
+    request = msgspec.json.decode(source.read(), type=RenderRequest)
+    for person in request.data.get("people", ()):
+        if person.get("code"):
+            person["code"] = qr_code(person["code"]).svg(border_modules=0)
     folder = files("veltrix.printing") / "templates"
-    template = b"".join((folder / f"{name}.typ").read_bytes() for name in ("common", order.template))
-    data = msgspec.json.encode(order.data).decode()
-    if order.dpi:
-        pages: Any = typst.compile(template, format="png", ppi=order.dpi, sys_inputs={"data": data})
+    template = b"".join((folder / f"{name}.typ").read_bytes() for name in ("common", request.template))
+    data = msgspec.json.encode(request.data).decode()
+    if request.dpi:
+        pages: Any = typst.compile(template, format="png", ppi=request.dpi, sys_inputs={"data": data})
         target.write(pages if isinstance(pages, bytes) else pages[0])
         return
-    written = typst.compile(template, format="pdf", sys_inputs={"data": data}, pdf_tags=not order.first)
-    assert isinstance(written, bytes), "a PDF is one file"
-    if order.first:
-        part, written = renumbered(written, order.first)
+    pdf = typst.compile(template, format="pdf", sys_inputs={"data": data}, pdf_tags=not request.first)
+    assert isinstance(pdf, bytes), "a PDF is one file"
+    if request.first:
+        part, pdf = renumber_objects(pdf, request.first)
         target.write(msgspec.json.encode(part) + b"\n")
-    target.write(written)
+    target.write(pdf)

@@ -22,14 +22,14 @@ from veltrix.domain.identifiers import partition_of
 from veltrix.domain.outcomes import Decision, Refusal, split_keys
 from veltrix.domain.outcomes import Outcome as Decided
 from veltrix.domain.state import EventState, Needs, PartitionState, collect_needs
-from veltrix.encoding.wire import WireError, decode_command, wrong_value
+from veltrix.encoding.wire import WireError, decode_command, describe_invalid_value
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.feed import Reply
 from veltrix.ports.ledger import Changes, EventRow, Loaded, PoolRow, Term
 from veltrix.ports.log import LogRecord
 
 VALUES_CHECKED: Final = 3
-"""From this rules version on, commands with a `wrong_value` are refused before they are decided."""
+"""From this rules version on, commands with an invalid value are refused before they are decided."""
 
 WITHOUT_TEXTS: Final = "stored without its long texts: "
 """How the reason of a quarantined record begins whose texts the ledger refuses."""
@@ -253,7 +253,9 @@ def _judge(state: PartitionState, entry: Entry, quarantined: Mapping[int, str]) 
         return _shortened(judgement) if why.startswith(WITHOUT_TEXTS) else judgement
     if isinstance(said, WireError):
         return refuse_record(state, record.offset, said.refusal, str(said))
-    if state.rules_version >= VALUES_CHECKED and (wrong := wrong_value(said) or _goes_back(state, said)):
+    if state.rules_version >= VALUES_CHECKED and (
+        wrong := describe_invalid_value(said) or _goes_back(state, said)
+    ):
         return _shortened(refuse_record(state, record.offset, Refusal.MALFORMED, wrong, said))
     return judge(state, said, record.offset, record.append_ms)
 

@@ -1,1 +1,2 @@
-"""Encrypted documents beside the ledger: the store, locks, and records that several features share."""
+"""Encrypted records that are stored outside the ledger and the command log: the generic store, distributed
+locks, and the record types that several features share."""

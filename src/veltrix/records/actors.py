@@ -1,4 +1,5 @@
-"""Knows who uses the API: API keys by their label, and members of the console by name, with their rights."""
+"""Resolves the ids of actors (API keys, console members and door devices) to display names, for the audit log
+and other histories, and console sessions to their rights."""
 
 from __future__ import annotations
 
@@ -25,7 +26,7 @@ class DeviceDirectory(Protocol):
         """The name of an organizer's device at the door; empty if `actor` is not one."""
 
 
-class Actors:
+class ActorDirectory:
     """Names of keys, members and devices, and rights of sessions. Without a console there are no members."""
 
     def __init__(self, access: Access, members: MemberDirectory | None, devices: DeviceDirectory) -> None:
@@ -38,8 +39,8 @@ class Actors:
         return None if self._members is None else await self._members.session_key(session)
 
     async def name(self, actor: str, organizer: str = "") -> str:
-        """The name of a key, member or device; the id of one without a name, or who is gone. Only an
-        organizer's own devices are known."""
+        """The name of a key, member or device; its id if it has no name or was deleted. Devices are found
+        only with their `organizer`."""
         if organizer and (name := await self._devices.device_name(organizer, actor)):
             return name
         if actor.startswith(KEY):

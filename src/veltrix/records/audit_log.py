@@ -1,6 +1,7 @@
-"""Records what organizers change: every successful request by an API key or a member of the console.
+"""The audit log: records every successful change that an API key or a console member makes.
 
-Requests do not wait for it: changes are collected and stored together, a moment later.
+It wraps the operations' handlers, and extracts ids from their response bodies. Requests do not wait for it:
+changes are buffered and stored in batches a moment later.
 """
 
 from __future__ import annotations
@@ -21,10 +22,10 @@ from veltrix.domain.identifiers import EVENT, REGISTRATION
 from veltrix.observability.logging import get_logger
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.errors import PortError
-from veltrix.records.actors import Actors
-from veltrix.records.store import Record, Records
+from veltrix.records.actors import ActorDirectory
+from veltrix.records.store import Record, RecordStore
 from veltrix.web.operations import Operation
-from veltrix.web.requests import Answer, Call, Sendable
+from veltrix.web.requests import HttpRequest, HttpResponse, Sendable
 
 if TYPE_CHECKING:  # it has an audit log
     from veltrix.ports.registration import Ports
@@ -34,9 +35,9 @@ _log = get_logger("registration")
 KIND: Final = "audit"
 CHECK_IN: Final = "checkIn"
 UNDO: Final = "undoCheckIn"
-_AT_ONCE: Final = 100  # a few milliseconds of work
+_BATCH_SIZE: Final = 100  # a few milliseconds of work
 _REPLAYED: Final = b"idempotent-replayed"
-_NAMED: Final = (
+_TARGET_PARAMS: Final = (
     "ref",
     "series",
     "endpoint",
@@ -49,8 +50,8 @@ _NAMED: Final = (
     "kind",
     "locale",
 )
-"""Path parameters that say what was changed. Others may be secret or personal."""
-_NO_CHANGE: Final = (
+"""Path parameters that identify what was changed. Others may be secret or personal."""
+_UNAUDITED_OPERATIONS: Final = (
     "previewAction",
     "saveDraft",
     "removeDraft",
@@ -58,7 +59,7 @@ _NO_CHANGE: Final = (
     "cancelDatesTogether",
     "returnDatesMoney",
 )
-"""Operations that change nothing for others, or note each change themselves. Drafts are saved while somebody
+"""Operations that change nothing for others, or that add their own entries. Drafts are saved while the user
 types."""
 _HEAD_BYTES: Final = 2_000
 _TAIL_BYTES: Final = 300
@@ -68,12 +69,12 @@ _DECISION: Final = re.compile(rb'"decision":\{"partition":(\d+),"offset":(\d+)')
 _UNDECIDED: Final = b'{"status":"undecided"'
 
 
-class Entry(msgspec.Struct, omit_defaults=True):
-    """One change. `by` is the id of a key or member, `name` what it was called then, and `target` what was
+class AuditLogRecord(msgspec.Struct, omit_defaults=True):
+    """One change. `by` is the id of a key or member, `name` its name at that time, and `target` what was
     changed.
 
-    `decision` is the partition and offset of a command. `pending`: it was not decided yet when the request
-    was answered.
+    `decision` is the partition and offset of a command. `pending`: it was not decided yet when the response
+    was sent.
     """
 
     operation: str
@@ -85,8 +86,8 @@ class Entry(msgspec.Struct, omit_defaults=True):
 
 
 @dataclass(frozen=True, slots=True)
-class _Change:
-    """A change that is not stored yet. `body` has the beginning and the end of the answer."""
+class _PendingChange:
+    """A change that is not stored yet. `body` has the beginning and the end of the response body."""
 
     number: int
     operation: str
@@ -99,101 +100,100 @@ class _Change:
 
 
 class AuditLog:
-    """The changes of all organizers."""
-
-    def __init__(self, ports: Ports, signer: Signer, actors: Actors) -> None:
-        self.records = Records(ports.documents, signer, ports.entropy, KIND, Entry)
+    def __init__(self, ports: Ports, signer: Signer, actors: ActorDirectory) -> None:
+        self.records = RecordStore(ports.documents, signer, ports.entropy, KIND, AuditLogRecord)
         self._ports = ports
         self._actors = actors
-        self._waiting: deque[_Change] = deque()
+        self._pending: deque[_PendingChange] = deque()
         self._wake = asyncio.Event()
         self._numbers = count()
         self._process = ""
         self._lost = 0
 
-    def recorded(self, operation: Operation) -> Operation:
-        """The operation; if it changes anything, it records its successful calls from now on."""
+    def wrap_operation(self, operation: Operation) -> Operation:
+        """The operation with a handler that records its successful calls; unchanged if it needs no audit."""
         changes = operation.scope not in (None, Scope.READ) and not operation.page
-        if operation.method == "GET" or not changes or operation.name in _NO_CHANGE:
+        if operation.method == "GET" or not changes or operation.name in _UNAUDITED_OPERATIONS:
             return operation
         handler = operation.handler
 
-        async def recorded(call: Call) -> Sendable:
-            answer = await handler(call)
+        async def recorded(call: HttpRequest) -> Sendable:
+            response = await handler(call)
             # Some handlers use a link instead of the key.
-            if call.key is not None and answer.status < 300 and not _is_dry_run(operation, call):
-                self._note(call, operation.name, answer)
-            return answer
+            if call.key is not None and response.status < 300 and not _is_dry_run(operation, call):
+                self._add_from_response(call, operation.name, response)
+            return response
 
-        def either(call: Call) -> Awaitable[Sendable]:
-            """Requests of the public, which are by far the most, go to the handler itself."""
+        def either(call: HttpRequest) -> Awaitable[Sendable]:
+            """Public requests, by far the most frequent, bypass the wrapper."""
             return handler(call) if call.key is None else recorded(call)
 
         return replace(operation, handler=either)
 
     def add(self, operation: str, key: ApiKey, target: str = "", event: str = "", body: bytes = b"") -> None:
-        """Record a change. What `target` and `event` leave open is read from the answer's `body`."""
-        if len(self._waiting) >= limits.AUDIT_WAITING_MAX:
-            self._waiting.popleft()
+        """Record a change. An empty `target` or `event` is extracted from the response `body`."""
+        if len(self._pending) >= limits.AUDIT_WAITING_MAX:
+            self._pending.popleft()
             self._lost += 1
         now_ms = self._ports.clock.now_ms()
-        self._waiting.append(
-            _Change(next(self._numbers), operation, key.organizer, key.id, now_ms, target, event, body)
+        self._pending.append(
+            _PendingChange(next(self._numbers), operation, key.organizer, key.id, now_ms, target, event, body)
         )
         self._wake.set()
 
-    def _note(self, call: Call, operation: str, answer: Sendable) -> None:
+    def _add_from_response(self, call: HttpRequest, operation: str, response: Sendable) -> None:
         body = b""
-        if isinstance(answer, Answer):
-            if any(name == _REPLAYED for name, _ in answer.headers):
+        if isinstance(response, HttpResponse):
+            if any(name == _REPLAYED for name, _ in response.headers):
                 return
-            body = answer.body[:_HEAD_BYTES] + answer.body[_HEAD_BYTES:][-_TAIL_BYTES:]
-        target = "/".join(call.params[name] for name in _NAMED if name in call.params)
+            body = response.body[:_HEAD_BYTES] + response.body[_HEAD_BYTES:][-_TAIL_BYTES:]
+        target = "/".join(call.params[name] for name in _TARGET_PARAMS if name in call.params)
         self.add(operation, call.organizer_key, target, call.params.get("event", ""), body)
 
     async def run(self) -> None:
-        """Store what was collected, until cancelled."""
+        """Flush the buffer after each change, until cancelled."""
         while True:
             await self._wake.wait()
             self._wake.clear()
             await asyncio.sleep(limits.AUDIT_DELAY_S)
             try:
-                await self.store()
+                await self.flush()
             except PortError as error:
-                _log.warning("audit_log_not_written", error=str(error), waiting=len(self._waiting))
+                _log.warning("audit_log_not_written", error=str(error), waiting=len(self._pending))
                 self._wake.set()
 
-    async def store(self) -> None:
-        """Store everything that was collected. Raises `PortError`, and then keeps the rest."""
+    async def flush(self) -> None:
+        """Store all buffered changes. Raises `PortError`; unstored changes then stay in the buffer."""
         self._process = self._process or self._ports.entropy.token(8).hex()
         if self._lost:
             _log.error("audit_log_lost", changes=self._lost)
             self._lost = 0
-        while self._waiting:
-            some = [self._waiting[index] for index in range(min(len(self._waiting), _AT_ONCE))]
+        while self._pending:
+            batch = [self._pending[index] for index in range(min(len(self._pending), _BATCH_SIZE))]
             names = {
-                by: await self._actors.name(by, of) for by, of in {(each.by, each.organizer) for each in some}
+                by: await self._actors.name(by, organizer)
+                for by, organizer in {(change.by, change.organizer) for change in batch}
             }
-            await self.records.add(*[await self._record(each, names[each.by]) for each in some])
-            for each in some:
-                if self._waiting and self._waiting[0] is each:  # else it was dropped meanwhile
-                    self._waiting.popleft()
+            await self.records.add(*[await self._build_record(change, names[change.by]) for change in batch])
+            for change in batch:
+                if self._pending and self._pending[0] is change:  # else it was dropped meanwhile
+                    self._pending.popleft()
 
-    async def _record(self, change: _Change, name: str) -> Record[Entry]:
+    async def _build_record(self, change: _PendingChange, name: str) -> Record[AuditLogRecord]:
         target, event, operation = change.target, change.event, change.operation
-        if not target and (found := _ID.search(change.body)):
-            target = found.group(1).decode()
+        if not target and (match := _ID.search(change.body)):
+            target = match.group(1).decode()
         if target.startswith(EVENT):
             target, event = "", target
-        if not event and (found := _EVENT.search(change.body)):
-            event = found.group(1).decode()
+        if not event and (match := _EVENT.search(change.body)):
+            event = match.group(1).decode()
         if not event and target.startswith(REGISTRATION):
             registration = await self._ports.queries.registration(target)
             event = "" if registration is None else registration.event
         decision = _DECISION.search(change.body)
         if operation == CHECK_IN and b'"checked_in_at":null' in change.body:
             operation = UNDO
-        entry = Entry(operation, change.by, name, target, pending=change.body.startswith(_UNDECIDED))
+        entry = AuditLogRecord(operation, change.by, name, target, pending=change.body.startswith(_UNDECIDED))
         if decision is not None:
             entry.decision = int(decision.group(1)), int(decision.group(2))
         return self.records.new(
@@ -203,6 +203,6 @@ class AuditLog:
         )  # fmt: skip
 
 
-def _is_dry_run(operation: Operation, call: Call) -> bool:
+def _is_dry_run(operation: Operation, call: HttpRequest) -> bool:
     has_dry_run = any(parameter.name == "dry_run" for parameter in operation.query)
     return has_dry_run and b"dry_run=true" in call.scope["query_string"].split(b"&")

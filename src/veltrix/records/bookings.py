@@ -1,4 +1,5 @@
-"""What is kept of dates that somebody booked together. It has no personal data."""
+"""The stored records of bookings (several occurrences of a series booked at once, all or nothing) and of
+rebookings (a registration moved to another occurrence). They contain no personal data."""
 
 from __future__ import annotations
 
@@ -10,16 +11,16 @@ import msgspec
 from veltrix.domain.credentials import Signer
 from veltrix.ports.documents import Documents
 from veltrix.ports.system import Entropy
-from veltrix.records.store import Records
+from veltrix.records.store import RecordStore
 
 BOOKING: Final = "bok_"
 
 
 class BookingStage(StrEnum):
-    """Where a booking is.
+    """The state of a booking.
 
-    `taking`: not every date is decided. `held`: all dates are held until they are paid online. `confirming`
-    and `releasing` end in `confirmed` and `released`.
+    `taking`: not every occurrence is decided yet. `held`: all are held until they are paid online.
+    `confirming` and `releasing` end in `confirmed` and `released`.
     """
 
     TAKING = "taking"
@@ -30,9 +31,9 @@ class BookingStage(StrEnum):
     RELEASED = "released"
 
 
-class BookedDate(msgspec.Struct):
-    """One date: its event, the command that registers for it, and the registration once that is known.
-    `refusal` is why there is none."""
+class BookingEntry(msgspec.Struct):
+    """One occurrence of a booking: its event, the command that registers for it, and then the registration or
+    the `refusal`."""
 
     event: str
     command: str
@@ -41,32 +42,31 @@ class BookedDate(msgspec.Struct):
 
 
 class Booking(msgspec.Struct):
-    """Dates that are taken together, or not at all.
+    """Occurrences that are booked all or nothing.
 
-    `instead_of` is the booking of a date instead of which somebody took this one.
+    For a rebooking, `instead_of` is the id of the original booking.
     """
 
-    dates: list[BookedDate]
+    dates: list[BookingEntry]
     stage: BookingStage = BookingStage.TAKING
     instead_of: str = ""
 
-    def registrations(self) -> list[BookedDate]:
-        """The dates for which somebody is registered."""
-        return [each for each in self.dates if each.registration]
+    def registrations(self) -> list[BookingEntry]:
+        """The entries that have a registration."""
+        return [entry for entry in self.dates if entry.registration]
 
 
-class TakenDate(msgspec.Struct):
-    """The event that somebody takes instead of a date, and their registration there once it is made."""
+class RebookingRecord(msgspec.Struct):
+    """The event that a registration is rebooked `to`, and the new registration once it exists."""
 
     to: str
     registration: str = ""
 
 
-def booking_records(documents: Documents, signer: Signer, entropy: Entropy) -> Records[Booking]:
-    """Where bookings are kept."""
-    return Records(documents, signer, entropy, "booking", Booking)
+def booking_records(documents: Documents, signer: Signer, entropy: Entropy) -> RecordStore[Booking]:
+    return RecordStore(documents, signer, entropy, "booking", Booking)
 
 
-def taken_dates(documents: Documents, signer: Signer, entropy: Entropy) -> Records[TakenDate]:
-    """Where it is kept which dates people took instead, by the registration for the first date."""
-    return Records(documents, signer, entropy, "another_date", TakenDate)
+def rebooking_records(documents: Documents, signer: Signer, entropy: Entropy) -> RecordStore[RebookingRecord]:
+    """The store of rebookings, by the id of the original registration."""
+    return RecordStore(documents, signer, entropy, "another_date", RebookingRecord)

@@ -1,4 +1,5 @@
-"""Stores which keys protect invoices, and until when."""
+"""Records which encryption keys protect invoices, and until when. Invoices must be retained by law, so they
+have keys of their own that outlive the erasure of a person."""
 
 from __future__ import annotations
 
@@ -7,17 +8,18 @@ import msgspec
 from veltrix.domain.credentials import Signer
 from veltrix.ports.documents import Documents
 from veltrix.ports.system import Entropy
-from veltrix.records.store import Records
+from veltrix.records.store import RecordStore
 
 
-class KeptKey(msgspec.Struct):
-    """The registration whose invoices a key protects, or the command that makes it. The record's id is that
-    of the key, and it is `about` the path of the logo on these invoices."""
+class InvoiceKeyRecord(msgspec.Struct):
+    """The registration whose invoices a key protects, or the command that creates it. The record's id is the
+    key's id, and its `about` is the path of the logo on these invoices."""
 
     registration: str = ""
     command: str = ""
 
 
-def invoice_key_records(documents: Documents, signer: Signer, entropy: Entropy) -> Records[KeptKey]:
-    """Where they are stored."""
-    return Records(documents, signer, entropy, "invoice_key", KeptKey)
+def invoice_key_records(
+    documents: Documents, signer: Signer, entropy: Entropy
+) -> RecordStore[InvoiceKeyRecord]:
+    return RecordStore(documents, signer, entropy, "invoice_key", InvoiceKeyRecord)

@@ -1,7 +1,8 @@
-"""Turns: work that must not overlap, in whichever registration processes it runs.
+"""Distributed locks, for work that must not overlap across registration processes, such as imports into one
+event.
 
-A turn is a record that its holder renews. When the holder's process dies, the record runs out, and the next
-one takes over.
+A lock is a record with a lease that its holder renews. If the holder's process dies, the lease expires and
+the next waiter takes over.
 """
 
 from __future__ import annotations
@@ -18,15 +19,15 @@ from veltrix.observability.logging import get_logger
 from veltrix.ports.documents import Documents
 from veltrix.ports.errors import PortError
 from veltrix.ports.system import Clock, Entropy
-from veltrix.records.store import Record, Records
+from veltrix.records.store import Record, RecordStore
 
 _log = get_logger("registration")
 _LOOK_AGAIN_S: Final = 0.1
 _LEASE_MS: Final = round(limits.JOB_LEASE_S * 1000)
 
 
-class Turn:
-    """Somebody's turn. When `lost` is true, another one may have begun: change nothing more."""
+class HeldLock:
+    """A held lock. Once `lost` is true, another holder may have it: make no further changes."""
 
     __slots__ = ("lost",)
 
@@ -34,69 +35,69 @@ class Turn:
         self.lost = False
 
 
-class Turns:
-    """Gives turns: one at a time for each name."""
+class Locks:
+    """Exclusive locks by organizer and name."""
 
     def __init__(self, documents: Documents, signer: Signer, entropy: Entropy, clock: Clock) -> None:
-        self._records = Records(documents, signer, entropy, "turn", bytes)
+        self._records = RecordStore(documents, signer, entropy, "turn", bytes)
         self._clock = clock
-        self._here: WeakValueDictionary[tuple[str, str], asyncio.Lock] = WeakValueDictionary()
-        """Those who wait in this process, in their order."""
+        self._local_locks: WeakValueDictionary[tuple[str, str], asyncio.Lock] = WeakValueDictionary()
+        """Queues the waiters of this process in order, so that only one polls the store."""
 
     @asynccontextmanager
-    async def take(self, organizer: str, name: str) -> AsyncIterator[Turn]:
-        """Wait for a turn, and hold it. It is lost from the start if the store cannot be reached."""
-        turn = Turn()
-        async with self._here.setdefault((organizer, name), asyncio.Lock()):
+    async def hold(self, organizer: str, name: str) -> AsyncIterator[HeldLock]:
+        """Wait for the lock and hold it. It is `lost` from the start if the store is unavailable."""
+        lock = HeldLock()
+        async with self._local_locks.setdefault((organizer, name), asyncio.Lock()):
             try:
-                record = await self._taken(organizer, name)
+                record = await self._acquire(organizer, name)
             except PortError as error:
                 _log.warning("turn_not_taken", turn=name, error=str(error))
-                turn.lost = True
-                yield turn
+                lock.lost = True
+                yield lock
                 return
-            over = asyncio.Event()
-            keeping = asyncio.create_task(self._keep(record, turn, over), name=f"turns/{name}")
+            released = asyncio.Event()
+            renewal = asyncio.create_task(self._renew_lease(record, lock, released), name=f"turns/{name}")
             try:
-                yield turn
+                yield lock
             finally:
-                over.set()
-                await asyncio.wait([keeping])
+                released.set()
+                await asyncio.wait([renewal])
 
-    async def _taken(self, organizer: str, name: str) -> Record[bytes]:
-        """The record of a turn, once nobody else has it."""
+    async def _acquire(self, organizer: str, name: str) -> Record[bytes]:
+        """Poll until the lock is free, and return its record."""
         while True:
             now_ms = self._clock.now_ms()
-            known = await self._records.get(organizer, name)
-            if known is None:
-                # The time as version: whoever held a turn that was deleted since cannot renew this one.
-                new = self._records.new(
+            existing = await self._records.get(organizer, name)
+            if existing is None:
+                # The time is the version, so the holder of an earlier, deleted record cannot renew this one.
+                record = self._records.new(
                     organizer, name, b"", now_ms, expires_ms=now_ms + _LEASE_MS, version=now_ms
                 )
-                if all(await self._records.add(new)):
-                    return new
-            elif known.document.expires_ms <= now_ms:
-                taken = await self._records.change(known, b"", expires_ms=now_ms + _LEASE_MS)
-                if taken is not None:
-                    return taken
+                if all(await self._records.add(record)):
+                    return record
+            elif existing.document.expires_ms <= now_ms:
+                acquired = await self._records.change(existing, b"", expires_ms=now_ms + _LEASE_MS)
+                if acquired is not None:
+                    return acquired
             else:
                 await asyncio.sleep(_LOOK_AGAIN_S)
 
-    async def _keep(self, record: Record[bytes], turn: Turn, over: asyncio.Event) -> None:
-        """Renew a turn until it is over, and then give it back."""
-        while not turn.lost:
+    async def _renew_lease(self, record: Record[bytes], lock: HeldLock, released: asyncio.Event) -> None:
+        """Renew the lease until `released` is set, then release the lock."""
+        while not lock.lost:
             with suppress(TimeoutError):
                 async with asyncio.timeout(limits.JOB_RENEW_S):
-                    await over.wait()
+                    await released.wait()
             now_ms = self._clock.now_ms()
             try:
-                lasts_ms = 0 if over.is_set() else _LEASE_MS
-                kept = await self._records.change(record, b"", expires_ms=now_ms + lasts_ms)
+                lease_ms = 0 if released.is_set() else _LEASE_MS
+                renewed = await self._records.change(record, b"", expires_ms=now_ms + lease_ms)
             except PortError as error:
                 _log.warning("turn_not_renewed", turn=record.id, error=str(error))
-                turn.lost = over.is_set() or now_ms + _LEASE_MS // 2 >= record.document.expires_ms
+                lock.lost = released.is_set() or now_ms + _LEASE_MS // 2 >= record.document.expires_ms
                 continue
-            if over.is_set():
+            if released.is_set():
                 return
-            turn.lost = kept is None
-            record = kept or record
+            lock.lost = renewed is None
+            record = renewed or record

@@ -1,4 +1,4 @@
-"""Bank accounts to which money goes back: known from a bank's file, or entered by people themselves.
+"""The bank accounts that refunds are paid to: taken from a bank statement, or entered by the holder.
 
 Each is encrypted with the key of its registration, so that erasing the person erases it.
 """
@@ -12,16 +12,16 @@ import msgspec
 
 from veltrix.domain.credentials import Signer
 from veltrix.domain.registration import Registration
-from veltrix.encoding.encryption import NONCE_BYTES, open_secret, seal_secret
+from veltrix.encoding.encryption import NONCE_BYTES, decrypt_secret, encrypt_secret
 from veltrix.ports.documents import Documents
 from veltrix.ports.system import Entropy
 from veltrix.ports.vault import Vault
-from veltrix.records.store import Records
+from veltrix.records.store import RecordStore
 from veltrix.schemas.payment_methods import is_sepa
 
 
 class BankAccount(msgspec.Struct, frozen=True):
-    """An account, and who owns it. The IBAN has no spaces."""
+    """`holder` is the account holder's name. The IBAN has no spaces."""
 
     holder: str
     iban: str
@@ -30,10 +30,11 @@ class BankAccount(msgspec.Struct, frozen=True):
 NO_ACCOUNT: Final = BankAccount("", "")
 
 
-class SealedAccount(msgspec.Struct, frozen=True):
-    """An account, encrypted with the key that `key` names. `entered` by its owner; else the bank named it.
+class EncryptedAccount(msgspec.Struct, frozen=True):
+    """An account, encrypted with the key whose id is `key`. `entered`: by the ticket holder, and not taken
+    from a bank statement.
 
-    `holder` counts how often the registration was passed on. A new holder has another account.
+    `holder` is the registration's holder version at that time; the account does not apply to a new holder.
     """
 
     key: str
@@ -41,55 +42,62 @@ class SealedAccount(msgspec.Struct, frozen=True):
     holder: int
     entered: bool = False
 
-    def is_of(self, owner: Registration) -> bool:
-        """Whether it is that of whoever has the registration. One that was entered before the address was
-        corrected may be a stranger's, who got the link."""
+    def belongs_to(self, owner: Registration) -> bool:
+        """Whether the account is that of the registration's current holder. One that was entered before the
+        e-mail address was corrected may belong to a stranger who received the link."""
         return self.holder == owner.holder if self.entered else owner.is_theirs(self.holder)
 
 
-class RefundAccounts:
-    """The accounts of registrations."""
-
+class RefundAccountStore:
     def __init__(self, documents: Documents, vault: Vault, signer: Signer, entropy: Entropy) -> None:
-        self._records = Records(documents, signer, entropy, "refund-account", SealedAccount)
+        self._records = RecordStore(documents, signer, entropy, "refund-account", EncryptedAccount)
         self._vault = vault
         self._entropy = entropy
 
-    async def learn(self, organizer: str, paid: Registration, account: BankAccount, now_ms: int) -> None:
-        """Remember from which account somebody paid, unless they have entered another."""
+    async def save_from_statement(
+        self, organizer: str, registration: Registration, account: BankAccount, now_ms: int
+    ) -> None:
+        """Store the SEPA account that a payment came from, unless the holder has entered one."""
         if is_sepa(account.iban):
-            await self._store(organizer, paid, account, now_ms, entered=False)
+            await self._store(organizer, registration, account, now_ms, entered=False)
 
-    async def enter(self, organizer: str, owed: Registration, account: BankAccount, now_ms: int) -> bool:
-        """Store the account that somebody entered. False if they were erased."""
-        return await self._store(organizer, owed, account, now_ms, entered=True)
+    async def save_entered(
+        self, organizer: str, registration: Registration, account: BankAccount, now_ms: int
+    ) -> bool:
+        """Store the account that the holder entered. False if the person was erased."""
+        return await self._store(organizer, registration, account, now_ms, entered=True)
 
-    async def carry(self, organizer: str, before: Registration, new: Registration, now_ms: int) -> None:
-        """Let a date that somebody took instead of another have the account of that, if it is known."""
-        sealed = await self.sealed(organizer, [before])
-        for account in (await self.opened(before.event, sealed)).values():
-            await self._store(organizer, new, account, now_ms, entered=sealed[before.id].entered)
+    async def copy_to_rebooking(
+        self, organizer: str, original: Registration, rebooked: Registration, now_ms: int
+    ) -> None:
+        """Copy the account of a rebooked registration, if it has one, to the new registration."""
+        encrypted = await self.load_encrypted(organizer, [original])
+        for account in (await self.decrypt(original.event, encrypted)).values():
+            await self._store(organizer, rebooked, account, now_ms, entered=encrypted[original.id].entered)
 
-    async def sealed(self, organizer: str, owed: Sequence[Registration]) -> dict[str, SealedAccount]:
-        """The accounts of these registrations, by their ids, as far as they are known."""
-        owners = {each.id: each for each in owed}
-        found = await self._records.latest(organizer, list(owners))
-        return {each.id: each.value for each in found if each.value.is_of(owners[each.id])}
+    async def load_encrypted(
+        self, organizer: str, registrations: Sequence[Registration]
+    ) -> dict[str, EncryptedAccount]:
+        """The encrypted accounts of these registrations' current holders, by registration id."""
+        owners = {registration.id: registration for registration in registrations}
+        records = await self._records.latest(organizer, list(owners))
+        return {record.id: record.value for record in records if record.value.belongs_to(owners[record.id])}
 
-    async def opened(self, event: str, sealed: dict[str, SealedAccount]) -> dict[str, BankAccount]:
-        """These accounts, without those of people who were erased."""
-        keys = await self._vault.keys([each.key for each in sealed.values()]) if sealed else {}
+    async def decrypt(self, event: str, encrypted: dict[str, EncryptedAccount]) -> dict[str, BankAccount]:
+        """Decrypt these accounts, leaving out those of erased people."""
+        keys = await self._vault.keys([account.key for account in encrypted.values()]) if encrypted else {}
         return {
-            identity: msgspec.json.decode(
-                open_secret(each.content, keys[each.key], event, identity), type=BankAccount
+            registration_id: msgspec.json.decode(
+                decrypt_secret(account.content, keys[account.key], event, registration_id), type=BankAccount
             )
-            for identity, each in sealed.items()
-            if each.key in keys
+            for registration_id, account in encrypted.items()
+            if account.key in keys
         }
 
-    async def of(self, organizer: str, owed: Registration) -> BankAccount | None:
-        """The account of one registration."""
-        return (await self.opened(owed.event, await self.sealed(organizer, [owed]))).get(owed.id)
+    async def get(self, organizer: str, registration: Registration) -> BankAccount | None:
+        return (
+            await self.decrypt(registration.event, await self.load_encrypted(organizer, [registration]))
+        ).get(registration.id)
 
     async def _store(
         self, organizer: str, owner: Registration, account: BankAccount, now_ms: int, *, entered: bool
@@ -99,16 +107,18 @@ class RefundAccounts:
         if key is None:
             return False
         nonce = self._entropy.token(NONCE_BYTES)
-        content = seal_secret(msgspec.json.encode(account), key, nonce, owner.event, owner.id)
-        value = SealedAccount(key_id, content, owner.holder, entered)
+        content = encrypt_secret(msgspec.json.encode(account), key, nonce, owner.event, owner.id)
+        value = EncryptedAccount(key_id, content, owner.holder, entered)
         while True:
-            known = await self._records.get(organizer, owner.id)
-            if known is None:
-                new = self._records.new(organizer, owner.id, value, now_ms, event=owner.event, about=owner.id)
-                stored = all(await self._records.add(new))
-            elif known.value.entered and not entered and known.value.holder == owner.holder:
+            existing = await self._records.get(organizer, owner.id)
+            if existing is None:
+                record = self._records.new(
+                    organizer, owner.id, value, now_ms, event=owner.event, about=owner.id
+                )
+                stored = all(await self._records.add(record))
+            elif existing.value.entered and not entered and existing.value.holder == owner.holder:
                 stored = True
             else:
-                stored = await self._records.change(known, value) is not None
+                stored = await self._records.change(existing, value) is not None
             if stored:
                 return True

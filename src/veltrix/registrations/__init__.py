@@ -1,1 +1,1 @@
-"""Registers people, and reads, changes, transfers, lists, exports and counts registrations."""
+"""The registration API: create, read, change, transfer, list, export and count registrations."""

@@ -1,4 +1,9 @@
-"""Reads, confirms, cancels, moves and transfers a registration, by its link or for its organizer."""
+"""Operations on one registration (/v1/registrations/{ref}): read, confirm, cancel, move, transfer and others.
+
+`ref` is the registration's id, with an organizer's API key, or a secret link. A link opens either the whole
+registration or a single ticket, and contains a holder version, so that a ticket transfer invalidates it.
+Other handlers and pages use this module to resolve a `ref` and to submit commands about a registration.
+"""
 
 from __future__ import annotations
 
@@ -9,12 +14,12 @@ from typing import Annotated
 import msgspec
 from msgspec import UNSET, Meta
 
-from veltrix.commands.booked_occurrences import DatesTogether
+from veltrix.commands.booked_occurrences import BookingLookup
 from veltrix.commands.consistent_reads import ConsistentReads, wait_for_consistency
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.feature_interfaces import SeriesReader
 from veltrix.commands.settings import LiveSettings
-from veltrix.commands.submitter import CommandSubmitter, Request, content_of
+from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, fingerprint_content
 from veltrix.commands.waitlist_positions import WaitlistPositions
 from veltrix.domain import limits
 from veltrix.domain.commands import (
@@ -39,7 +44,7 @@ from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.domain.rules.version_6 import MONEY_SOURCES
 from veltrix.domain.rules.version_7 import VERSION_7
-from veltrix.encoding.encryption import NONCE_BYTES, Person, seal
+from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
 from veltrix.formatting.email_addresses import canonical_email, cleaned_email
 from veltrix.ports.access import Scope
 from veltrix.ports.registration import Ports
@@ -56,23 +61,23 @@ from veltrix.schemas.registration_requests import (
 from veltrix.schemas.registration_responses import (
     Changed,
     RegistrationView,
+    add_addon_positions,
     add_details,
-    add_money,
-    add_places,
-    hide_others,
-    is_unknown,
+    add_payments,
+    hide_other_attendees,
+    is_missing_details,
     registration_out,
-    show_seat_only,
-    show_ticket_only,
+    restrict_to_ticket,
+    restrict_view_to_ticket,
     view_out,
 )
 from veltrix.web.authentication import require_scope
-from veltrix.web.authorization import Who
+from veltrix.web.authorization import Audience
 from veltrix.web.headers import etag, preferred_locale
 from veltrix.web.links import Links
-from veltrix.web.operations import BY_REF, BY_REF_CHANGING, PUBLIC, STRONG, Operation, Shape
+from veltrix.web.operations import BY_REF, BY_REF_CHANGING, PUBLIC, STRONG, BodySchema, Operation
 from veltrix.web.problems import Problem, invalid_body
-from veltrix.web.requests import Answer, Call, T, json_answer
+from veltrix.web.requests import HttpRequest, HttpResponse, T, json_response
 
 
 class ConfirmBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -126,23 +131,24 @@ class ReleaseBody(msgspec.Struct, forbid_unknown_fields=True):
     """Release a hold."""
 
 
-_confirm = msgspec.json.Decoder(ConfirmBody)
-_cancel = msgspec.json.Decoder(CancelBody)
-_move = msgspec.json.Decoder(MoveBody)
-_addon = msgspec.json.Decoder(AddOnBody)
-_ticket = msgspec.json.Decoder(TicketBody)
-_transfer = msgspec.json.Decoder(TransferBody)
-_extend = msgspec.json.Decoder(ExtendBody)
-_release = msgspec.json.Decoder(ReleaseBody)
+_confirm_decoder = msgspec.json.Decoder(ConfirmBody)
+_cancel_decoder = msgspec.json.Decoder(CancelBody)
+_move_decoder = msgspec.json.Decoder(MoveBody)
+_addon_decoder = msgspec.json.Decoder(AddOnBody)
+_ticket_decoder = msgspec.json.Decoder(TicketBody)
+_transfer_decoder = msgspec.json.Decoder(TransferBody)
+_extend_decoder = msgspec.json.Decoder(ExtendBody)
+_release_decoder = msgspec.json.Decoder(ReleaseBody)
 
 
 @dataclass(slots=True)
-class Subject:
-    """The registration of a request. For requests by link, also the link and its holder version.
+class RegistrationAccess:
+    """The registration that a request is about, and the caller's access to it. `link` and `holder` (the
+    link's holder version) are None for organizers.
 
-    `seat` is set for the link of a single ticket, which gives access to this ticket only. `location`: where
-    its holder looks while a request is undecided, if the decision will show more than they may see.
-    `as_contact`: the contact asks, and not the attendee of a ticket who offered it to others.
+    `seat` is set for the link of a single ticket, which gives access to that ticket only. `location`: the URL
+    to poll while a request is undecided, if the decision would reveal more than the caller may see.
+    `as_contact`: the caller acts as the contact, not as an attendee who offered their ticket for transfer.
     """
 
     registration: Registration
@@ -155,13 +161,13 @@ class Subject:
 
     @property
     def person(self) -> str:
-        """The keyed hash of the address of the link's holder: the contact, or a single ticket's attendee.
+        """The keyed hash of the link holder's address: the contact's, or that of a single ticket's attendee.
 
-        Empty for somebody who got a single ticket before rules version 4, which did not store it.
+        Empty for a single ticket that was transferred before rules version 4, which did not store the hash.
         """
         if self.seat is None:
             return self.registration.person
-        (seat,) = (each for each in self.registration.seats if each.number == self.seat)
+        (seat,) = (candidate for candidate in self.registration.seats if candidate.number == self.seat)
         return "" if seat.person is UNSET else seat.person
 
     @property
@@ -171,16 +177,16 @@ class Subject:
             seat.number == self.seat and seat.box is None and seat.active for seat in self.registration.seats
         )
 
-    def prove(self, envelope: Envelope) -> None:
-        """Add the link's holder version to a command. For a change of personal data, also the registration's
-        version, because that replaces all of it."""
+    def add_preconditions(self, envelope: Envelope) -> None:
+        """Add the link's holder version and seat to a command, for the decider to check. A change of personal
+        data replaces all of that data, so it also requires the registration's version."""
         envelope.holder, envelope.seat = self.holder, self.seat
         body = envelope.body
         if isinstance(body, ChangeAnswers) or (isinstance(body, Transfer) and body.corrects):
             envelope.version = self.registration.version
 
 
-def _check_access(subject: Subject, category: str) -> None:
+def _check_access_code(subject: RegistrationAccess, category: str) -> None:
     """Raise `Problem` if a move by link needs an access code that the registration does not have.
 
     This is checked here and not by the decider, because old logs have such moves, and must replay to the same
@@ -188,46 +194,47 @@ def _check_access(subject: Subject, category: str) -> None:
     """
     spec = subject.entry.event.spec
     if spec.codes_by_category:
-        return  # then the decider checks it
+        return  # the decider checks this case
     code = spec.access_code(subject.registration.access_code)
     if spec.access_codes and (code is None or not code.opens([category])):
         raise Problem(Refusal.ACCESS_CODE_INVALID.value)
 
 
-def _answer_for_seat(person: Person, form: Form) -> None:
-    """Store answers about a ticket with the ticket: it is the first of a registration of its own."""
-    keys = {each.key for each in form.questions if each.scope is QuestionScope.SEAT}
-    theirs = {key: answer for key, answer in person.answers.items() if key in keys}
-    if theirs:
-        person.seat_answers = [theirs]
-        person.answers = {key: answer for key, answer in person.answers.items() if key not in keys}
+def _move_answers_to_seat(person: Person, form: Form) -> None:
+    """Move answers to per-ticket questions to the first seat: the transferred ticket becomes the first of a
+    new registration."""
+    seat_keys = {question.key for question in form.questions if question.scope is QuestionScope.SEAT}
+    seat_answers = {key: answer for key, answer in person.answers.items() if key in seat_keys}
+    if seat_answers:
+        person.seat_answers = [seat_answers]
+        person.answers = {key: answer for key, answer in person.answers.items() if key not in seat_keys}
 
 
-def _let_in(call: Call, subject: Subject) -> Subject:
-    """The registration of a link, if the operation is open to its holder. Raises `Problem`."""
+def _authorize_link(call: HttpRequest, subject: RegistrationAccess) -> RegistrationAccess:
+    """Return `subject` if the operation is open to this kind of link. Raises `Problem`."""
     open_to = call.operation.open_to
     if not open_to:
         raise Problem("organizers_only")
-    if subject.seat is not None and Who.GUEST not in open_to:
+    if subject.seat is not None and Audience.GUEST not in open_to:
         raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
     return subject
 
 
-def _for_attendee(answer: Answer, subject: Subject) -> Answer:
-    """The answer to a request by the link of a single ticket, without other people's tickets."""
-    if answer.status == HTTPStatus.ACCEPTED:
-        return answer
-    changed = msgspec.json.decode(answer.body, type=Changed)
-    show_ticket_only(changed.registration, subject.seat or 0)
-    return json_answer(changed, answer.status, answer.headers)
+def _restrict_to_ticket(response: HttpResponse, subject: RegistrationAccess) -> HttpResponse:
+    """Remove other attendees' tickets from the response to a request by a single ticket's link."""
+    if response.status == HTTPStatus.ACCEPTED:
+        return response
+    changed = msgspec.json.decode(response.body, type=Changed)
+    restrict_to_ticket(changed.registration, subject.seat or 0)
+    return json_response(changed, response.status, response.headers)
 
 
 def _change_operation(
     name: str,
     summary: str,
     description: str,
-    open_to: Who,
-    body: Shape,
+    open_to: Audience,
+    body: BodySchema,
     *problems: str,
     body_required: bool = True,
 ) -> Operation:
@@ -247,13 +254,11 @@ def _change_operation(
         body=(body,),
         body_required=body_required,
         problems=(*BY_REF_CHANGING, *problems),
-        answers={200: Shape(Changed, meaning="The registration after the change")},
+        answers={200: BodySchema(Changed, meaning="The registration after the change")},
     )
 
 
-class Registrations:
-    """Handlers for single registrations."""
-
+class RegistrationOperations:
     def __init__(
         self,
         ports: Ports,
@@ -264,7 +269,7 @@ class Registrations:
         reads: ConsistentReads,
         waitlists: WaitlistPositions,
         series_reader: SeriesReader,
-        booked_occurrences: DatesTogether,
+        booked_occurrences: BookingLookup,
     ) -> None:
         self._ports = ports
         self._settings = settings
@@ -284,33 +289,33 @@ class Registrations:
         PUBLIC,
         "By its link, or by its id with an organizer's key.",
         scope=Scope.READ,
-        open_to=Who.HOLDER,
+        open_to=Audience.HOLDER,
         etag=True,
         query=(STRONG,),
         problems=BY_REF,
-        answers={200: Shape(RegistrationView, meaning="The registration")},
+        answers={200: BodySchema(RegistrationView, meaning="The registration")},
     )
-    async def read(self, call: Call) -> Answer:
-        """The registration, as its holder or organizer may see it."""
+    async def read(self, call: HttpRequest) -> HttpResponse:
         await wait_for_consistency(self._ports.queries, call.query("consistency"))
-        subject = await self.subject(call)
-        return json_answer(await self.view(subject), headers=[(b"etag", etag(subject.registration.version))])
+        subject = await self.resolve(call)
+        return json_response(
+            await self.view(subject), headers=[(b"etag", etag(subject.registration.version))]
+        )
 
     @_change_operation(
         "confirm",
         "Confirm a hold",
         "Turns held seats into confirmed ones.",
-        Who.CONTACT,
-        Shape(ConfirmBody, example={}),
+        Audience.CONTACT,
+        BodySchema(ConfirmBody, example={}),
         Refusal.NOT_HELD,
         Refusal.ORGANIZER_MUST_CONFIRM,
         "organizers_only",
         body_required=False,
     )
-    async def confirm(self, call: Call) -> Answer:
-        """Confirm a hold."""
-        body = await self._body(call, _confirm)
-        subject = await self.subject(call)
+    async def confirm(self, call: HttpRequest) -> HttpResponse:
+        body = await self._optional_body(call, _confirm_decoder)
+        subject = await self.resolve(call)
         if body.external_ref is not None:
             if subject.link is not None:
                 raise Problem("organizers_only")
@@ -318,33 +323,34 @@ class Registrations:
             if faults:
                 raise invalid_body(*faults)
         command = ConfirmHold(subject.registration.id, body.external_ref)
-        return await self.act(call, "confirm", subject, command, body)
+        return await self.submit_action(call, "confirm", subject, command, body)
 
     @_change_operation(
         "cancel",
         "Cancel a registration or one seat",
         "Its seats go to the waitlist, or back on sale.",
-        Who.HOLDER,
-        Shape(CancelBody, example={}),
+        Audience.HOLDER,
+        BodySchema(CancelBody, example={}),
         Refusal.UNKNOWN_SEAT,
         Refusal.SEAT_CHECKED_IN,
         Refusal.ORGANIZER_MUST_CHANGE,
         "only_together",
         body_required=False,
     )
-    async def cancel(self, call: Call) -> Answer:
-        """Cancel the registration, or one seat."""
-        body = await self._body(call, _cancel)
-        subject = await self.subject(call)
-        await self.check_alone(subject)
-        return await self.act(call, "cancel", subject, Cancel(subject.registration.id, body.seat), body)
+    async def cancel(self, call: HttpRequest) -> HttpResponse:
+        body = await self._optional_body(call, _cancel_decoder)
+        subject = await self.resolve(call)
+        await self.check_cancellable_separately(subject)
+        return await self.submit_action(
+            call, "cancel", subject, Cancel(subject.registration.id, body.seat), body
+        )
 
     @_change_operation(
         "move",
         "Move a seat to another category",
         "If the other category is full, the seat stays as it is.",
-        Who.CONTACT,
-        Shape(MoveBody, example={"seat": 1, "category": "regular"}),
+        Audience.CONTACT,
+        BodySchema(MoveBody, example={"seat": 1, "category": "regular"}),
         Refusal.UNKNOWN_SEAT,
         Refusal.SEAT_CHECKED_IN,
         Refusal.UNKNOWN_CATEGORY,
@@ -355,21 +361,20 @@ class Registrations:
         Refusal.ORGANIZER_MUST_CHANGE,
         Refusal.ACCESS_CODE_INVALID,
     )
-    async def move(self, call: Call) -> Answer:
-        """Move one seat to another category."""
-        body = await call.json(_move, self._settings.current.body_max_bytes)
-        subject = await self.subject(call)
+    async def move(self, call: HttpRequest) -> HttpResponse:
+        body = await call.json(_move_decoder, self._settings.current.body_max_bytes)
+        subject = await self.resolve(call)
         if subject.link is not None:
-            _check_access(subject, body.category)
+            _check_access_code(subject, body.category)
         command = Move(subject.registration.id, body.seat, body.category)
-        return await self.act(call, "move", subject, command, body)
+        return await self.submit_action(call, "move", subject, command, body)
 
     @_change_operation(
         "addons",
         "Add an add-on to a ticket",
         "It gets a place at once, or waits for one. To give it back, cancel its seat.",
-        Who.CONTACT,
-        Shape(AddOnBody, example={"seat": 1, "category": "workshop"}),
+        Audience.CONTACT,
+        BodySchema(AddOnBody, example={"seat": 1, "category": "workshop"}),
         Refusal.UNKNOWN_SEAT,
         Refusal.UNKNOWN_CATEGORY,
         Refusal.CATEGORY_NOT_ON_SALE,
@@ -379,61 +384,63 @@ class Registrations:
         Refusal.FULL,
         "upgrade_in_progress",
     )
-    async def choose_addon(self, call: Call) -> Answer:
-        """Add an add-on to a ticket."""
-        body = await call.json(_addon, self._settings.current.body_max_bytes)
-        subject = await self.subject(call)
+    async def choose_addon(self, call: HttpRequest) -> HttpResponse:
+        body = await call.json(_addon_decoder, self._settings.current.body_max_bytes)
+        subject = await self.resolve(call)
         await self._submitter.rules.require_ticketing(subject.entry.partition)
         command = ChooseAddOn(subject.registration.id, body.seat, body.category)
-        return await self.act(call, "addons", subject, command, body)
+        return await self.submit_action(call, "addons", subject, command, body)
 
     @_change_operation(
         "seats",
         "Add a ticket (organizers only)",
         "At its price, if a place is free that nobody waits for. The contact gets all tickets again.",
-        Who.NOBODY,
-        Shape(TicketBody, example={"category": "regular"}),
+        Audience.NOBODY,
+        BodySchema(TicketBody, example={"category": "regular"}),
         Refusal.UNKNOWN_CATEGORY,
         Refusal.SEATS_PER_PERSON,
         Refusal.FULL,
         "organizers_only",
         "upgrade_in_progress",
     )
-    async def add_ticket(self, call: Call) -> Answer:
-        """Add a ticket to a registration; for organizers only."""
-        body = await call.json(_ticket, self._settings.current.body_max_bytes)
-        subject = await self.subject(call)
+    async def add_ticket(self, call: HttpRequest) -> HttpResponse:
+        body = await call.json(_ticket_decoder, self._settings.current.body_max_bytes)
+        subject = await self.resolve(call)
         await self._submitter.rules.require(subject.entry.partition, VERSION_7)
         command = AddTicket(subject.registration.id, body.category)
-        return await self.act(call, "seats", subject, command, body)
+        return await self.submit_action(call, "seats", subject, command, body)
 
     @_change_operation(
         "transfer",
         "Transfer a registration or one seat to another person",
         "The new holder gets a new link and new tickets. The old ones stop working.",
-        Who.HOLDER,
-        Shape(TransferBody, example={"contact": {"name": "Mary Somerville", "email": "mary@example.org"}}),
+        Audience.HOLDER,
+        BodySchema(
+            TransferBody, example={"contact": {"name": "Mary Somerville", "email": "mary@example.org"}}
+        ),
         Refusal.UNKNOWN_SEAT,
         Refusal.SEAT_CHECKED_IN,
         Refusal.ALREADY_REGISTERED,
         Refusal.ORGANIZER_MUST_CHANGE,
         Refusal.SEATS_PER_PERSON,
     )
-    async def transfer(self, call: Call) -> Answer:
-        """Transfer the registration, or one seat, to another person."""
-        body = await call.json(_transfer, self._settings.current.body_max_bytes)
-        return await self.transfer_to(call, await self.subject(call, former=True), body)
+    async def transfer(self, call: HttpRequest) -> HttpResponse:
+        body = await call.json(_transfer_decoder, self._settings.current.body_max_bytes)
+        return await self.transfer_to(call, await self.resolve(call, former=True), body)
 
-    async def transfer_to(self, call: Call, subject: Subject, body: TransferBody) -> Answer:
-        """Append a transfer to this person, and answer. Raises `Problem` if their data is invalid."""
-        request = self.request(call, "POST", "transfer", subject)
+    async def transfer_to(
+        self, call: HttpRequest, subject: RegistrationAccess, body: TransferBody
+    ) -> HttpResponse:
+        """Submit a transfer to the new holder in `body`. Raises `Problem` if their data is invalid."""
+        request = self.build_request(call, "POST", "transfer", subject)
         command = await self.transfer_command(subject, body, request, self._locale(call, subject))
-        return await self.ask(call, request, subject, command, body)
+        return await self.submit(call, request, subject, command, body)
 
     async def transfer_command(
-        self, subject: Subject, body: TransferBody, request: Request, locale: str
+        self, subject: RegistrationAccess, body: TransferBody, request: RequestIdentity, locale: str
     ) -> Transfer:
-        """The command for a transfer to this person. Raises `Problem` if their data is invalid."""
+        """Build a transfer command with the new holder's encrypted data. Raises `Problem` if that data is
+        invalid."""
         contact = body.contact
         faults = [
             *check_contact("/contact", contact, self._settings.current.private_domains),
@@ -451,19 +458,25 @@ class Registrations:
             of_contact=subject.link is not None and subject.seat is None and subject.as_contact,
         )
         event, registration = subject.entry.event, subject.registration
-        if body.seat is not None and await self.splits(registration, subject.entry.partition):
-            _answer_for_seat(person, event.spec.form)
-        command = self._submitter.command_id(request, subject.entry)
-        version = event.spec.form.version
+        if body.seat is not None and await self.transfer_splits_off(registration, subject.entry.partition):
+            _move_answers_to_seat(person, event.spec.form)
+        command_id = self._submitter.command_id(request, subject.entry)
+        form_version = event.spec.form.version
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
-        box = seal(
-            person, key, self._submitter.random_bytes.token(NONCE_BYTES), event.id, command, key_id, version
+        box = encrypt_person(
+            person,
+            key,
+            self._submitter.random_bytes.token(NONCE_BYTES),
+            event.id,
+            command_id,
+            key_id,
+            form_version,
         )
-        hashed = subject.entry.hashes.person(canonical_email(contact.email) or "")
-        return Transfer(registration.id, hashed, box, body.seat)
+        person_hash = subject.entry.hashes.person(canonical_email(contact.email) or "")
+        return Transfer(registration.id, person_hash, box, body.seat)
 
-    async def splits(self, registration: Registration, partition: int) -> bool:
-        """Whether a ticket of it becomes a registration of its own when it is passed on."""
+    async def transfer_splits_off(self, registration: Registration, partition: int) -> bool:
+        """Whether a ticket transferred from this registration becomes a registration of its own."""
         if registration.status is RegistrationStatus.HELD:
             return await self._submitter.rules.adopted(partition, MONEY_SOURCES)
         confirmed = registration.status is RegistrationStatus.CONFIRMED
@@ -473,190 +486,223 @@ class Registrations:
         "extend",
         "Extend a hold (organizers only)",
         "The hold then expires `ttl_s` seconds from now.",
-        Who.NOBODY,
-        Shape(ExtendBody, example={"ttl_s": 900}),
+        Audience.NOBODY,
+        BodySchema(ExtendBody, example={"ttl_s": 900}),
         Refusal.NOT_HELD,
         "organizers_only",
     )
-    async def extend(self, call: Call) -> Answer:
-        """Extend a hold; for organizers only."""
-        body = await call.json(_extend, self._settings.current.body_max_bytes)
-        subject = await self.subject(call)
-        return await self.act(call, "extend", subject, ExtendHold(subject.registration.id, body.ttl_s), body)
+    async def extend(self, call: HttpRequest) -> HttpResponse:
+        body = await call.json(_extend_decoder, self._settings.current.body_max_bytes)
+        subject = await self.resolve(call)
+        return await self.submit_action(
+            call, "extend", subject, ExtendHold(subject.registration.id, body.ttl_s), body
+        )
 
     @_change_operation(
         "release",
         "Release a hold",
         "Its seats go to the waitlist, or back on sale.",
-        Who.CONTACT,
-        Shape(ReleaseBody, example={}),
+        Audience.CONTACT,
+        BodySchema(ReleaseBody, example={}),
         Refusal.NOT_HELD,
         body_required=False,
     )
-    async def release(self, call: Call) -> Answer:
-        """Release a hold."""
-        body = await self._body(call, _release)
-        subject = await self.subject(call)
-        return await self.act(call, "release", subject, ReleaseHold(subject.registration.id), body)
+    async def release(self, call: HttpRequest) -> HttpResponse:
+        body = await self._optional_body(call, _release_decoder)
+        subject = await self.resolve(call)
+        return await self.submit_action(call, "release", subject, ReleaseHold(subject.registration.id), body)
 
-    async def view(self, subject: Subject) -> RegistrationView:
-        """The registration with its personal data."""
+    async def view(self, subject: RegistrationAccess) -> RegistrationView:
+        """The registration with its decrypted personal data, limited to what the caller may see."""
         registration = subject.registration
-        ahead = None
+        waitlist_ahead = None
         if registration.status is RegistrationStatus.WAITLISTED:
-            ahead = await self._ports.queries.waiting_ahead(registration)
-        tickets = self._links.signer if subject.link is not None else None
-        made = add_details(
-            registration_out(registration, tickets, ahead), registration, subject.entry.event.spec
+            waitlist_ahead = await self._ports.queries.waiting_ahead(registration)
+        ticket_signer = self._links.signer if subject.link is not None else None
+        out = add_details(
+            registration_out(registration, ticket_signer, waitlist_ahead),
+            registration,
+            subject.entry.event.spec,
         )
-        add_places(made, await self._waitlists.addons_ahead(registration, subject.entry.partition))
-        (opened,) = await decrypt_registrations(self._ports.vault, [registration])
+        add_addon_positions(out, await self._waitlists.addons_ahead(registration, subject.entry.partition))
+        (decrypted,) = await decrypt_registrations(self._ports.vault, [registration])
         if subject.link is None:
-            add_money(made, registration)
-        view = view_out(made, opened)
+            add_payments(out, registration)
+        view = view_out(out, decrypted)
         if subject.seat is not None:
-            show_seat_only(view, subject.seat, opened)
+            restrict_view_to_ticket(view, subject.seat, decrypted)
             view.link, view.url = subject.link or "", self._links.page(subject.link or "")
         elif subject.link is not None:
-            hide_others(made, opened, registration)
+            hide_other_attendees(out, decrypted, registration)
             for index, seat in enumerate(registration.seats):
-                if opened.person and is_unknown(registration, index, opened.person, subject.entry.event.spec):
-                    made.seats[index].claim_link = self._links.signer.seat_link(
+                if decrypted.person and is_missing_details(
+                    registration, index, decrypted.person, subject.entry.event.spec
+                ):
+                    out.seats[index].claim_link = self._links.signer.seat_link(
                         registration.id, seat.number, seat.holder
                     )
             view.link, view.url = subject.link, self._links.page(subject.link)
         return view
 
-    async def subject(self, call: Call, *, former: bool = False) -> Subject:
-        """The registration in the path, by id or by link, for those whom the operation lets in. Raises
-        `Problem`. `former`: see `by_link`.
+    async def resolve(self, call: HttpRequest, *, former: bool = False) -> RegistrationAccess:
+        """Resolve the path's `ref`, an id or a link, and check that the caller may use the operation. Raises
+        `Problem`.
 
-        With a link, an API key is ignored. Registrations of other organizers are unknown. Former holders get
-        link_replaced.
+        With a link, an API key is ignored. Registrations of other organizers are reported as unknown.
+        Previous holders get link_replaced, unless `former` is set.
         """
         ref, scope = call.params["ref"], call.operation.scope
         if ref.startswith(REGISTRATION):
             assert scope is not None, "organizers may do whatever people may do with their own registration"
             key = require_scope(call.key, scope)
-            found = await self._find(ref) if is_id(REGISTRATION, ref) else None
-            if found is None:
+            registration = await self._find(ref) if is_id(REGISTRATION, ref) else None
+            if registration is None:
                 raise Problem("unknown_registration")
-            entry = await self._event_cache.find(found.event)
-            if entry.event.organizer != key.organizer or not key.sees(entry.event.id):
+            cached_event = await self._event_cache.find(registration.event)
+            if cached_event.event.organizer != key.organizer or not key.sees(cached_event.event.id):
                 raise Problem("unknown_registration")
-            return Subject(found, entry)
+            return RegistrationAccess(registration, cached_event)
         call.key = None
-        return _let_in(call, await self.by_link(ref, former=former))
+        return _authorize_link(call, await self.resolve_link(ref, former=former))
 
-    async def check_alone(self, subject: Subject) -> None:
-        """Raise `Problem` if whoever has the link gives everything back only with other dates."""
+    async def check_cancellable_separately(self, subject: RegistrationAccess) -> None:
+        """Raise `Problem` if the contact tries to cancel one occurrence of a course, which can only be
+        cancelled as a whole. A rescheduled occurrence with a right to a full refund is exempt."""
         if (
             subject.link is None
             or subject.seat is not None
-            or await self._series_reader.is_alone(subject.entry.event)
+            or await self._series_reader.is_sold_individually(subject.entry.event)
         ):
             return
         if may_return_moved(subject.entry.event.spec, subject.registration, self._ports.clock.now_ms()):
             return
-        theirs = await self._booked_occurrences.of(subject.registration)
-        if sum(each.registration.status in ACTIVE for each in theirs) > 1:
+        booking = await self._booked_occurrences.occurrences_of(subject.registration)
+        if sum(occurrence.registration.status in ACTIVE for occurrence in booking) > 1:
             raise Problem("only_together")
 
-    async def of_page(self, call: Call) -> Subject:
-        """The registration behind the link in the path of a page, which is then in the languages of its
-        event. Raises `Problem`."""
-        subject = _let_in(call, await self.by_link(call.params["link"]))
-        call.speak(subject.entry.event.spec)
+    async def resolve_for_page(self, call: HttpRequest) -> RegistrationAccess:
+        """Resolve the link in the path of a web page, and limit the page to the event's languages. Raises
+        `Problem`."""
+        subject = _authorize_link(call, await self.resolve_link(call.params["link"]))
+        call.use_event_languages(subject.entry.event.spec)
         return subject
 
-    async def _by_seat_link(self, text: str) -> Subject:
-        """The registration behind the link of a single ticket. Raises `Problem` as `by_link` does."""
+    async def _resolve_seat_link(self, text: str) -> RegistrationAccess:
+        """Resolve the link of a single ticket. Raises `Problem` unknown_registration or link_replaced."""
         link = self._links.signer.read_seat_link(text)
-        found = None if link is None else await self._find(link.registration)
+        registration = None if link is None else await self._find(link.registration)
         seat = (
             None
-            if link is None or found is None
-            else next((each for each in found.seats if each.number == link.seat), None)
+            if link is None or registration is None
+            else next((candidate for candidate in registration.seats if candidate.number == link.seat), None)
         )
-        if link is None or found is None or seat is None:
+        if link is None or registration is None or seat is None:
             raise Problem("unknown_registration")
-        if not any(self._links.signer.seat_link_holds(link, each) for each in seat.link_holders()):
-            former = any(self._links.signer.seat_link_holds(link, each) for each in range(1, seat.holder))
-            raise Problem("link_replaced" if former else "unknown_registration")
+        if not any(self._links.signer.seat_link_holds(link, holder) for holder in seat.link_holders()):
+            is_previous_holder = any(
+                self._links.signer.seat_link_holds(link, holder) for holder in range(1, seat.holder)
+            )
+            raise Problem("link_replaced" if is_previous_holder else "unknown_registration")
         if seat.passed_on is not UNSET:
             raise Problem("link_replaced")
-        entry = await self._event_cache.find(found.event)
-        own = text.lower()
-        return Subject(found, entry, seat.holder, own, seat.number, f"/v1/registrations/{own}")
+        cached_event = await self._event_cache.find(registration.event)
+        normalized_link = text.lower()
+        return RegistrationAccess(
+            registration,
+            cached_event,
+            seat.holder,
+            normalized_link,
+            seat.number,
+            f"/v1/registrations/{normalized_link}",
+        )
 
-    async def _find(self, registration: str, *, deleted: bool = False) -> Registration | None:
-        """The registration; None if the primary does not have it either."""
-        return await self._reads.find(lambda: self._ports.queries.registration(registration, deleted=deleted))
+    async def _find(self, registration_id: str, *, deleted: bool = False) -> Registration | None:
+        """The registration; None only if the primary database does not have it either."""
+        return await self._reads.find(
+            lambda: self._ports.queries.registration(registration_id, deleted=deleted)
+        )
 
-    async def by_link(self, text: str, *, former: bool = False) -> Subject:
-        """The registration behind a link. Raises `Problem` unknown_registration or link_replaced.
+    async def resolve_link(self, text: str, *, former: bool = False) -> RegistrationAccess:
+        """Resolve a link. Raises `Problem` unknown_registration or link_replaced.
 
-        `former` accepts a former holder's link too. Somebody who transferred a registration and got no
-        response repeats the request, and must get the original answer; the decider refuses anything else.
+        `former` also accepts a previous holder's link: a holder who transferred a registration and got no
+        response retries the request and must get the original response. The decider refuses anything else.
 
         If the link is genuine but the ledger has no such registration, a failover lost the commit. The log
-        still has the command and it will be decided again, so the answer is 503 and not 404. It is 404 if the
-        registration was deleted, as those from practice are.
+        still has the command and it will be decided again, so the response is 503, not 404. It is 404 if the
+        registration was deleted, as those from practice mode are.
         """
         if text[: len(SEAT_LINK_PREFIX)].lower() == SEAT_LINK_PREFIX:
-            return await self._by_seat_link(text)
+            return await self._resolve_seat_link(text)
         link = self._links.signer.read_link(text)
-        found = None if link is None else await self._find(link.registration)
-        genuine = link is not None and found is None and self._links.prove(link) is not None
+        registration = None if link is None else await self._find(link.registration)
+        genuine = link is not None and registration is None and self._links.verify_link(link) is not None
         if link and genuine and await self._find(link.registration, deleted=True) is None:
             raise Problem("unavailable").retry_after(1)
-        if link is None or found is None:
+        if link is None or registration is None:
             raise Problem("unknown_registration")
-        holder = found.holder
+        holder = registration.holder
         if not self._links.signer.link_holds(link, holder):
-            proof = self._links.prove(link, holder - 1)
+            proof = self._links.verify_link(link, holder - 1)
             if proof is None or not former:
                 raise Problem("unknown_registration" if proof is None else "link_replaced")
             holder = proof.holder
-        return Subject(found, await self._event_cache.find(found.event), holder, text.lower())
+        return RegistrationAccess(
+            registration, await self._event_cache.find(registration.event), holder, text.lower()
+        )
 
-    async def act(self, call: Call, name: str, subject: Subject, command: Command, body: object) -> Answer:
-        """Append a command about the registration and answer."""
-        return await self.ask(call, self.request(call, "POST", name, subject), subject, command, body)
+    async def submit_action(
+        self, call: HttpRequest, name: str, subject: RegistrationAccess, command: Command, body: object
+    ) -> HttpResponse:
+        """Submit the command of the route POST /v1/registrations/{ref}/`name`, and respond with its
+        decision."""
+        return await self.submit(
+            call, self.build_request(call, "POST", name, subject), subject, command, body
+        )
 
-    def request(self, call: Call, method: str, name: str, subject: Subject) -> Request:
-        """The identity of a request about this registration."""
+    def build_request(
+        self, call: HttpRequest, method: str, name: str, subject: RegistrationAccess
+    ) -> RequestIdentity:
+        """The identity of a request about this registration, from which its command id is derived."""
         path = "/v1/registrations/{ref}" + (f"/{name}" if name else "")
         return self._submitter.request(call, f"{method} {path}", subject.link)
 
-    async def ask(
-        self, call: Call, request: Request, subject: Subject, command: Command, body: object
-    ) -> Answer:
-        """Append the command and answer. If-Match is compared with the version that was read."""
+    async def submit(
+        self,
+        call: HttpRequest,
+        request: RequestIdentity,
+        subject: RegistrationAccess,
+        command: Command,
+        body: object,
+    ) -> HttpResponse:
+        """Submit the command and respond with its decision. If-Match is compared with the version that was
+        read."""
         registration = subject.registration
-        content = content_of((request.route, registration.id), body)
+        content = fingerprint_content((request.route, registration.id), body)
         envelope = self._submitter.envelope(request, subject.entry, command, content)
-        subject.prove(envelope)
-        await self._match(call, subject, envelope)
+        subject.add_preconditions(envelope)
+        await self._check_if_match(call, subject, envelope)
         await self._submitter.announcer.announce(envelope.organizer, registration, command)
-        answer = await self._submitter.submit(
+        response = await self._submitter.submit(
             call, request, envelope, subject.entry.partition, subject.location
         )
-        return answer if subject.seat is None else _for_attendee(answer, subject)
+        return response if subject.seat is None else _restrict_to_ticket(response, subject)
 
-    async def _match(self, call: Call, subject: Subject, envelope: Envelope) -> None:
+    async def _check_if_match(
+        self, call: HttpRequest, subject: RegistrationAccess, envelope: Envelope
+    ) -> None:
         """Raise `Problem` if If-Match does not match, unless this request was already decided."""
-        accepted = call.if_match()
-        if accepted is None or subject.holder not in (None, subject.registration.holder):
-            return  # the decider refuses former holders, who must not learn the version
-        if subject.registration.version in accepted:
+        accepted_versions = call.if_match()
+        if accepted_versions is None or subject.holder not in (None, subject.registration.holder):
+            return  # the decider refuses previous holders, who must not learn the version
+        if subject.registration.version in accepted_versions:
             envelope.version = subject.registration.version  # it must still match when decided
             return
         if await self._submitter.gateway.first_decision(envelope.id, envelope.fingerprint) is None:
             raise Problem("precondition_failed")
 
-    async def _body(self, call: Call, decoder: msgspec.json.Decoder[T]) -> T:
+    async def _optional_body(self, call: HttpRequest, decoder: msgspec.json.Decoder[T]) -> T:
         return await call.json(decoder, self._settings.current.body_max_bytes, empty=b"{}")
 
-    def _locale(self, call: Call, subject: Subject) -> str:
+    def _locale(self, call: HttpRequest, subject: RegistrationAccess) -> str:
         return preferred_locale(call.headers.get(b"accept-language"), subject.entry.event.spec.title)

@@ -1,7 +1,7 @@
-"""Finds people by e-mail address in an event's encrypted data.
+"""Finds a person's registrations and seats in an event by e-mail address.
 
-Attendees whom a contact registered are named in encrypted data only, so no index can find them. All data of
-the event is decrypted, a page at a time, with pauses for other requests.
+Attendees whom a contact registered appear only in encrypted data, so no database index can find them. All
+registrations of the event are decrypted instead, in small batches, yielding to other requests in between.
 """
 
 from __future__ import annotations
@@ -14,74 +14,74 @@ from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.registration import Registration
-from veltrix.formatting.email_addresses import spellings
+from veltrix.formatting.email_addresses import stored_email_forms
 from veltrix.ports.queries import Filter
 from veltrix.ports.registration import Ports
-from veltrix.schemas.personal_data import RegistrationData, decrypt_registrations
+from veltrix.schemas.personal_data import PersonalData, decrypt_registrations
 
-_AT_ONCE: Final = 100
+_BATCH_SIZE: Final = 100
 """Registrations decrypted without a pause: a few milliseconds of work."""
 
 T = TypeVar("T")
-Match = Callable[[str | None], bool]
-"""Whether an address belongs to the person that is searched for."""
+EmailMatcher = Callable[[str | None], bool]
+"""Whether an e-mail address is the one being searched for."""
 
 
-def match(email: str) -> Match:
-    """A test for this address in any spelling."""
-    canonical = spellings(email)[:1]
+def email_matcher(email: str) -> EmailMatcher:
+    """A predicate that accepts this address in any spelling."""
+    canonical = stored_email_forms(email)[:1]
 
     def same(other: str | None) -> bool:
-        return other is not None and spellings(other)[:1] == canonical != ()
+        return other is not None and stored_email_forms(other)[:1] == canonical != ()
 
     return same
 
 
-def seats_of(registration: Registration, opened: RegistrationData, same: Match) -> list[int]:
+def seats_of_person(registration: Registration, decrypted: PersonalData, matches: EmailMatcher) -> list[int]:
     """The numbers of a person's seats in a registration.
 
     Attendees have the seats that name them or were transferred to them; the contact has the remaining ones.
     Add-ons belong to their ticket.
     """
-    person = opened.person
+    person = decrypted.person
     numbers: list[int] = []
     for index, seat in enumerate(registration.seats):
-        if seat.addon is not UNSET:  # its ticket came before it
+        if seat.addon is not UNSET:  # an add-on always follows its ticket
             if seat.addon.ticket in numbers:
                 numbers.append(seat.number)
             continue
-        if seat.number in opened.seats:
-            holder = opened.seats[seat.number]
+        if seat.number in decrypted.seats:
+            holder = decrypted.seats[seat.number]
             email = None if holder is None else holder.email
         elif person is None:
             email = None
         else:
             attendee = person.attendees[index] if index < len(person.attendees) else None
             email = person.email if attendee is None else attendee.email
-        if same(email):
+        if matches(email):
             numbers.append(seat.number)
     return numbers
 
 
 async def find_registrations(
-    ports: Ports, wanted: Filter, same: Match, after: int = -1
-) -> AsyncGenerator[tuple[Registration, RegistrationData, list[int]], None]:
-    """Registrations of which a person is contact or attendee, by arrival, with the numbers of their
-    seats."""
-    while page := await ports.queries.registrations(wanted, after, limits.PAGE_MAX_ROWS):
-        for some in slices(page):
-            for registration, opened in zip(
-                some, await decrypt_registrations(ports.vault, some), strict=True
+    ports: Ports, row_filter: Filter, matches: EmailMatcher, after_arrival: int = -1
+) -> AsyncGenerator[tuple[Registration, PersonalData, list[int]], None]:
+    """The registrations in which a person is contact or attendee, in order of arrival, with their decrypted
+    data and the numbers of the person's seats."""
+    while page := await ports.queries.registrations(row_filter, after_arrival, limits.PAGE_MAX_ROWS):
+        for batch in small_batches(page):
+            for registration, decrypted in zip(
+                batch, await decrypt_registrations(ports.vault, batch), strict=True
             ):
-                seats = seats_of(registration, opened, same)
-                if seats or (opened.person is not None and same(opened.person.email)):
-                    yield registration, opened, seats
+                seats = seats_of_person(registration, decrypted, matches)
+                if seats or (decrypted.person is not None and matches(decrypted.person.email)):
+                    yield registration, decrypted, seats
             await asyncio.sleep(0)
-        after = page[-1].arrival
+        after_arrival = page[-1].arrival
         if len(page) < limits.PAGE_MAX_ROWS:
             return
 
 
-def slices(items: Sequence[T]) -> Iterator[Sequence[T]]:
-    """Slices small enough not to block the event loop."""
-    return (items[start : start + _AT_ONCE] for start in range(0, len(items), _AT_ONCE))
+def small_batches(items: Sequence[T]) -> Iterator[Sequence[T]]:
+    """Batches small enough to decrypt without blocking the event loop."""
+    return (items[start : start + _BATCH_SIZE] for start in range(0, len(items), _BATCH_SIZE))

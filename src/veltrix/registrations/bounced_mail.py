@@ -1,4 +1,7 @@
-"""Finds people to whom a mail could not be delivered, for searches and totals."""
+"""Adds bounced mail to the people search: the `mail=returned` filter, and the count in the event summary.
+
+The search index knows nothing about deliveries, so this wrapper reads them from the notification store.
+"""
 
 from __future__ import annotations
 
@@ -21,11 +24,11 @@ from veltrix.ports.people_search import (
 from veltrix.ports.queries import Queries
 from veltrix.ports.registration import NotificationPorts
 
-_CAME_BACK: Final = frozenset({NoticeStatus.REFUSED, NoticeStatus.DEAD})
+_UNDELIVERABLE: Final = frozenset({NoticeStatus.REFUSED, NoticeStatus.DEAD})
 
 
-class PeopleWithMail:
-    """A search of people that also knows whose mail came back. It has the port `PeopleSearch`."""
+class BounceAwarePeopleSearch:
+    """Implements `PeopleSearch` by wrapping another implementation."""
 
     def __init__(self, people: PeopleSearch, ports: NotificationPorts | None, queries: Queries) -> None:
         self._people = people
@@ -33,64 +36,62 @@ class PeopleWithMail:
         self._queries = queries
 
     async def find(self, query: PeopleQuery) -> PeopleFound:
-        """Search as the port says."""
         if query.mail_returned:
-            returned = await self._returned(query.wanted.event)
+            bounced = await self._bounced_registrations(query.wanted.event)
             if query.registrations is not None:
-                returned &= query.registrations
-            query = replace(query, registrations=returned, mail_returned=False)
+                bounced &= query.registrations
+            query = replace(query, registrations=bounced, mail_returned=False)
         return await self._people.find(query)
 
     async def totals(self, event: str) -> Totals:
-        """Count as the port says."""
-        found = await self._people.totals(event)
-        return replace(found, mail_returned=len(await self._returned(event)))
+        totals = await self._people.totals(event)
+        return replace(totals, mail_returned=len(await self._bounced_registrations(event)))
 
     async def counts(self, query: ReportQuery) -> Counts:
-        """Count as the port says."""
         return await self._people.counts(query)
 
     async def money(self, event: str, offset: int, limit: int) -> Movements:
-        """Read payments as the port says."""
         return await self._people.money(event, offset, limit)
 
     async def close(self) -> None:
-        """Forget everything."""
         await self._people.close()
 
-    async def _returned(self, event: str) -> frozenset[str]:
-        """The active registrations that have a person whose mail came back. Who corrected the address has
-        another hash since."""
+    async def _bounced_registrations(self, event: str) -> frozenset[str]:
+        """The ids of active registrations with a holder whose mail bounced. A corrected address has a new
+        hash, so it no longer counts."""
         if self._ports is None:
             return frozenset()
-        wanted = Wanted(event=event, statuses=_CAME_BACK)
-        failed = await self._ports.deliveries.search(wanted, None, limits.RETURNED_MAILS_READ)
-        failed += await self._reported(self._ports, event)
+        query = Wanted(event=event, statuses=_UNDELIVERABLE)
+        failed = await self._ports.deliveries.search(query, None, limits.RETURNED_MAILS_READ)
+        failed += await self._late_bounces(self._ports, event)
         recipients: dict[str, set[str]] = {}
-        for each in failed:
-            if not each.notice.to_endpoint:
-                recipients.setdefault(each.notice.registration, set()).add(each.notice.recipient)
-        found = set()
-        for key, theirs in recipients.items():
-            registration = await self._queries.registration(key)
+        for delivery in failed:
+            if not delivery.notice.to_endpoint:
+                recipients.setdefault(delivery.notice.registration, set()).add(delivery.notice.recipient)
+        bounced = set()
+        for registration_id, failed_recipients in recipients.items():
+            registration = await self._queries.registration(registration_id)
             if registration is None or registration.status not in ACTIVE:
                 continue
             holders = {registration.person, *(seat.person for seat in registration.seats if seat.active)}
-            if not theirs.isdisjoint(holders):
-                found.add(key)
-        return frozenset(found)
+            if not failed_recipients.isdisjoint(holders):
+                bounced.add(registration_id)
+        return frozenset(bounced)
 
-    async def _reported(self, ports: NotificationPorts, event: str) -> list[Delivery]:
-        """Mails that a server had accepted, and sent back later."""
-        view, after = await self._queries.event(event), None
-        notices: list[str] = []
-        while view is not None and len(notices) < limits.RETURNED_MAILS_READ:
+    async def _late_bounces(self, ports: NotificationPorts, event: str) -> list[Delivery]:
+        """Mails that the server accepted and that bounced later, found through the organizer's suppression
+        list."""
+        view, cursor = await self._queries.event(event), None
+        notice_ids: list[str] = []
+        while view is not None and len(notice_ids) < limits.RETURNED_MAILS_READ:
             page = await ports.notification_settings.suppressions(
-                view.event.organizer, after, limits.PAGE_MAX_ROWS
+                view.event.organizer, cursor, limits.PAGE_MAX_ROWS
             )
-            notices += [each.reported[1] for each in page if each.reason is Reason.BOUNCE]
+            notice_ids += [
+                suppression.reported[1] for suppression in page if suppression.reason is Reason.BOUNCE
+            ]
             if len(page) < limits.PAGE_MAX_ROWS:
                 break
-            after = page[-1].address, page[-1].category
-        ids = tuple(filter(None, notices))[: limits.RETURNED_MAILS_READ]
+            cursor = page[-1].address, page[-1].category
+        ids = tuple(filter(None, notice_ids))[: limits.RETURNED_MAILS_READ]
         return await ports.deliveries.search(Wanted(event=event, ids=ids), None, len(ids)) if ids else []

@@ -1,7 +1,8 @@
-"""Permissions, such as for photos: when somebody gave them, and when they took them back.
+"""Records when a person granted or withdrew a permission, such as for photos.
 
-They are answers to questions of their own kind. Each is also a consent with the question's key; for a ticket,
-with the ticket's place in the registration after it: `photos.2`.
+A permission is the answer to a form question of the kind `PERMISSION`. It is also stored as a `Consent` under
+the question's key; for a per-ticket question, followed by the ticket's position in the registration:
+`photos.2`.
 """
 
 from __future__ import annotations
@@ -14,27 +15,29 @@ from veltrix.domain.event import Form, QuestionKind, QuestionScope
 from veltrix.encoding.encryption import Consent, Person
 
 
-def note_permissions(person: Person, form: Form, version: int, time: str | None = None) -> None:
-    """Note what the person's answers allow now. `time` is None for the time of the decision."""
+def record_permissions(person: Person, form: Form, form_version: int, time: str | None = None) -> None:
+    """Update `person.consents` to match the person's current answers. A `time` of None stands for the time of
+    the decision."""
     if all(question.kind is not QuestionKind.PERMISSION for question in form.questions):
         return
-    known = {each.key: each for each in person.consents}
-    for key, allowed in _answered(person, form):
-        last = known.get(key)
-        allowed_before = last is not None and last.withdrawn is None
+    consents = {consent.key: consent for consent in person.consents}
+    for key, allowed in _permission_answers(person, form):
+        previous = consents.get(key)
+        allowed_before = previous is not None and previous.withdrawn is None
         if allowed and not allowed_before:
-            known[key] = Consent(key, str(version), time)
-        elif last is not None and allowed_before and not allowed:
-            known[key] = msgspec.structs.replace(last, withdrawn=time)
-    person.consents = list(known.values())
+            consents[key] = Consent(key, str(form_version), time)
+        elif previous is not None and allowed_before and not allowed:
+            consents[key] = msgspec.structs.replace(previous, withdrawn=time)
+    person.consents = list(consents.values())
 
 
-def _answered(person: Person, form: Form) -> Iterator[tuple[str, bool]]:
+def _permission_answers(person: Person, form: Form) -> Iterator[tuple[str, bool]]:
+    """Each consent key, and whether the permission is granted."""
     for question in form.questions:
         if question.kind is not QuestionKind.PERMISSION:
             continue
         if question.scope is QuestionScope.REGISTRATION or not person.seat_answers:
             yield question.key, person.answers.get(question.key) is True
         else:
-            for place, answers in enumerate(person.seat_answers, start=1):
-                yield f"{question.key}.{place}", (answers or {}).get(question.key) is True
+            for position, answers in enumerate(person.seat_answers, start=1):
+                yield f"{question.key}.{position}", (answers or {}).get(question.key) is True

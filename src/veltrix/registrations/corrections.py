@@ -1,4 +1,9 @@
-"""Changes names, answers and metadata of a registration: PATCH /v1/registrations/{ref}."""
+"""Changes names, addresses, answers and metadata of a registration: PATCH /v1/registrations/{ref}.
+
+Personal data is one encrypted payload, so a change decrypts it, merges the patch and submits the whole
+payload under a new key. A corrected contact address is submitted as a `Transfer`, which invalidates the link
+and the tickets that were sent to the wrong address.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +16,7 @@ import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.commands.settings import LiveSettings
-from veltrix.commands.submitter import CommandSubmitter, Request
+from veltrix.commands.submitter import CommandSubmitter, RequestIdentity
 from veltrix.domain import limits
 from veltrix.domain.commands import ChangeAnswers, Command, Transfer
 from veltrix.domain.event import Form, QuestionScope
@@ -20,13 +25,13 @@ from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import Registration
 from veltrix.domain.rules.version_7 import VERSION_7
 from veltrix.domain.rules.version_8 import VERSION_8
-from veltrix.encoding.encryption import NONCE_BYTES, Attendee, Person, seal
+from veltrix.encoding.encryption import NONCE_BYTES, Attendee, Person, encrypt_person
 from veltrix.encoding.encryption import Answer as FormAnswer
 from veltrix.formatting.email_addresses import canonical_email, cleaned_email, same_email
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.registration import Ports
-from veltrix.registrations.actions import Registrations, Subject
-from veltrix.registrations.consents import note_permissions
+from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.registrations.consents import record_permissions
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_requests import (
     UNANSWERED,
@@ -45,19 +50,19 @@ from veltrix.schemas.registration_requests import (
     check_attendee,
     check_consents,
     check_email,
-    check_named,
+    check_name_and_locale,
     check_texts,
     consents_of,
 )
-from veltrix.schemas.registration_responses import Changed, time_of, unknown_friends
-from veltrix.web.authorization import Who
-from veltrix.web.operations import BY_REF_CHANGING, PUBLIC, Operation, Shape
-from veltrix.web.problems import FaultAt, Problem, invalid_body
-from veltrix.web.requests import Answer, Call, cleaned
+from veltrix.schemas.registration_responses import Changed, format_timestamp, seats_missing_details
+from veltrix.web.authorization import Audience
+from veltrix.web.operations import BY_REF_CHANGING, PUBLIC, BodySchema, Operation
+from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.requests import HttpRequest, HttpResponse, sanitize_body
 
 V = TypeVar("V")
 
-Changes = Annotated[
+AnswerChanges = Annotated[
     dict[
         Annotated[str, Meta(max_length=64)],
         AnswerText | bool | int | float | AnswerList | None,
@@ -83,11 +88,11 @@ class ContactChange(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class SeatChange(msgspec.Struct, forbid_unknown_fields=True):
-    """Changes to one seat. `attendee`: null gives it back to the contact."""
+    """Changes to one seat. `attendee`: null assigns it to the contact again."""
 
     number: SeatNumber
     attendee: AttendeeIn | UnsetType | None = UNSET
-    answers: Changes = {}
+    answers: AnswerChanges = {}
 
 
 class ChangeBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -95,7 +100,7 @@ class ChangeBody(msgspec.Struct, forbid_unknown_fields=True):
 
     contact: ContactChange | None = None
     seats: Annotated[list[SeatChange], Meta(max_length=limits.SEATS_PER_REGISTRATION_MAX)] = []
-    answers: Changes = {}
+    answers: AnswerChanges = {}
     form_version: FormVersion | None = None
     metadata: MetadataChanges = {}
     consents: Annotated[list[ConsentIn], Meta(max_length=limits.CONSENTS_MAX)] | None = None
@@ -105,28 +110,28 @@ _decoder = msgspec.json.Decoder(ChangeBody)
 _EXAMPLE: Final = {"contact": {"name": "Ada King"}}
 
 
-class Following(Protocol):
-    """Gives a corrected address to what was booked with a registration."""
+class AddressPropagation(Protocol):
+    """Applies a corrected e-mail address to related registrations: the rest of a booking, or a pass and its
+    visits."""
 
-    async def has_others(self, found: Registration) -> bool:
-        """Whether there is anything."""
+    async def has_related(self, registration: Registration) -> bool:
+        """Whether the registration has related registrations."""
 
-    def after(
-        self, key: ApiKey | None, found: Registration, command: Command
+    def propagating(
+        self, key: ApiKey | None, registration: Registration, command: Command
     ) -> AbstractAsyncContextManager[None]:
-        """The block in which to send a command that may correct an address."""
+        """A context manager in which to submit a command; if the command corrects the address, the related
+        registrations follow."""
 
 
-class Corrections:
-    """The handler for changes to personal data."""
-
+class CorrectionOperations:
     def __init__(
         self,
         ports: Ports,
         settings: LiveSettings,
         submitter: CommandSubmitter,
-        registrations: Registrations,
-        following: Following,
+        registrations: RegistrationOperations,
+        following: AddressPropagation,
     ) -> None:
         self._ports = ports
         self._settings = settings
@@ -144,16 +149,16 @@ class Corrections:
         " the tickets that went to the wrong one stop working, and the right one gets new ones. That holds"
         " for all dates that were booked together, and for a card with its visits.",
         scope=Scope.WRITE,
-        open_to=Who.HOLDER,
+        open_to=Audience.HOLDER,
         keyed=True,
         waits=True,
         etag=True,
         if_match=True,
         body=(
-            Shape(ChangeBody, example=_EXAMPLE),
-            Shape(ChangeBody, "application/merge-patch+json", example=_EXAMPLE),
+            BodySchema(ChangeBody, example=_EXAMPLE),
+            BodySchema(ChangeBody, "application/merge-patch+json", example=_EXAMPLE),
         ),
-        answers={200: Shape(Changed, meaning="The registration after the change")},
+        answers={200: BodySchema(Changed, meaning="The registration after the change")},
         problems=(
             *BY_REF_CHANGING,
             "person_erased",
@@ -163,169 +168,211 @@ class Corrections:
             "upgrade_in_progress",
         ),
     )
-    async def change(self, call: Call) -> Answer:
+    async def change(self, call: HttpRequest) -> HttpResponse:
         """Apply the changes to the decrypted data, and encrypt it again."""
         body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        subject = await self._registrations.subject(call)
-        request = self._registrations.request(call, "PATCH", "", subject)
-        command = await self.command(body, subject, request)
-        async with self.following.after(call.key, subject.registration, command):
-            return await self._registrations.ask(call, request, subject, command, body)
+        subject = await self._registrations.resolve(call)
+        request = self._registrations.build_request(call, "PATCH", "", subject)
+        command = await self.build_command(body, subject, request)
+        async with self.following.propagating(call.key, subject.registration, command):
+            return await self._registrations.submit(call, request, subject, command, body)
 
-    async def command(self, body: ChangeBody, subject: Subject, request: Request) -> ChangeAnswers | Transfer:
-        """The command for the changes. Raises `Problem`."""
-        body = cleaned(body)
-        (opened,) = await decrypt_registrations(self._ports.vault, [subject.registration])
+    async def build_command(
+        self, body: ChangeBody, subject: RegistrationAccess, request: RequestIdentity
+    ) -> ChangeAnswers | Transfer:
+        """Build the command for the changes: a `Transfer` if the contact's address is corrected, otherwise
+        `ChangeAnswers`. Raises `Problem`."""
+        body = sanitize_body(body)
+        (decrypted,) = await decrypt_registrations(self._ports.vault, [subject.registration])
         if subject.seat is not None:
-            return await self._of_guest(body, subject, request, opened.seats.get(subject.seat))
-        if opened.person is None:
+            return await self._build_guest_command(body, subject, request, decrypted.seats.get(subject.seat))
+        if decrypted.person is None:
             raise Problem("person_erased")
         event = subject.entry.event
-        form, version, before = event.spec.form, opened.form_version, opened.person
-        answered = body.form_version is not None or body.answers or any(seat.answers for seat in body.seats)
-        if answered:
-            version = body.form_version or (version if version >= form.min_version else form.version)
-            if version == form.version != opened.form_version:
-                before = _still_asked(before, form)
-        person = self._changed(body, before, subject, version if answered else None)
-        command = self._submitter.command_id(request, subject.entry)
-        key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
-        box = seal(
-            person, key, self._submitter.random_bytes.token(NONCE_BYTES), event.id, command, key_id, version
+        form, version, old_person = event.spec.form, decrypted.form_version, decrypted.person
+        answers_changed = (
+            body.form_version is not None or body.answers or any(seat.answers for seat in body.seats)
         )
-        if not same_email(person.email, before.email):
-            await self._submitter.rules.require(subject.entry.partition, VERSION_7)
-            theirs = subject.entry.hashes.person(canonical_email(person.email) or "")
-            friends = unknown_friends(subject.registration, before, event.spec)
-            known = friends and await self._submitter.rules.adopted(subject.entry.partition, VERSION_8)
-            return Transfer(
-                subject.registration.id, theirs, box, corrects=True, friends=friends if known else UNSET
-            )
-        # Without changed answers, the form version cannot be outdated.
-        answers = version if answered else form.version
-        return ChangeAnswers(subject.registration.id, subject.registration.person, box, answers)
-
-    async def _of_guest(
-        self, body: ChangeBody, subject: Subject, request: Request, before: Person | None
-    ) -> ChangeAnswers:
-        """The command for changes through the link of a single ticket: only its attendee's data."""
-        entry, number = subject.entry, subject.seat or 0
-        claims = subject.is_unclaimed
-        if before is None and not claims:
-            raise Problem("person_erased")
-        form, contact = entry.event.spec.form, body.contact or ContactChange()
-        faults: list[FaultAt] = []
-        if before is None:
-            await self._submitter.rules.require(entry.partition, VERSION_7)
-            before = Person("", cleaned_email(contact.email or ""), entry.event.spec.title.default)
-            faults += check_email(
-                "/contact/email", contact.email or "", self._settings.current.private_domains
-            )
-        elif contact.email is not None and not same_email(contact.email, before.email):
-            faults.append(FaultAt("/contact/email", "email_fixed"))
-        whole = Contact(contact.name or before.name, before.email, contact.locale or before.locale)
-        faults += check_named("/contact", whole)
-        after = Person(whole.name.strip(), before.email, tag_of(whole.locale or "") or before.locale)
-        after.answers = _merged(before.answers, body.answers)
-        after.consents = before.consents
-        note_permissions(after, form, form.version, self._now())
-        faults += check_texts("/answers", after.answers)
-        if body.answers or claims:
-            categories = subject.registration.categories_of(number)
-            former = form.with_choices(made_choices([before.answers]))
-            given = _without_kept(form, QuestionScope.SEAT, after.answers, before.answers)
-            checked = check_answers(former, {}, [given], [categories])
-            faults += [each._replace(field=each.field.removeprefix("/seats/0")) for each in checked
-                       if each.field.startswith("/seats/0")
-                       and (claims or each.code not in UNANSWERED or _key(each) in body.answers)]  # fmt: skip
-        if faults:
-            raise invalid_body(*faults)
-        command = self._submitter.command_id(request, entry)
+        if answers_changed:
+            version = body.form_version or (version if version >= form.min_version else form.version)
+            if version == form.version != decrypted.form_version:
+                old_person = _drop_obsolete_answers(old_person, form)
+        person = self._apply_changes(body, old_person, subject, version if answers_changed else None)
+        command_id = self._submitter.command_id(request, subject.entry)
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
-        nonce = self._submitter.random_bytes.token(NONCE_BYTES)
-        box = seal(after, key, nonce, entry.event.id, command, key_id, form.version)
-        # The key belongs to the attendee, so that erasing the contact does not destroy it.
-        theirs = entry.hashes.person(canonical_email(before.email) or "")
-        return ChangeAnswers(subject.registration.id, theirs, box, form.version)
-
-    async def of_friend(
-        self, subject: Subject, number: int, email: str, request: Request
-    ) -> tuple[Subject, ChangeAnswers]:
-        """The command with which the contact corrects the address of a ticket's attendee, as if the
-        attendee did it. Raises `Problem`."""
-        entry = subject.entry
-        (opened,) = await decrypt_registrations(self._ports.vault, [subject.registration])
-        before = opened.seats.get(number)
-        if before is None:
-            raise Problem("person_erased")
-        if faults := [*check_email("/email", email, self._settings.current.private_domains)]:
-            raise invalid_body(*faults)
-        if same_email(email, before.email):
-            raise invalid_body(FaultAt("/email", "email_same"))
-        await self._submitter.rules.require(entry.partition, VERSION_8)
-        after = msgspec.structs.replace(before, email=cleaned_email(email))
-        command, version = self._submitter.command_id(request, entry), entry.event.spec.form.version
-        key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
-        box = seal(
-            after,
+        box = encrypt_person(
+            person,
             key,
             self._submitter.random_bytes.token(NONCE_BYTES),
-            entry.event.id,
-            command,
+            event.id,
+            command_id,
             key_id,
             version,
         )
-        seat = next(each for each in subject.registration.seats if each.number == number)
-        theirs = entry.hashes.person(canonical_email(after.email) or "")
-        change = ChangeAnswers(subject.registration.id, theirs, box, version)
+        if not same_email(person.email, old_person.email):
+            await self._submitter.rules.require(subject.entry.partition, VERSION_7)
+            person_hash = subject.entry.hashes.person(canonical_email(person.email) or "")
+            unnamed_seats = seats_missing_details(subject.registration, old_person, event.spec)
+            supports_unnamed = unnamed_seats and await self._submitter.rules.adopted(
+                subject.entry.partition, VERSION_8
+            )
+            return Transfer(
+                subject.registration.id,
+                person_hash,
+                box,
+                corrects=True,
+                friends=unnamed_seats if supports_unnamed else UNSET,
+            )
+        # Without changed answers, the form version cannot be outdated.
+        checked_version = version if answers_changed else form.version
+        return ChangeAnswers(subject.registration.id, subject.registration.person, box, checked_version)
+
+    async def _build_guest_command(
+        self,
+        body: ChangeBody,
+        subject: RegistrationAccess,
+        request: RequestIdentity,
+        old_person: Person | None,
+    ) -> ChangeAnswers:
+        """Build the command for a change through the link of a single ticket, which affects only its
+        attendee's data."""
+        cached_event, seat_number = subject.entry, subject.seat or 0
+        is_claiming = subject.is_unclaimed
+        if old_person is None and not is_claiming:
+            raise Problem("person_erased")
+        form, contact = cached_event.event.spec.form, body.contact or ContactChange()
+        faults: list[FieldFault] = []
+        if old_person is None:
+            await self._submitter.rules.require(cached_event.partition, VERSION_7)
+            old_person = Person("", cleaned_email(contact.email or ""), cached_event.event.spec.title.default)
+            faults += check_email(
+                "/contact/email", contact.email or "", self._settings.current.private_domains
+            )
+        elif contact.email is not None and not same_email(contact.email, old_person.email):
+            faults.append(FieldFault("/contact/email", "email_fixed"))
+        merged_contact = Contact(
+            contact.name or old_person.name, old_person.email, contact.locale or old_person.locale
+        )
+        faults += check_name_and_locale("/contact", merged_contact)
+        new_person = Person(
+            merged_contact.name.strip(),
+            old_person.email,
+            tag_of(merged_contact.locale or "") or old_person.locale,
+        )
+        new_person.answers = _merged(old_person.answers, body.answers)
+        new_person.consents = old_person.consents
+        record_permissions(new_person, form, form.version, self._now())
+        faults += check_texts("/answers", new_person.answers)
+        if body.answers or is_claiming:
+            categories = subject.registration.categories_of(seat_number)
+            form_with_old_choices = form.with_choices(chosen_keys([old_person.answers]))
+            answers = _answers_to_validate(form, QuestionScope.SEAT, new_person.answers, old_person.answers)
+            form_faults = check_answers(form_with_old_choices, {}, [answers], [categories])
+            faults += [
+                fault._replace(field=fault.field.removeprefix("/seats/0"))
+                for fault in form_faults
+                if fault.field.startswith("/seats/0")
+                and (is_claiming or fault.code not in UNANSWERED or _question_key(fault) in body.answers)
+            ]
+        if faults:
+            raise invalid_body(*faults)
+        command_id = self._submitter.command_id(request, cached_event)
+        key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
+        nonce = self._submitter.random_bytes.token(NONCE_BYTES)
+        box = encrypt_person(new_person, key, nonce, cached_event.event.id, command_id, key_id, form.version)
+        # The key belongs to the attendee, so that erasing the contact does not destroy it.
+        person_hash = cached_event.hashes.person(canonical_email(old_person.email) or "")
+        return ChangeAnswers(subject.registration.id, person_hash, box, form.version)
+
+    async def build_guest_email_command(
+        self, subject: RegistrationAccess, number: int, email: str, request: RequestIdentity
+    ) -> tuple[RegistrationAccess, ChangeAnswers]:
+        """Build the command with which the contact corrects a guest's e-mail address, and the access with
+        which to submit it on the guest's behalf. Raises `Problem`."""
+        cached_event = subject.entry
+        (decrypted,) = await decrypt_registrations(self._ports.vault, [subject.registration])
+        old_person = decrypted.seats.get(number)
+        if old_person is None:
+            raise Problem("person_erased")
+        if faults := [*check_email("/email", email, self._settings.current.private_domains)]:
+            raise invalid_body(*faults)
+        if same_email(email, old_person.email):
+            raise invalid_body(FieldFault("/email", "email_same"))
+        await self._submitter.rules.require(cached_event.partition, VERSION_8)
+        new_person = msgspec.structs.replace(old_person, email=cleaned_email(email))
+        command_id, version = (
+            self._submitter.command_id(request, cached_event),
+            cached_event.event.spec.form.version,
+        )
+        key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
+        box = encrypt_person(
+            new_person,
+            key,
+            self._submitter.random_bytes.token(NONCE_BYTES),
+            cached_event.event.id,
+            command_id,
+            key_id,
+            version,
+        )
+        seat = next(candidate for candidate in subject.registration.seats if candidate.number == number)
+        person_hash = cached_event.hashes.person(canonical_email(new_person.email) or "")
+        change = ChangeAnswers(subject.registration.id, person_hash, box, version)
         return replace(subject, holder=seat.holder, seat=number), change
 
     def _now(self) -> str:
-        return time_of(self._ports.clock.now_ms())
+        return format_timestamp(self._ports.clock.now_ms())
 
-    def _changed(self, body: ChangeBody, before: Person, subject: Subject, version: int | None) -> Person:
-        """The personal data after the change. `version`: the form version of changed answers. Raises
-        `Problem`."""
+    def _apply_changes(
+        self, body: ChangeBody, old_person: Person, subject: RegistrationAccess, version: int | None
+    ) -> Person:
+        """The validated personal data after the change. `version`: the form version, if answers changed.
+        Raises `Problem`."""
         registration, form = subject.registration, subject.entry.event.spec.form
         contact = body.contact or ContactChange()
-        faults: list[FaultAt] = []
-        email = before.email
-        if contact.email is not None and not same_email(contact.email, before.email):
+        faults: list[FieldFault] = []
+        email = old_person.email
+        if contact.email is not None and not same_email(contact.email, old_person.email):
             if subject.link is not None:
-                faults.append(FaultAt("/contact/email", "email_fixed"))
+                faults.append(FieldFault("/contact/email", "email_fixed"))
             else:
                 email = cleaned_email(contact.email)
                 faults += check_email("/contact/email", contact.email, self._settings.current.private_domains)
-        name = before.name if contact.name is None else contact.name
-        whole = Contact(name, email, contact.locale or before.locale)
-        faults += check_named("/contact", whole)
+        name = old_person.name if contact.name is None else contact.name
+        merged_contact = Contact(name, email, contact.locale or old_person.locale)
+        faults += check_name_and_locale("/contact", merged_contact)
         faults += check_consents("/consents", body.consents or ())
-        after = Person(whole.name.strip(), email, tag_of(whole.locale or "") or before.locale)
-        after.entry, after.answers = before.entry, _merged(before.answers, body.answers)
-        after.metadata = _merged(before.metadata, body.metadata)
-        after.consents = before.consents if body.consents is None else consents_of(body.consents)
-        count = len(registration.seats)
-        attendees = _padded(before.attendees, count)
-        seat_answers = _padded(before.seat_answers, count)
+        new_person = Person(
+            merged_contact.name.strip(), email, tag_of(merged_contact.locale or "") or old_person.locale
+        )
+        new_person.entry, new_person.answers = old_person.entry, _merged(old_person.answers, body.answers)
+        new_person.metadata = _merged(old_person.metadata, body.metadata)
+        new_person.consents = old_person.consents if body.consents is None else consents_of(body.consents)
+        seat_count = len(registration.seats)
+        attendees = _padded(old_person.attendees, seat_count)
+        seat_answers = _padded(old_person.seat_answers, seat_count)
         for index, change in enumerate(body.seats):
             faults += self._change_seat(f"/seats/{index}", change, registration, attendees, seat_answers)
-        after.attendees = attendees if any(attendees) else []
-        after.seat_answers = seat_answers if any(seat_answers) else []
-        note_permissions(after, form, version or form.version, self._now())
-        faults += check_texts("/answers", after.answers)
-        faults += check_texts("/metadata", after.metadata)
-        faults += _check_size(after)
+        new_person.attendees = attendees if any(attendees) else []
+        new_person.seat_answers = seat_answers if any(seat_answers) else []
+        record_permissions(new_person, form, version or form.version, self._now())
+        faults += check_texts("/answers", new_person.answers)
+        faults += check_texts("/metadata", new_person.metadata)
+        faults += _check_size(new_person)
         if version == form.version:
-            form = form.with_choices(made_choices([before.answers, *before.seat_answers]))
-            found = _check_form(form, registration, before, after.answers, seat_answers)
-            changed = {
+            form = form.with_choices(chosen_keys([old_person.answers, *old_person.seat_answers]))
+            form_faults = _check_form(form, registration, old_person, new_person.answers, seat_answers)
+            changed_keys = {
                 key for answers in (body.answers, *(seat.answers for seat in body.seats)) for key in answers
             }
-            # Who was registered without an answer can still change others.
-            faults += [each for each in found if each.code not in UNANSWERED or _key(each) in changed]
+            # A required answer that was already missing does not block changes to other answers.
+            faults += [
+                fault
+                for fault in form_faults
+                if fault.code not in UNANSWERED or _question_key(fault) in changed_keys
+            ]
         if faults:
             raise invalid_body(*faults)
-        return after
+        return new_person
 
     def _change_seat(
         self,
@@ -334,93 +381,102 @@ class Corrections:
         registration: Registration,
         attendees: list[Attendee | None],
         answers: list[dict[str, FormAnswer] | None],
-    ) -> list[FaultAt]:
-        """Change one seat in place. Returns its faults."""
-        found = [index for index, seat in enumerate(registration.seats) if seat.number == change.number]
-        if not found or registration.seats[found[0]].box is not None:
-            return [FaultAt(f"{pointer}/number", "no_id")]
-        faults: list[FaultAt] = []
+    ) -> list[FieldFault]:
+        """Apply one seat's change to `attendees` and `answers` in place. Returns its validation errors."""
+        indexes = [index for index, seat in enumerate(registration.seats) if seat.number == change.number]
+        if not indexes or registration.seats[indexes[0]].box is not None:
+            return [FieldFault(f"{pointer}/number", "no_id")]
+        faults: list[FieldFault] = []
         if change.attendee is not UNSET:
             if change.attendee is not None:
                 faults += check_attendee(
                     f"{pointer}/attendee", change.attendee, self._settings.current.private_domains
                 )
-            attendees[found[0]] = attendee_of(change.attendee)
+            attendees[indexes[0]] = attendee_of(change.attendee)
         if change.answers:
-            merged = _merged(answers[found[0]] or {}, change.answers)
+            merged = _merged(answers[indexes[0]] or {}, change.answers)
             faults += check_texts(f"{pointer}/answers", merged)
-            answers[found[0]] = merged or None
+            answers[indexes[0]] = merged or None
         return faults
 
 
-def _still_asked(person: Person, form: Form) -> Person:
+def _drop_obsolete_answers(person: Person, form: Form) -> Person:
     """The personal data without answers to questions that the form no longer has."""
 
-    def kept(answers: dict[str, FormAnswer], scope: QuestionScope) -> dict[str, FormAnswer]:
-        asked = {question.key for question in form.questions if question.scope is scope}
-        return {key: answer for key, answer in answers.items() if key in asked}
+    def only_current(answers: dict[str, FormAnswer], scope: QuestionScope) -> dict[str, FormAnswer]:
+        current_keys = {question.key for question in form.questions if question.scope is scope}
+        return {key: answer for key, answer in answers.items() if key in current_keys}
 
     return msgspec.structs.replace(
         person,
-        answers=kept(person.answers, QuestionScope.REGISTRATION),
-        seat_answers=[each and kept(each, QuestionScope.SEAT) for each in person.seat_answers],
+        answers=only_current(person.answers, QuestionScope.REGISTRATION),
+        seat_answers=[
+            answers and only_current(answers, QuestionScope.SEAT) for answers in person.seat_answers
+        ],
     )
 
 
-def _key(fault: FaultAt) -> str:
-    """The key of the question that a fault is about."""
+def _question_key(fault: FieldFault) -> str:
     return fault.field.rpartition("/")[2]
 
 
 def _check_form(
     form: Form,
     registration: Registration,
-    before: Person,
+    old_person: Person,
     answers: dict[str, FormAnswer],
     seat_answers: list[dict[str, FormAnswer] | None],
-) -> list[FaultAt]:
-    """What does not fit the present form."""
-    known = _padded(before.seat_answers, len(registration.seats))
-    of_seats, categories = [], []
+) -> list[FieldFault]:
+    """Validate the answers against the current form."""
+    old_seat_answers = _padded(old_person.seat_answers, len(registration.seats))
+    ticket_answers, categories = [], []
     for index, seat in enumerate(registration.seats):
         if seat.active and seat.box is None and seat.addon is UNSET:
-            theirs = (seat_answers[index] or {}, known[index] or {})
-            of_seats.append(_without_kept(form, QuestionScope.SEAT, *theirs))
+            new_and_old = (seat_answers[index] or {}, old_seat_answers[index] or {})
+            ticket_answers.append(_answers_to_validate(form, QuestionScope.SEAT, *new_and_old))
             categories.append(registration.categories_of(seat.number))
-    of_all = _without_kept(form, QuestionScope.REGISTRATION, answers, before.answers)
-    return check_answers(form, of_all, of_seats, categories)
+    registration_answers = _answers_to_validate(form, QuestionScope.REGISTRATION, answers, old_person.answers)
+    return check_answers(form, registration_answers, ticket_answers, categories)
 
 
-def _without_kept(
-    form: Form, scope: QuestionScope, after: Mapping[str, FormAnswer], before: Mapping[str, FormAnswer]
+def _answers_to_validate(
+    form: Form,
+    scope: QuestionScope,
+    new_answers: Mapping[str, FormAnswer],
+    old_answers: Mapping[str, FormAnswer],
 ) -> dict[str, FormAnswer]:
-    """The answers without those that stay from questions that the form no longer has."""
-    asked = {question.key for question in form.questions if question.scope is scope}
-    return {key: answer for key, answer in after.items() if key in asked or before.get(key) != answer}
+    """The answers, except unchanged ones to questions that the form no longer has."""
+    current_keys = {question.key for question in form.questions if question.scope is scope}
+    return {
+        key: answer
+        for key, answer in new_answers.items()
+        if key in current_keys or old_answers.get(key) != answer
+    }
 
 
-def made_choices(given: Iterable[Mapping[str, FormAnswer] | None]) -> set[str]:
-    """The keys that somebody may have chosen."""
-    found: set[str] = set()
-    for answer in (answer for answers in given for answer in (answers or {}).values()):
-        found.update(answer if isinstance(answer, list) else [str(answer)])
-    return found
+def chosen_keys(answer_sets: Iterable[Mapping[str, FormAnswer] | None]) -> set[str]:
+    """All answer values that may be keys of choices, so that a choice stays valid after it was removed from
+    the form."""
+    keys: set[str] = set()
+    for answer in (answer for answers in answer_sets for answer in (answers or {}).values()):
+        keys.update(answer if isinstance(answer, list) else [str(answer)])
+    return keys
 
 
-def _merged(before: Mapping[str, V], changes: Mapping[str, V | None]) -> dict[str, V]:
-    after: dict[str, V | None] = {**before, **changes}
-    return {key: value for key, value in after.items() if value is not None}
+def _merged(original: Mapping[str, V], changes: Mapping[str, V | None]) -> dict[str, V]:
+    merged: dict[str, V | None] = {**original, **changes}
+    return {key: value for key, value in merged.items() if value is not None}
 
 
-def _padded(known: list[V | None], count: int) -> list[V | None]:
-    return [*known[:count], *([None] * (count - len(known)))]
+def _padded(items: list[V | None], count: int) -> list[V | None]:
+    return [*items[:count], *([None] * (count - len(items)))]
 
 
-def _check_size(person: Person) -> list[FaultAt]:
+def _check_size(person: Person) -> list[FieldFault]:
     """Check the limits again, because merging could exceed them."""
     faults = []
     if len(person.answers) > limits.QUESTIONS_MAX:
-        faults.append(FaultAt("/answers", "too_many", {"most": limits.QUESTIONS_MAX}))
+        faults.append(FieldFault("/answers", "too_many", {"most": limits.QUESTIONS_MAX}))
     if len(person.metadata) > limits.METADATA_MAX_KEYS:
-        faults.append(FaultAt("/metadata", "too_many", {"most": limits.METADATA_MAX_KEYS}))
+        faults.append(FieldFault("/metadata", "too_many", {"most": limits.METADATA_MAX_KEYS}))
     return faults

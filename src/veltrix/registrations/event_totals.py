@@ -1,4 +1,5 @@
-"""Counts an event's registrations, tickets, check-ins and payments, one change at a time."""
+"""Running totals of an event's registrations, tickets, check-ins and payments, kept by the search index
+(`people_index.py`) for the event summary."""
 
 from __future__ import annotations
 
@@ -24,7 +25,7 @@ HOUR_MS: Final = 3_600_000
 
 
 class EventTotals:
-    """The totals of one event. A changed registration is taken off as it was and added as it is."""
+    """The totals of one event. To update a registration, subtract its old state and add its new one."""
 
     def __init__(self) -> None:
         self._counts: dict[str, Counter[str]] = {name: Counter() for name in Totals.COUNTED}
@@ -32,7 +33,7 @@ class EventTotals:
         self._tickets: Counter[int] = Counter()
 
     def add(self, registration: Registration, times: int = 1) -> None:
-        """Count a registration; -1 takes it off."""
+        """Count a registration; `times=-1` subtracts it."""
         counts = self._counts
         counts["registrations"][registration.status.value] += times
         hour, seated = registration.decided_ms // HOUR_MS, registration.status in SEATED
@@ -51,45 +52,48 @@ class EventTotals:
         if registration.payment is UNSET:
             return
         due_minor = registration.total_minor() - registration.payment.paid_minor
-        for each in arrived_of(registration.payment):
-            counts["received"][each.source.value] += times * each.amount_minor
-        returned_minor = sum(each.amount_minor for each in registration.payment.returned or ())
-        counts["money"]["returned"] += times * returned_minor
+        for money in gross_payments(registration.payment):
+            counts["received"][money.source.value] += times * money.amount_minor
+        refunded_minor = sum(refund.amount_minor for refund in registration.payment.returned or ())
+        counts["money"]["returned"] += times * refunded_minor
         if state is None:
             return
         counts["payments"][state.value] += times
         counts["money"]["paid"] += times * registration.payment.paid_minor
         counts["money"]["due"] += times * max(due_minor, 0)
         counts["money"]["refund"] += times * max(-due_minor, 0)
-        if back_minor := returnable_minor(registration, cancelled=True):
-            counts["money"]["returnable"] += times * back_minor
+        if refundable_minor := returnable_minor(registration, cancelled=True):
+            counts["money"]["returnable"] += times * refundable_minor
             counts["money"]["payers"] += times
 
     def totals(self, *, complete: bool) -> Totals:
-        """The present totals."""
         counted = {name: dict(+counts) for name, counts in self._counts.items()}
         hours, tickets = (dict(sorted((+counts).items())) for counts in (self._hours, self._tickets))
         return Totals(counted, hours, complete, tickets)
 
 
-def arrived_of(payment: Payment) -> list[Money]:
-    """The payments as they arrived, with what was given back of them later."""
-    found: dict[tuple[str, str, int | UnsetType], Money] = {}
-    taken = (part for each in payment.returned or () for part in each.taken or ())
-    for each in (*(payment.money or ()), *taken):
-        key = each.source.value, each.reference, each.at_ms
-        before_minor = found[key].amount_minor if key in found else 0
-        found[key] = replace(each, amount_minor=before_minor + each.amount_minor)
-    return list(found.values())
+def gross_payments(payment: Payment) -> list[Money]:
+    """The payments with their original amounts, including the parts that were refunded later."""
+    by_key: dict[tuple[str, str, int | UnsetType], Money] = {}
+    refunded_parts = (part for refund in payment.returned or () for part in refund.taken or ())
+    for money in (*(payment.money or ()), *refunded_parts):
+        key = money.source.value, money.reference, money.at_ms
+        subtotal_minor = by_key[key].amount_minor if key in by_key else 0
+        by_key[key] = replace(money, amount_minor=subtotal_minor + money.amount_minor)
+    return list(by_key.values())
 
 
-def movements_of(registration: Registration) -> Iterator[Movement]:
-    """What was paid for a registration, and what was given back."""
+def payment_movements(registration: Registration) -> Iterator[Movement]:
+    """A registration's payments (positive) and refunds (negative)."""
     payment = registration.payment
     if payment is UNSET:
         return
-    for sign, money in ((1, arrived_of(payment)), (-1, payment.returned)):
-        for each in money or ():
+    for sign, entries in ((1, gross_payments(payment)), (-1, payment.returned)):
+        for entry in entries or ():
             yield Movement(
-                registration.id, each.source.value, sign * each.amount_minor, each.at_ms or 0, each.reference
+                registration.id,
+                entry.source.value,
+                sign * entry.amount_minor,
+                entry.at_ms or 0,
+                entry.reference,
             )

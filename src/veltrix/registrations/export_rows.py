@@ -1,4 +1,5 @@
-"""Exports for people: headings, tickets, answers and states are words of the reader's language."""
+"""Builds the rows of the `readable` export: a workbook for people rather than programs, with headings, ticket
+titles, answers and statuses in the reader's language."""
 
 from __future__ import annotations
 
@@ -8,24 +9,25 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from veltrix.domain.event import EventSpec, Question, QuestionKind, QuestionScope
 from veltrix.formatting.formats import amount
-from veltrix.formatting.sanitizing import prose
-from veltrix.schemas.answer_labels import answer_words, in_words
+from veltrix.formatting.sanitizing import sanitize_multiline
+from veltrix.schemas.answer_labels import format_answer, labels_for_answers
 from veltrix.schemas.registration_responses import BalanceOut, RegistrationOut
-from veltrix.spreadsheets.xlsx_writer import Column, Kind, WriteOrder
+from veltrix.spreadsheets.xlsx_writer import Column, ColumnType, SheetSpec
 from veltrix.texts import texts
 
 if TYPE_CHECKING:
     from veltrix.registrations.rows import SeatRow
 
-_KINDS: Final = {
-    **dict.fromkeys(("price", "total", "paid", "due"), Kind.PRICE),
-    **dict.fromkeys(("registered", "checked_in"), Kind.TIME),
+_COLUMN_TYPES: Final = {
+    **dict.fromkeys(("price", "total", "paid", "due"), ColumnType.PRICE),
+    **dict.fromkeys(("registered", "checked_in"), ColumnType.TIME),
 }
-_ENDED: Final = frozenset({"refused", "cancelled", "expired"})
+_ENDED_STATUSES: Final = frozenset({"refused", "cancelled", "expired"})
 
 
 class _Row(NamedTuple):
-    """A registration with its tickets and add-ons, or only one ticket and its add-ons."""
+    """The source of one row: a registration (`of`) with all its tickets and add-ons, or with one ticket and
+    its add-ons. `called_off`: the event is cancelled."""
 
     of: RegistrationOut
     seats: Sequence[SeatRow]
@@ -33,126 +35,136 @@ class _Row(NamedTuple):
 
     @property
     def ticket(self) -> SeatRow:
-        """The first ticket."""
         return self.seats[0]
 
 
-_Cell = Callable[[_Row], Any]
+_CellGetter = Callable[[_Row], Any]
 
 
 class ReadableRows:
-    """The rows of an export by registration, or by ticket if `by` is "seat".
+    """Builds one row per registration, or one per ticket if `by` is "seat". Each of the metadata keys gets a
+    column."""
 
-    `kept` are the metadata keys that get a column.
-    """
-
-    def __init__(self, spec: EventSpec, by: str, kept: Iterable[str], language: str) -> None:
+    def __init__(self, spec: EventSpec, by: str, metadata_keys: Iterable[str], language: str) -> None:
         self._spec, self._by_ticket, self._language = spec, by == "seat", language
-        self._words = texts(language, "console")
-        self._titles = {each.key: prose(each.title.best(language)) for each in spec.categories}
-        own = self._of_ticket() if self._by_ticket else self._of_registration()
-        headings = self._words["export"]
+        self._texts = texts(language, "console")
+        self._titles = {
+            category.key: sanitize_multiline(category.title.best(language)) for category in spec.categories
+        }
+        standard_columns = self._ticket_columns() if self._by_ticket else self._registration_columns()
+        headings = self._texts["export"]
         cells = [
-            *((Column(name, _KINDS.get(name, Kind.TEXT), headings[name]), cell) for name, cell in own),
-            *map(self._answer, self._questions()),
-            *((Column(f"metadata.{key}", Kind.TEXT, key), _metadata(key)) for key in kept),
             *(
-                (Column(name, _KINDS.get(name, Kind.TEXT), headings[name]), cell)
-                for name, cell in _LAST.items()
+                (Column(name, _COLUMN_TYPES.get(name, ColumnType.TEXT), headings[name]), cell)
+                for name, cell in standard_columns
+            ),
+            *map(self._answer_column, self._questions()),
+            *(
+                (Column(f"metadata.{key}", ColumnType.TEXT, key), _metadata_cell(key))
+                for key in metadata_keys
+            ),
+            *(
+                (Column(name, _COLUMN_TYPES.get(name, ColumnType.TEXT), headings[name]), cell)
+                for name, cell in _TRAILING_COLUMNS.items()
             ),
         ]
         self._cells = [cell for _, cell in cells]
-        self.order = WriteOrder(
+        self.sheet_spec = SheetSpec(
             [column for column, _ in cells], spec.time_zone, currency=spec.categories[0].currency
         )
 
-    def rows(self, of: RegistrationOut, seats: Sequence[SeatRow], *, called_off: bool) -> Iterator[list[Any]]:
-        """The rows of a registration. Tickets that were cancelled alone have none. `called_off`: its event is
-        cancelled."""
-        active = [each for each in seats if each.status == "active"] or (
-            list(seats) if of.status in _ENDED else []
+    def rows(
+        self, registration: RegistrationOut, seats: Sequence[SeatRow], *, called_off: bool
+    ) -> Iterator[list[Any]]:
+        """The rows of a registration, without tickets that were cancelled individually. `called_off`: the
+        event is cancelled."""
+        active = [seat for seat in seats if seat.status == "active"] or (
+            list(seats) if registration.status in _ENDED_STATUSES else []
         )
         if not self._by_ticket:
-            yield [cell(_Row(of, active, called_off)) for cell in self._cells]
+            yield [cell(_Row(registration, active, called_off)) for cell in self._cells]
             return
         for ticket in active:
             if ticket.addon_to is None:
-                addons = [each for each in active if each.addon_to == ticket.number]
-                yield [cell(_Row(of, (ticket, *addons), called_off)) for cell in self._cells]
+                addons = [seat for seat in active if seat.addon_to == ticket.number]
+                yield [cell(_Row(registration, (ticket, *addons), called_off)) for cell in self._cells]
 
     def _questions(self) -> list[Question]:
         questions = self._spec.form.questions
-        return [each for each in questions if self._by_ticket or each.scope is QuestionScope.REGISTRATION]
+        return [
+            question
+            for question in questions
+            if self._by_ticket or question.scope is QuestionScope.REGISTRATION
+        ]
 
-    def _of_registration(self) -> Iterator[tuple[str, _Cell]]:
+    def _registration_columns(self) -> Iterator[tuple[str, _CellGetter]]:
         yield "name", lambda row: row.of.contact.name if row.of.contact else None
         yield "email", lambda row: row.of.contact.email if row.of.contact else None
-        yield "tickets", lambda row: self._tickets(row.seats)
-        yield "status", self._status
+        yield "tickets", lambda row: self._format_tickets(row.seats)
+        yield "status", self._format_status
         if self._spec.payment is not None:
-            yield "total", _balance(lambda payment: payment.total_minor)
-            yield "paid", _balance(lambda payment: payment.paid_minor)
-            yield "due", _balance(lambda payment: payment.due_minor)
-            yield "reference", _balance(lambda payment: payment.reference)
-            yield "payments", _balance(self._payments)
+            yield "total", _balance_cell(lambda payment: payment.total_minor)
+            yield "paid", _balance_cell(lambda payment: payment.paid_minor)
+            yield "due", _balance_cell(lambda payment: payment.due_minor)
+            yield "reference", _balance_cell(lambda payment: payment.reference)
+            yield "payments", _balance_cell(self._format_payments)
 
-    def _of_ticket(self) -> Iterator[tuple[str, _Cell]]:
+    def _ticket_columns(self) -> Iterator[tuple[str, _CellGetter]]:
         yield "name", lambda row: row.ticket.name
         yield "email", lambda row: row.ticket.email
         yield "ticket", lambda row: self._titles.get(row.ticket.category, row.ticket.category)
-        yield "extras", lambda row: self._tickets(row.seats[1:])
-        yield "status", self._status
-        yield "price", lambda row: sum(each.amount_minor for each in row.seats)
+        yield "extras", lambda row: self._format_tickets(row.seats[1:])
+        yield "status", self._format_status
+        yield "price", lambda row: sum(seat.amount_minor for seat in row.seats)
         if self._spec.payment is not None:
-            yield "reference", _balance(lambda payment: payment.reference)
+            yield "reference", _balance_cell(lambda payment: payment.reference)
         yield "checked_in", lambda row: row.ticket.checked_in_at
         yield "code", lambda row: row.ticket.ticket
         yield "contact_name", lambda row: row.ticket.contact_name
         yield "contact_email", lambda row: row.ticket.contact_email
 
-    def _status(self, row: _Row) -> str:
-        """The status, and whether something is still to be paid."""
-        if row.called_off and row.of.status not in _ENDED:
-            return str(self._words["export"]["called_off"])
-        status = str(self._words["person_status"][row.of.status])
-        owes = row.of.payment and row.of.payment.due_minor > 0 and row.of.status == "confirmed"
-        return f"{status}, {self._words['export']['not_paid']}" if owes else status
+    def _format_status(self, row: _Row) -> str:
+        """The status in words, with a remark if an amount is still due."""
+        if row.called_off and row.of.status not in _ENDED_STATUSES:
+            return str(self._texts["export"]["called_off"])
+        status = str(self._texts["person_status"][row.of.status])
+        is_unpaid = row.of.payment and row.of.payment.due_minor > 0 and row.of.status == "confirmed"
+        return f"{status}, {self._texts['export']['not_paid']}" if is_unpaid else status
 
-    def _tickets(self, seats: Iterable[SeatRow]) -> str:
-        """Titles, with their number if there are several."""
-        counted = Counter(self._titles.get(each.category, each.category) for each in seats)
-        return ", ".join(title if number == 1 else f"{number} × {title}" for title, number in counted.items())
+    def _format_tickets(self, seats: Iterable[SeatRow]) -> str:
+        """The category titles, with a count where there are several: "2 x Regular, Student"."""
+        counts = Counter(self._titles.get(seat.category, seat.category) for seat in seats)
+        return ", ".join(title if count == 1 else f"{count} × {title}" for title, count in counts.items())
 
-    def _payments(self, payment: BalanceOut) -> str:
-        """Where the money came from."""
-        sources = self._words["export"]["sources"]
+    def _format_payments(self, payment: BalanceOut) -> str:
+        """The amount and source of each payment."""
+        sources = self._texts["export"]["sources"]
         return ", ".join(
-            f"{amount(each.amount_minor, payment.currency, self._language)} {sources[each.source]}"
-            for each in payment.money or []
+            f"{amount(money.amount_minor, payment.currency, self._language)} {sources[money.source]}"
+            for money in payment.money or []
         )
 
-    def _answer(self, question: Question) -> tuple[Column, _Cell]:
-        """The column of a question."""
-        words, key = answer_words(question, self._language), question.key
-        kind = Kind.NUMBER if question.kind is QuestionKind.NUMBER else Kind.TEXT
+    def _answer_column(self, question: Question) -> tuple[Column, _CellGetter]:
+        labels, key = labels_for_answers(question, self._language), question.key
+        kind = ColumnType.NUMBER if question.kind is QuestionKind.NUMBER else ColumnType.TEXT
 
         def cell(row: _Row) -> Any:
-            given = row.ticket.answers if self._by_ticket else row.of.answers or {}
-            return in_words(given.get(key), words)
+            answers = row.ticket.answers if self._by_ticket else row.of.answers or {}
+            return format_answer(answers.get(key), labels)
 
-        return Column(f"answers.{key}", kind, prose(question.label.best(self._language))), cell
+        return Column(f"answers.{key}", kind, sanitize_multiline(question.label.best(self._language))), cell
 
 
-_LAST: Final[dict[str, _Cell]] = {
+_TRAILING_COLUMNS: Final[dict[str, _CellGetter]] = {
     "note": lambda row: row.of.note or None,
     "tags": lambda row: ", ".join(row.of.tags or []),
     "registered": lambda row: row.of.decided_at,
 }
 
 
-def _metadata(key: str) -> _Cell:
+def _metadata_cell(key: str) -> _CellGetter:
     return lambda row: (row.of.metadata or {}).get(key)
 
 
-def _balance(value: Callable[[BalanceOut], Any]) -> _Cell:
+def _balance_cell(value: Callable[[BalanceOut], Any]) -> _CellGetter:
     return lambda row: value(row.of.payment) if row.of.payment else None

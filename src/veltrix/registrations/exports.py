@@ -1,4 +1,8 @@
-"""Exports an event's registrations or seats, as JSON, CSV or a workbook."""
+"""Exports an event's registrations or seats as NDJSON, CSV or an .xlsx workbook.
+
+Serves direct downloads and background export jobs. Registrations are read and decrypted one page at a time,
+so memory use does not depend on the size of the event.
+"""
 
 from __future__ import annotations
 
@@ -13,21 +17,21 @@ from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.domain import limits
 from veltrix.domain.event import EventStatus, QuestionScope
 from veltrix.domain.registration import Registration
-from veltrix.events.operations import owned
+from veltrix.events.operations import load_own_event
 from veltrix.formatting.formats import language_of
 from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
 from veltrix.ports.people_search import PeopleSearch
 from veltrix.ports.queries import Filter, Queries
 from veltrix.registrations.export_rows import ReadableRows
-from veltrix.registrations.rows import Pages, Rows, SeatRow
+from veltrix.registrations.rows import RegistrationBatches, RegistrationRows, SeatRow
 from veltrix.registrations.selections import (
     FILTERS,
-    filter_of,
+    parse_filter,
 )
 from veltrix.schemas.registration_responses import (
     RegistrationOut,
-    add_money,
+    add_payments,
 )
 from veltrix.spreadsheets import xlsx_export
 from veltrix.spreadsheets.csv_writer import csv_line
@@ -36,29 +40,27 @@ from veltrix.spreadsheets.exported_columns import (
     REGISTRATION_COLUMNS,
     SEAT_COLUMNS,
 )
-from veltrix.web.disconnects import unless_gone
-from veltrix.web.operations import ORGANIZER, STRONG, Operation, Param, Shape
+from veltrix.web.disconnects import cancel_on_disconnect
+from veltrix.web.operations import ORGANIZER, STRONG, BodySchema, Operation, QueryParam
 from veltrix.web.problems import invalid_query
-from veltrix.web.requests import Call, StreamedAnswer
+from veltrix.web.requests import HttpRequest, StreamingResponse
 
-_PAGE: Final = 100  # small, because other requests wait meanwhile
+_PAGE_SIZE: Final = 100  # small, because other requests wait meanwhile
 _NDJSON: Final = b"application/x-ndjson"
 _CSV: Final = b"text/csv; charset=utf-8"
 _BYTE_ORDER_MARK: Final = "\ufeff"
 _FORMATS: Final = ("ndjson", "csv", "excel", "xlsx", "readable")
-_WORKBOOKS: Final = ("xlsx", "readable")
-_BY: Final = ("registration", "seat")
+_WORKBOOK_FORMATS: Final = ("xlsx", "readable")
+_ROW_UNITS: Final = ("registration", "seat")
 _encoder = msgspec.json.Encoder()
 
 
-class Exports:
-    """Writes exports, for downloads and for jobs."""
-
+class RegistrationExports:
     def __init__(
         self,
         queries: Queries,
         event_cache: EventCache,
-        rows: Rows,
+        rows: RegistrationRows,
         isolation: Isolation,
         people: PeopleSearch,
     ) -> None:
@@ -78,19 +80,19 @@ class Exports:
         scope=Scope.READ,
         problems=("unknown_event",),
         query=(
-            Param(
+            QueryParam(
                 "by",
                 "One row per registration, or one per seat.",
                 {"type": "string", "enum": ["registration", "seat"], "default": "registration"},
             ),
-            Param(
+            QueryParam(
                 "format",
                 "`xlsx` is a workbook, `readable` one with headings and answers as people read them, in the"
                 " language of `Accept-Language`; `excel` is CSV for spreadsheet programs.",
                 {"type": "string", "enum": [*_FORMATS], "default": "ndjson"},
             ),
             *FILTERS,
-            Param(
+            QueryParam(
                 "metadata",
                 "Metadata keys that get a column, separated by commas. Default: all.",
                 {"type": "string"},
@@ -98,7 +100,7 @@ class Exports:
             STRONG,
         ),
         answers={
-            200: Shape(
+            200: BodySchema(
                 None,
                 "application/x-ndjson",
                 "The registrations; also as `text/csv` or a workbook",
@@ -106,121 +108,152 @@ class Exports:
             )
         },
     )
-    async def export(self, call: Call) -> StreamedAnswer:
-        """Export all registrations of an event, by arrival. Streamed, with one page in memory at a time."""
-        query = call.query("by", "format", *(each.name for each in FILTERS), "metadata", "consistency")
-        by, form = query.get("by", "registration"), query.get("format", "ndjson")
-        for name, value, known in (("by", by, _BY), ("format", form, _FORMATS)):
-            if value not in known:
-                raise invalid_query(name, "wrong_value", expected=", ".join(known))
-        kept = list(dict.fromkeys(filter(None, query.get("metadata", "").split(","))))
-        if len(kept) > limits.METADATA_MAX_KEYS:
+    async def export(self, call: HttpRequest) -> StreamingResponse:
+        """Stream the registrations that match the filters, in order of arrival."""
+        query = call.query("by", "format", *(param.name for param in FILTERS), "metadata", "consistency")
+        by, file_format = query.get("by", "registration"), query.get("format", "ndjson")
+        for name, value, allowed in (("by", by, _ROW_UNITS), ("format", file_format, _FORMATS)):
+            if value not in allowed:
+                raise invalid_query(name, "wrong_value", expected=", ".join(allowed))
+        metadata_keys = list(dict.fromkeys(filter(None, query.get("metadata", "").split(","))))
+        if len(metadata_keys) > limits.METADATA_MAX_KEYS:
             raise invalid_query("metadata", "too_many", most=limits.METADATA_MAX_KEYS)
-        entry = await owned(self._event_cache, call)
+        cached_event = await load_own_event(self._event_cache, call)
         await wait_for_consistency(self._queries, query)
-        wanted = filter_of(entry.event, query)
-        suffix = {"excel": "csv", "readable": "xlsx"}.get(form, form)
-        name = f'attachment; filename="{entry.event.spec.slug}-{by}s.{suffix}"'
+        row_filter = parse_filter(cached_event.event, query)
+        suffix = {"excel": "csv", "readable": "xlsx"}.get(file_format, file_format)
+        name = f'attachment; filename="{cached_event.event.spec.slug}-{by}s.{suffix}"'
         headers = [(b"content-disposition", name.encode())]
-        if "metadata" not in query and form != "ndjson":
-            kept = await self.metadata_keys(entry.event.id)
-        if form in _WORKBOOKS:
-            sheet = self._sheet(entry, self.pages(wanted), by, form, kept, call.language)
-            written = await unless_gone(call, xlsx_export.write_workbook(self._isolation, sheet))
-            return StreamedAnswer(
-                lambda: xlsx_export.chunks(written), xlsx_export.XLSX.encode(), headers, closed=written.close
+        if "metadata" not in query and file_format != "ndjson":
+            metadata_keys = await self.metadata_keys(cached_event.event.id)
+        if file_format in _WORKBOOK_FORMATS:
+            sheet = self._build_sheet(
+                cached_event, self.pages(row_filter), by, file_format, metadata_keys, call.language
             )
-        if form == "ndjson":
-            return StreamedAnswer(lambda: self._json_lines(entry, self.pages(wanted), by), _NDJSON, headers)
-        columns, questions = _columns(entry, by, kept)
-        return StreamedAnswer(
+            workbook = await cancel_on_disconnect(call, xlsx_export.write_workbook(self._isolation, sheet))
+            return StreamingResponse(
+                lambda: xlsx_export.chunks(workbook),
+                xlsx_export.XLSX.encode(),
+                headers,
+                closed=workbook.close,
+            )
+        if file_format == "ndjson":
+            return StreamingResponse(
+                lambda: self._json_lines(cached_event, self.pages(row_filter), by), _NDJSON, headers
+            )
+        columns, questions = _columns(cached_event, by, metadata_keys)
+        return StreamingResponse(
             lambda: self._csv_lines(
-                columns, self._values(entry, self.pages(wanted), by, questions, kept), form == "excel"
+                columns,
+                self._cell_pages(cached_event, self.pages(row_filter), by, questions, metadata_keys),
+                file_format == "excel",
             ),
             _CSV,
             headers,
         )
 
     async def metadata_keys(self, event: str) -> list[str]:
-        """The keys of what was kept with the event's registrations, the most frequent first. Waits until its
-        people are read."""
+        """The metadata keys of the event's registrations, the most frequent first. Waits until the search
+        index has loaded the event."""
         while True:
             totals = await self._people.totals(event)
             if totals.complete:
                 return list(totals.metadata)[: limits.METADATA_COLUMNS_MAX]
 
-    async def file(
-        self, entry: CachedEvent, pages: Pages, by: str, form: str, kept: list[str], language: str
+    async def stream_file(
+        self,
+        cached_event: CachedEvent,
+        pages: RegistrationBatches,
+        by: str,
+        file_format: str,
+        metadata_keys: list[str],
+        language: str,
     ) -> AsyncGenerator[bytes, None]:
-        """An exported file with these registrations. Raises `Problem`."""
-        if form == "ndjson":
-            async for line in self._json_lines(entry, pages, by):
+        """The chunks of an export file with the registrations in `pages`. Raises `Problem`."""
+        if file_format == "ndjson":
+            async for line in self._json_lines(cached_event, pages, by):
                 yield line
             return
-        if form not in _WORKBOOKS:
-            columns, questions = _columns(entry, by, kept)
-            values = self._values(entry, pages, by, questions, kept)
-            async for line in self._csv_lines(columns, values, form == "excel"):
+        if file_format not in _WORKBOOK_FORMATS:
+            columns, questions = _columns(cached_event, by, metadata_keys)
+            values = self._cell_pages(cached_event, pages, by, questions, metadata_keys)
+            async for line in self._csv_lines(columns, values, file_format == "excel"):
                 yield line
             return
-        sheet = self._sheet(entry, pages, by, form, kept, language)
-        with await xlsx_export.write_workbook(self._isolation, sheet) as written:
-            async for chunk in xlsx_export.chunks(written):
+        sheet = self._build_sheet(cached_event, pages, by, file_format, metadata_keys, language)
+        with await xlsx_export.write_workbook(self._isolation, sheet) as workbook:
+            async for chunk in xlsx_export.chunks(workbook):
                 yield chunk
 
-    def _sheet(
-        self, entry: CachedEvent, pages: Pages, by: str, form: str, kept: list[str], language: str
+    def _build_sheet(
+        self,
+        cached_event: CachedEvent,
+        pages: RegistrationBatches,
+        by: str,
+        file_format: str,
+        metadata_keys: list[str],
+        language: str,
     ) -> xlsx_export.Sheet:
-        """The sheet of a workbook, for programs or for people."""
-        spec = entry.event.spec
-        if form == "readable":
-            readable = ReadableRows(spec, by, kept, language_of(language))
-            return xlsx_export.Sheet(readable.order, self.readable(entry, pages, readable))
-        columns, questions = _columns(entry, by, kept)
-        order = xlsx_export.order_of(columns, spec.time_zone)
-        return xlsx_export.Sheet(order, self._values(entry, pages, by, questions, kept))
+        """The workbook's sheet: with translated headings and values for the format `readable`, otherwise with
+        the API's field names."""
+        spec = cached_event.event.spec
+        if file_format == "readable":
+            readable = ReadableRows(spec, by, metadata_keys, language_of(language))
+            return xlsx_export.Sheet(readable.sheet_spec, self.readable_pages(cached_event, pages, readable))
+        columns, questions = _columns(cached_event, by, metadata_keys)
+        sheet_spec = xlsx_export.export_sheet_spec(columns, spec.time_zone)
+        return xlsx_export.Sheet(
+            sheet_spec, self._cell_pages(cached_event, pages, by, questions, metadata_keys)
+        )
 
-    async def readable(
-        self, entry: CachedEvent, pages: Pages, readable: ReadableRows
+    async def readable_pages(
+        self, cached_event: CachedEvent, pages: RegistrationBatches, readable: ReadableRows
     ) -> AsyncIterator[list[list[Any]]]:
-        """Pages of rows for people."""
-        called_off = entry.event.status is EventStatus.CANCELLED
+        """Pages of human-readable rows, including payments."""
+        event_cancelled = cached_event.event.status is EventStatus.CANCELLED
         async for page in pages:
-            rows = await self.rows.of(entry, page)
+            rows = await self.rows.build(cached_event, page)
             for registration, (row, _) in zip(page, rows, strict=True):
-                add_money(row, registration)
-                if row.payment and called_off:  # nobody owes anything for it
+                add_payments(row, registration)
+                if row.payment and event_cancelled:  # nothing is due for a cancelled event
                     row.payment.due_minor = min(row.payment.due_minor, 0)
             yield [
                 cells
-                for registration, (row, opened) in zip(page, rows, strict=True)
+                for registration, (row, decrypted) in zip(page, rows, strict=True)
                 for cells in readable.rows(
-                    row, self.rows.seat_rows(registration, row, opened), called_off=called_off
+                    row, self.rows.seat_rows(registration, row, decrypted), called_off=event_cancelled
                 )
             ]
 
-    async def pages(self, wanted: Filter) -> AsyncIterator[list[Registration]]:
+    async def pages(self, row_filter: Filter) -> AsyncIterator[list[Registration]]:
         """All registrations that a filter selects, by arrival."""
-        after = -1
+        after_arrival = -1
         while True:
-            page = await self._queries.registrations(wanted, after, _PAGE)
+            page = await self._queries.registrations(row_filter, after_arrival, _PAGE_SIZE)
             if page:
                 yield page
-                await asyncio.sleep(0)  # let other requests run, because reads may never pause
-            if len(page) < _PAGE:
+                await asyncio.sleep(0)  # yield to other requests: the queries may never suspend
+            if len(page) < _PAGE_SIZE:
                 return
-            after = page[-1].arrival
+            after_arrival = page[-1].arrival
 
-    async def _json_lines(self, entry: CachedEvent, pages: Pages, by: str) -> AsyncGenerator[bytes, None]:
-        async for rows in self.rows.by(entry, pages, by):
+    async def _json_lines(
+        self, cached_event: CachedEvent, pages: RegistrationBatches, by: str
+    ) -> AsyncGenerator[bytes, None]:
+        async for rows in self.rows.build_pages(cached_event, pages, by):
             yield b"".join([_encoder.encode(row) + b"\n" for row in rows])
 
-    async def _values(
-        self, entry: CachedEvent, pages: Pages, by: str, questions: list[str], kept: list[str]
+    async def _cell_pages(
+        self,
+        cached_event: CachedEvent,
+        pages: RegistrationBatches,
+        by: str,
+        questions: list[str],
+        metadata_keys: list[str],
     ) -> AsyncIterator[list[list[Any]]]:
         """Pages of rows, each a list of cells."""
-        async for rows in self.rows.by(entry, pages, by):
-            yield [[*_own_values(row), *_named(row, questions, kept)] for row in rows]
+        async for rows in self.rows.build_pages(cached_event, pages, by):
+            yield [[*_standard_cells(row), *_extra_cells(row, questions, metadata_keys)] for row in rows]
 
     @staticmethod
     async def _csv_lines(
@@ -231,21 +264,20 @@ class Exports:
             yield "".join([csv_line(row, keep_digits=for_spreadsheets) for row in rows]).encode()
 
 
-def _columns(entry: CachedEvent, by: str, kept: list[str]) -> tuple[list[str], list[str]]:
+def _columns(cached_event: CachedEvent, by: str, metadata_keys: list[str]) -> tuple[list[str], list[str]]:
     """The column names, and the keys of the questions among them."""
     questions = [
         question.key
-        for question in entry.event.spec.form.questions
+        for question in cached_event.event.spec.form.questions
         if by == "seat" or question.scope is QuestionScope.REGISTRATION
     ]
-    own = REGISTRATION_COLUMNS if by == "registration" else SEAT_COLUMNS
-    named = (*(f"answers.{key}" for key in questions), *(f"metadata.{key}" for key in kept))
+    standard = REGISTRATION_COLUMNS if by == "registration" else SEAT_COLUMNS
+    extra = (*(f"answers.{key}" for key in questions), *(f"metadata.{key}" for key in metadata_keys))
     money = MONEY_COLUMNS if by == "registration" else ()
-    return [*own, *named, "note", "tags", *money], questions
+    return [*standard, *extra, "note", "tags", *money], questions
 
 
-def _own_values(row: RegistrationOut | SeatRow) -> list[Any]:
-    """The cells of the standard columns."""
+def _standard_cells(row: RegistrationOut | SeatRow) -> list[Any]:
     if isinstance(row, SeatRow):
         return [getattr(row, column) for column in SEAT_COLUMNS]
     contact = row.contact or None
@@ -260,13 +292,15 @@ def _own_values(row: RegistrationOut | SeatRow) -> list[Any]:
     ]  # fmt: skip
 
 
-def _named(row: RegistrationOut | SeatRow, questions: list[str], kept: list[str]) -> Iterable[Any]:
-    """The cells of the other columns: answers, metadata, note, tags and money."""
+def _extra_cells(
+    row: RegistrationOut | SeatRow, questions: list[str], metadata_keys: list[str]
+) -> Iterable[Any]:
+    """The cells after the standard columns: answers, metadata, note, tags and payment amounts."""
     answers, metadata = row.answers or {}, row.metadata or {}
     for question in questions:
         answer = answers.get(question)
         yield ", ".join(answer) if isinstance(answer, list) else answer
-    yield from map(metadata.get, kept)
+    yield from map(metadata.get, metadata_keys)
     yield row.note or ""
     yield ", ".join(row.tags or [])
     if isinstance(row, RegistrationOut):

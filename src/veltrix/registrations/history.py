@@ -1,7 +1,8 @@
-"""Lists everything that happened to a registration, and who did it.
+"""The timeline of a registration, for its organizer: GET /v1/registrations/{ref}/history.
 
-The ledger finds the requests that name a person, and notices name the facts that they are about. The audit
-log says which organizer sent a request; the log of commands says who sent the others.
+It merges facts, audit log entries, mails and notes. The ledger has no index of facts by registration, so they
+are found through the holder's commands and through the notices that refer to them. The audit log names the
+organizer who sent a command; for other commands, the actor is read from the command log.
 """
 
 from __future__ import annotations
@@ -35,18 +36,18 @@ from veltrix.ports.errors import PortError
 from veltrix.ports.notification.notices import Deliveries, Delivery, NoticeStatus, Wanted
 from veltrix.ports.queries import Queries
 from veltrix.ports.registration import Ports
-from veltrix.records.audit_log import CHECK_IN, UNDO, AuditLog, Entry
-from veltrix.records.notes import NoteChange, Notes
+from veltrix.records.audit_log import CHECK_IN, UNDO, AuditLog, AuditLogRecord
+from veltrix.records.notes import NoteChange, NoteStore
 from veltrix.records.store import Record
-from veltrix.registrations.actions import Registrations
-from veltrix.schemas.registration_responses import time_of
-from veltrix.web.operations import BY_REF, ORGANIZER, Operation, Shape
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.registrations.actions import RegistrationOperations
+from veltrix.schemas.registration_responses import format_timestamp
+from veltrix.web.operations import BY_REF, ORGANIZER, BodySchema, Operation
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 MAIL: Final = "mail"
 NOTE: Final = "note.changed"
 REQUEST: Final = "request"
-_BY_ITSELF: Final = frozenset(
+_AUTOMATIC_FACTS: Final = frozenset(
     {
         FactKind.REGISTRATION_PROMOTED,
         FactKind.REGISTRATION_EXPIRED,
@@ -54,13 +55,13 @@ _BY_ITSELF: Final = frozenset(
         FactKind.ADDON_EXPIRED,
     }
 )
-_PAID: Final = frozenset({FactKind.REGISTRATION_PAYMENT_RECORDED, FactKind.REGISTRATION_CONFIRMED})
-_SCANS: Final = {CHECK_IN: FactKind.SEAT_CHECKED_IN, UNDO: FactKind.SEAT_CHECK_IN_UNDONE}
-_WITH_SEAT: Final = frozenset({FactKind.REGISTRATION_MOVED, FactKind.REGISTRATION_SEAT_CANCELLED})
+_PAYMENT_FACTS: Final = frozenset({FactKind.REGISTRATION_PAYMENT_RECORDED, FactKind.REGISTRATION_CONFIRMED})
+_SCAN_FACTS: Final = {CHECK_IN: FactKind.SEAT_CHECKED_IN, UNDO: FactKind.SEAT_CHECK_IN_UNDONE}
+_FACTS_WITH_CATEGORY: Final = frozenset({FactKind.REGISTRATION_MOVED, FactKind.REGISTRATION_SEAT_CANCELLED})
 _NAMED_BY_REASON: Final = frozenset({ADDRESS_CORRECTED, TICKET_ADDED})
 _HOLDERS_MAX: Final = 10
 
-_Offset = tuple[int, int]
+_LogPosition = tuple[int, int]
 """The partition and offset of a command."""
 
 
@@ -69,10 +70,10 @@ class HistoryEntry(msgspec.Struct, kw_only=True):
     `address_corrected`, `ticket_added`, `mail`, `note.changed` and `request`: a change by the API's
     `operation`.
 
-    `by` is `registrant`, `organizer` or `system`, or null if that is not known; `name` is the organizer's key
-    or member. `notice` is the kind of a mail, and `status` how far its delivery is: that of the notice, or
-    `together` if one mail was sent about all dates that were booked together. Of a recorded payment,
-    `reason` says that it is a `refund`, or money that is back because a `refund_failed`.
+    `by` is `registrant`, `organizer` or `system`, or null if unknown; `name` is the organizer's key or
+    member. `notice` is the kind of a mail, and `status` its delivery status: that of the notice, or
+    `together` if one mail covered the whole booking. For a recorded payment, `reason` is `refund`, or
+    `refund_failed` if a refund was returned.
     """
 
     time: str
@@ -98,14 +99,12 @@ class History(msgspec.Struct):
 
 
 class HistoryOperations:
-    """The handler of a registration's history."""
-
     def __init__(
         self,
         ports: Ports,
-        notes: Notes,
+        notes: NoteStore,
         audit_log: AuditLog,
-        registrations: Registrations,
+        registrations: RegistrationOperations,
         deliveries: Deliveries | None,
     ) -> None:
         self._ports = ports
@@ -122,125 +121,139 @@ class HistoryOperations:
         ORGANIZER,
         f"Changes, payments, check-ins, mails, notes, and by whom: the last {limits.HISTORY_MAX_ROWS}.",
         scope=Scope.READ,
-        answers={200: Shape(History, meaning="What happened, the newest first")},
+        answers={200: BodySchema(History, meaning="What happened, the newest first")},
         problems=(*BY_REF, "organizers_only"),
     )
-    async def read(self, call: Call) -> Answer:
-        """The history of one registration."""
+    async def read(self, call: HttpRequest) -> HttpResponse:
         call.query()
-        subject = await self._registrations.subject(call)
+        subject = await self._registrations.resolve(call)
         registration, event = subject.registration, subject.entry.event
         organizer = event.organizer
-        await self._audit_log.store()  # what this process did a moment ago
-        deliveries = await self._mails(registration)
-        facts = await self._facts(registration, deliveries)
-        changes = await self._audit_log.records.page(
+        await self._audit_log.flush()  # flush this process's pending entries
+        deliveries = await self._load_deliveries(registration)
+        facts = await self._load_facts(registration, deliveries)
+        audit_records = await self._audit_log.records.page(
             organizer, limits.HISTORY_MAX_ROWS, about=registration.id
         )
         notes = await self._notes.changes(organizer, registration.id)
         # The sort is stable: entries with the same timestamp must already be in order, the newest first.
-        found = [
-            *reversed(await self._of_facts(facts, {each.value.decision: each.value for each in changes})),
-            *_of_changes(changes, facts),
-            *_check_ins(registration, changes),
-            *(_of_mail(each) for each in deliveries if not _is_needless(each, registration, event)),
-            *(_of_note(each) for each in notes if not each.erased),
+        timeline = [
+            *reversed(
+                await self._fact_entries(
+                    facts, {record.value.decision: record.value for record in audit_records}
+                )
+            ),
+            *_audit_entries(audit_records, facts),
+            *_legacy_check_ins(registration, audit_records),
+            *(
+                _mail_entry(delivery)
+                for delivery in deliveries
+                if not _is_hidden_notice(delivery, registration, event)
+            ),
+            *(_note_entry(note) for note in notes if not note.erased),
         ]
-        found.sort(key=lambda each: each[0], reverse=True)
-        return json_answer(History([entry for _, entry in found[: limits.HISTORY_MAX_ROWS]]))
+        timeline.sort(key=lambda timed: timed[0], reverse=True)
+        return json_response(History([entry for _, entry in timeline[: limits.HISTORY_MAX_ROWS]]))
 
-    async def _mails(self, registration: Registration) -> list[Delivery]:
-        """The notices about a registration, also to endpoints."""
+    async def _load_deliveries(self, registration: Registration) -> list[Delivery]:
+        """The deliveries of all notices about a registration: mails and webhooks."""
         if self._deliveries is None:
             return []
-        wanted = Wanted(registration=registration.id)
-        return await self._deliveries.search(wanted, None, limits.HISTORY_MAX_ROWS)
+        query = Wanted(registration=registration.id)
+        return await self._deliveries.search(query, None, limits.HISTORY_MAX_ROWS)
 
-    async def _facts(self, registration: Registration, deliveries: list[Delivery]) -> list[NumberedFact]:
+    async def _load_facts(self, registration: Registration, deliveries: list[Delivery]) -> list[NumberedFact]:
         """The facts about a registration that can be found, in order."""
         queries = self._ports.queries
-        found = {(each.partition, each.seq): each for each in await facts_about(queries, registration)}
-        places = {(each.notice.fact_partition, each.notice.seq) for each in deliveries}
-        for partition, seq in places - found.keys():
+        facts = {
+            (numbered.partition, numbered.seq): numbered
+            for numbered in await facts_about(queries, registration)
+        }
+        positions = {(delivery.notice.fact_partition, delivery.notice.seq) for delivery in deliveries}
+        for partition, seq in positions - facts.keys():
             if partition is not None and seq > 0:
                 for fact in await queries.facts(partition, seq - 1, 1):
                     if fact.fact.registration is not None and fact.fact.registration.id == registration.id:
-                        found[partition, fact.seq] = fact
-        return [found[place] for place in sorted(found)]
+                        facts[partition, fact.seq] = fact
+        return [facts[position] for position in sorted(facts)]
 
-    async def _of_facts(
-        self, facts: list[NumberedFact], changes: Mapping[_Offset | None, Entry]
+    async def _fact_entries(
+        self, facts: list[NumberedFact], audit_entries: Mapping[_LogPosition | None, AuditLogRecord]
     ) -> list[tuple[int, HistoryEntry]]:
         entries, paid_minor = [], 0
-        senders = await asyncio.gather(*(self._sender(fact, changes) for fact in facts))
-        for numbered, (by, name) in zip(facts, senders, strict=True):
+        actors = await asyncio.gather(*(self._find_actor(fact, audit_entries) for fact in facts))
+        for numbered, (by, name) in zip(facts, actors, strict=True):
             fact, registration = numbered.fact, numbered.fact.registration
             assert registration is not None, "only these were searched"
-            if fact.reason == PAYMENT_QUESTION:  # what is decided about the payment is the news
+            if fact.reason == PAYMENT_QUESTION:  # only the decision about the payment is listed
                 continue
             kind = str(fact.reason) if fact.reason in _NAMED_BY_REASON else fact.kind.value
-            entry = HistoryEntry(time=time_of(numbered.log_time_ms), kind=kind, by=by, name=name)
+            entry = HistoryEntry(time=format_timestamp(numbered.log_time_ms), kind=kind, by=by, name=name)
             if fact.reason in (REFUND, REFUND_FAILED):
                 entry.reason = str(fact.reason)
             if fact.seat is not None:
                 entry.seat = fact.seat
                 seats = {seat.number: seat for seat in registration.seats}
-                if fact.kind in _WITH_SEAT and fact.seat in seats:
+                if fact.kind in _FACTS_WITH_CATEGORY and fact.seat in seats:
                     entry.category = seats[fact.seat].category
             if registration.payment is not UNSET and registration.seats:
-                if fact.kind in _PAID and registration.payment.paid_minor != paid_minor:
+                if fact.kind in _PAYMENT_FACTS and registration.payment.paid_minor != paid_minor:
                     entry.amount_minor = registration.payment.paid_minor - paid_minor
                     entry.currency = registration.seats[0].currency
                 paid_minor = registration.payment.paid_minor
             entries.append((numbered.log_time_ms, entry))
         return entries
 
-    async def _sender(
-        self, numbered: NumberedFact, changes: Mapping[_Offset | None, Entry]
+    async def _find_actor(
+        self, numbered: NumberedFact, audit_entries: Mapping[_LogPosition | None, AuditLogRecord]
     ) -> tuple[str | None, str | None]:
-        """Who caused a fact, and the name of an organizer's key or member."""
-        fact, place = numbered.fact, (numbered.partition, numbered.offset)
-        if fact.kind in _BY_ITSELF or fact.reason in (CLOCK, ERASURE):
+        """The kind of actor that caused a fact, and the name of the organizer's key or member. None if
+        unknown."""
+        fact, position = numbered.fact, (numbered.partition, numbered.offset)
+        if fact.kind in _AUTOMATIC_FACTS or fact.reason in (CLOCK, ERASURE):
             return Actor.SYSTEM.value, None
-        if place in changes:
-            return Actor.ORGANIZER.value, changes[place].name
+        if position in audit_entries:
+            return Actor.ORGANIZER.value, audit_entries[position].name
         try:
-            (record,) = await self._ports.log.read(*place, 1, 0)
+            (record,) = await self._ports.log.read(*position, 1, 0)
             return decode_command(record.value).actor.value, None
         except (PortError, WireError, ValueError):  # the log no longer has it
             return None, None
 
 
-def _of_changes(
-    changes: Iterable[Record[Entry]], facts: Iterable[NumberedFact]
+def _audit_entries(
+    audit_records: Iterable[Record[AuditLogRecord]], facts: Iterable[NumberedFact]
 ) -> Iterator[tuple[int, HistoryEntry]]:
-    """Organizers' changes that no fact shows."""
-    shown = {(fact.partition, fact.offset) for fact in facts}
-    for record in changes:
-        entry, at_ms = record.value, record.document.created_ms
-        if entry.decision in shown or entry.operation == "changeNote":
+    """History entries for the audit records that no fact or note already covers."""
+    covered = {(fact.partition, fact.offset) for fact in facts}
+    for record in audit_records:
+        audit_entry, at_ms = record.value, record.document.created_ms
+        if audit_entry.decision in covered or audit_entry.operation == "changeNote":
             continue
-        scan = _SCANS.get(entry.operation)
-        made = HistoryEntry(
-            time=time_of(at_ms), kind=scan or REQUEST, by=Actor.ORGANIZER.value, name=entry.name
+        scan_kind = _SCAN_FACTS.get(audit_entry.operation)
+        history_entry = HistoryEntry(
+            time=format_timestamp(at_ms),
+            kind=scan_kind or REQUEST,
+            by=Actor.ORGANIZER.value,
+            name=audit_entry.name,
         )
-        if scan is None:
-            made.operation = entry.operation
-        yield at_ms, made
+        if scan_kind is None:
+            history_entry.operation = audit_entry.operation
+        yield at_ms, history_entry
 
 
-def _check_ins(
-    registration: Registration, changes: Iterable[Record[Entry]]
+def _legacy_check_ins(
+    registration: Registration, audit_records: Iterable[Record[AuditLogRecord]]
 ) -> Iterator[tuple[int, HistoryEntry]]:
     """Check-ins from before there was an audit log."""
-    if any(record.value.operation == CHECK_IN for record in changes):
+    if any(record.value.operation == CHECK_IN for record in audit_records):
         return
     for seat in registration.seats:
         if seat.checked_in_ms is not None:
             yield (
                 seat.checked_in_ms,
                 HistoryEntry(
-                    time=time_of(seat.checked_in_ms),
+                    time=format_timestamp(seat.checked_in_ms),
                     kind=FactKind.SEAT_CHECKED_IN,
                     by=Actor.ORGANIZER.value,
                     seat=seat.number,
@@ -248,19 +261,19 @@ def _check_ins(
             )
 
 
-def _is_needless(delivery: Delivery, registration: Registration, event: Event) -> bool:
-    """Whether nobody will get this mail: it goes to an endpoint, or reminds of a payment that is not due any
-    more."""
+def _is_hidden_notice(delivery: Delivery, registration: Registration, event: Event) -> bool:
+    """Whether to leave a notice out of the history: it is a webhook, or a scheduled reminder of a payment
+    that is no longer due."""
     notice = delivery.notice
-    planned = delivery.status is NoticeStatus.PENDING and notice.kind == NoticeKind.PAYMENT_DUE
+    is_scheduled_reminder = delivery.status is NoticeStatus.PENDING and notice.kind == NoticeKind.PAYMENT_DUE
     is_due = awaits_transfer(registration) and event.status is not EventStatus.CANCELLED
-    return notice.to_endpoint or (planned and not is_due)
+    return notice.to_endpoint or (is_scheduled_reminder and not is_due)
 
 
-def _of_mail(delivery: Delivery) -> tuple[int, HistoryEntry]:
+def _mail_entry(delivery: Delivery) -> tuple[int, HistoryEntry]:
     notice = delivery.notice
     entry = HistoryEntry(
-        time=time_of(notice.created_ms),
+        time=format_timestamp(notice.created_ms),
         kind=MAIL,
         by=Actor.SYSTEM.value,
         notice=notice.kind,
@@ -269,10 +282,10 @@ def _of_mail(delivery: Delivery) -> tuple[int, HistoryEntry]:
     return notice.created_ms, entry
 
 
-def _of_note(change: NoteChange) -> tuple[int, HistoryEntry]:
+def _note_entry(change: NoteChange) -> tuple[int, HistoryEntry]:
     note = change.note
     entry = HistoryEntry(
-        time=time_of(change.at_ms),
+        time=format_timestamp(change.at_ms),
         kind=NOTE,
         by=Actor.ORGANIZER.value,
         name=note.by,
@@ -283,16 +296,21 @@ def _of_note(change: NoteChange) -> tuple[int, HistoryEntry]:
 
 
 async def facts_about(queries: Queries, registration: Registration) -> list[NumberedFact]:
-    """The facts that answer commands about a registration, also under its earlier holders, in order."""
-    found, holders = dict[int, NumberedFact](), [registration.person]
+    """The facts that directly resulted from commands about a registration, in order. Follows ticket transfers
+    back to previous holders."""
+    facts, holders = dict[int, NumberedFact](), [registration.person]
     for person in holders:
-        after = -1
-        while page := await queries.history(registration.event, person, after, limits.PAGE_MAX_ROWS):
-            after = page[-1][0].offset
-            for fact in (each for _, each in page if each is not None):
-                about, before = fact.fact.registration, fact.fact.previous
-                if about is not None and about.id == registration.id:
-                    found[fact.seq] = fact
-                    if before is not None and before.person not in holders and len(holders) < _HOLDERS_MAX:
-                        holders.append(before.person)
-    return [found[seq] for seq in sorted(found)]
+        after_offset = -1
+        while page := await queries.history(registration.event, person, after_offset, limits.PAGE_MAX_ROWS):
+            after_offset = page[-1][0].offset
+            for fact in (numbered for _, numbered in page if numbered is not None):
+                changed, previous = fact.fact.registration, fact.fact.previous
+                if changed is not None and changed.id == registration.id:
+                    facts[fact.seq] = fact
+                    if (
+                        previous is not None
+                        and previous.person not in holders
+                        and len(holders) < _HOLDERS_MAX
+                    ):
+                        holders.append(previous.person)
+    return [facts[seq] for seq in sorted(facts)]

@@ -1,4 +1,8 @@
-"""Lists and searches an event's registrations, for its organizer."""
+"""Lists and searches an event's registrations, for its organizer: GET /v1/events/{event}/registrations.
+
+Plain filters are answered by the ledger. Searches in personal data, which is stored encrypted, go to the
+in-memory search index.
+"""
 
 from __future__ import annotations
 
@@ -15,34 +19,34 @@ from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.domain.credentials import Signer
 from veltrix.domain.money.refunds import undecided_minor
 from veltrix.domain.registration import Registration
-from veltrix.events.operations import owned
+from veltrix.events.operations import load_own_event
 from veltrix.ports.access import Scope
 from veltrix.ports.people_search import PeopleSearch
 from veltrix.ports.queries import Filter
 from veltrix.ports.registration import Ports
-from veltrix.registrations.attendee_lookup import find_registrations, match
-from veltrix.registrations.rows import Rows
+from veltrix.registrations.attendee_lookup import email_matcher, find_registrations
+from veltrix.registrations.rows import RegistrationRows
 from veltrix.registrations.selections import (
     FILTERS,
     SEARCHES,
     SELECTION,
-    filter_of,
+    parse_filter,
     people_query,
 )
 from veltrix.schemas.registration_requests import email_spellings
 from veltrix.schemas.registration_responses import (
     RegistrationOut,
 )
-from veltrix.web.cursors import page_size, read_cursor, write_cursor
-from veltrix.web.operations import CURSOR, LIMIT, ORGANIZER, STRONG, Operation, Param, Shape
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.cursors import encode_cursor, page_size, parse_cursor
+from veltrix.web.operations import CURSOR, LIMIT, ORGANIZER, STRONG, BodySchema, Operation, QueryParam
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 
 class RegistrationPage(msgspec.Struct):
     """A page of registrations, by arrival.
 
     With `q` or `answer`, the newest are first, and `total` is their number. `complete` is false while the
-    event's people are still being read: search again to find the others.
+    event's search index is still loading: search again to find the others.
     """
 
     items: list[RegistrationOut]
@@ -51,14 +55,19 @@ class RegistrationPage(msgspec.Struct):
     complete: bool | UnsetType = UNSET
 
 
-_EMAIL: Final = Param("email", "Only registrations with this address.", {"type": "string", "format": "email"})
+_EMAIL: Final = QueryParam(
+    "email", "Only registrations with this address.", {"type": "string", "format": "email"}
+)
 
 
-class Lists:
-    """Handlers of the list."""
-
+class RegistrationListOperations:
     def __init__(
-        self, ports: Ports, signer: Signer, event_cache: EventCache, rows: Rows, people: PeopleSearch
+        self,
+        ports: Ports,
+        signer: Signer,
+        event_cache: EventCache,
+        rows: RegistrationRows,
+        people: PeopleSearch,
     ) -> None:
         self._ports = ports
         self._signer = signer
@@ -75,69 +84,84 @@ class Lists:
         "`email` finds contacts, and attendees with an address of their own.",
         scope=Scope.READ,
         query=(*FILTERS, _EMAIL, *SEARCHES, CURSOR, LIMIT, STRONG),
-        answers={200: Shape(RegistrationPage, meaning="A page, in order of arrival")},
+        answers={200: BodySchema(RegistrationPage, meaning="A page, in order of arrival")},
         problems=("unknown_event", "bad_cursor"),
     )
-    async def listed(self, call: Call) -> Answer:
-        """A page of registrations: all, or those that meet conditions."""
+    async def list_registrations(self, call: HttpRequest) -> HttpResponse:
         query = call.query(*SELECTION, "email", "cursor", "limit", "consistency")
-        entry = await owned(self._event_cache, call)
+        cached_event = await load_own_event(self._event_cache, call)
         await wait_for_consistency(self._ports.queries, query)
         limit = page_size(query)
-        if any(each.name in query for each in SEARCHES):
-            return json_answer(await self._search(entry, query, limit))
-        wanted = filter_of(entry.event, query)
+        if any(param.name in query for param in SEARCHES):
+            return json_response(await self._search(cached_event, query, limit))
+        row_filter = parse_filter(cached_event.event, query)
         email = email_spellings("query:email", query["email"])[0] if "email" in query else None
-        person = "" if email is None else entry.hashes.person(email)
-        more = "".join(f"&{each.name}={query[each.name]}" for each in FILTERS[1:] if each.name in query)
-        of = f"{entry.event.id}?{query.get('status', '')}&{person}{more}"
-        after = read_cursor(query, "registrations", of, int)
-        after = -1 if after is None else after
+        person = "" if email is None else cached_event.hashes.person(email)
+        other_filters = "".join(
+            f"&{param.name}={query[param.name]}" for param in FILTERS[1:] if param.name in query
+        )
+        cursor_scope = f"{cached_event.event.id}?{query.get('status', '')}&{person}{other_filters}"
+        after_arrival = parse_cursor(query, "registrations", cursor_scope, int)
+        after_arrival = -1 if after_arrival is None else after_arrival
         seats: dict[str, list[int]] = {}
         if email is None:
-            found = await self._ports.queries.registrations(wanted, after, limit + 1)
+            registrations = await self._ports.queries.registrations(row_filter, after_arrival, limit + 1)
         else:
-            seats, found = await self._of_person(wanted, email, after, limit + 1)
-        page = found[:limit]
-        following = write_cursor("registrations", of, page[-1].arrival) if len(found) > limit else None
-        rows = await self._listed(entry, page)
+            seats, registrations = await self._find_by_email(row_filter, email, after_arrival, limit + 1)
+        page = registrations[:limit]
+        next_cursor = (
+            encode_cursor("registrations", cursor_scope, page[-1].arrival)
+            if len(registrations) > limit
+            else None
+        )
+        rows = await self._build_rows(cached_event, page)
         for row in rows:
             row.matching_seats = seats.get(row.id, UNSET)
-        return json_answer(RegistrationPage(rows, following))
+        return json_response(RegistrationPage(rows, next_cursor))
 
-    async def _search(self, entry: CachedEvent, query: dict[str, str], limit: int) -> RegistrationPage:
+    async def _search(self, cached_event: CachedEvent, query: dict[str, str], limit: int) -> RegistrationPage:
         """The registrations that a search in personal data finds, the newest first."""
-        chosen = {name: query[name] for name in SELECTION if name in query}
-        of = blake2b(repr((entry.event.id, chosen, query.get("email"))).encode(), digest_size=16).hexdigest()
-        offset = read_cursor(query, "people", of, int) or 0
-        asked = people_query(self._signer, entry.event, chosen)
-        text = f"{asked.text} {query.get('email', '')}"
-        found = await self._people.find(replace(asked, text=text, offset=offset, limit=limit))
+        selection = {name: query[name] for name in SELECTION if name in query}
+        cursor_scope = blake2b(
+            repr((cached_event.event.id, selection, query.get("email"))).encode(), digest_size=16
+        ).hexdigest()
+        offset = parse_cursor(query, "people", cursor_scope, int) or 0
+        search = people_query(self._signer, cached_event.event, selection)
+        text = f"{search.text} {query.get('email', '')}"
+        result = await self._people.find(replace(search, text=text, offset=offset, limit=limit))
         queries = self._ports.queries
-        there = [each for each in [await queries.registration(key) for key in found.registrations] if each]
-        end = offset + len(found.registrations)
-        following = write_cursor("people", of, end) if end < found.total else None
-        rows = await self._listed(entry, there)
-        return RegistrationPage(rows, following, found.total, found.complete)
+        registrations = [
+            registration
+            for registration in [
+                await queries.registration(registration_id) for registration_id in result.registrations
+            ]
+            if registration
+        ]
+        end = offset + len(result.registrations)
+        next_cursor = encode_cursor("people", cursor_scope, end) if end < result.total else None
+        rows = await self._build_rows(cached_event, registrations)
+        return RegistrationPage(rows, next_cursor, result.total, result.complete)
 
-    async def _listed(self, entry: CachedEvent, page: list[Registration]) -> list[RegistrationOut]:
-        """Their rows, which say whether the organizer has yet to decide about money."""
-        rows = [row for row, _ in await self._rows.of(entry, page)]
+    async def _build_rows(self, cached_event: CachedEvent, page: list[Registration]) -> list[RegistrationOut]:
+        """The response rows, each with the amount whose refund the organizer has yet to decide."""
+        rows = [row for row, _ in await self._rows.build(cached_event, page)]
         for row, registration in zip(rows, page, strict=True):
             if row.payment is not UNSET:
                 row.payment.undecided_minor = undecided_minor(registration) or UNSET
         return rows
 
-    async def _of_person(
-        self, wanted: Filter, email: str, after: int, most: int
+    async def _find_by_email(
+        self, row_filter: Filter, email: str, after_arrival: int, limit: int
     ) -> tuple[dict[str, list[int]], list[Registration]]:
         """The registrations in which a person is contact or attendee, and the numbers of their seats."""
         seats: dict[str, list[int]] = {}
-        found: list[Registration] = []
-        async with aclosing(find_registrations(self._ports, wanted, match(email), after)) as matching:
+        registrations: list[Registration] = []
+        async with aclosing(
+            find_registrations(self._ports, row_filter, email_matcher(email), after_arrival)
+        ) as matching:
             async for registration, _, numbers in matching:
                 seats[registration.id] = numbers
-                found.append(registration)
-                if len(found) == most:
+                registrations.append(registration)
+                if len(registrations) == limit:
                     break
-        return seats, found
+        return seats, registrations

@@ -1,4 +1,7 @@
-"""Reads and changes organizers' notes and tags about a registration."""
+"""Reads and changes the organizer's private note and tags on a registration: /v1/registrations/{ref}/note.
+
+Notes are records outside the command log. Concurrent changes are merged by optimistic locking with retries.
+"""
 
 from __future__ import annotations
 
@@ -10,20 +13,20 @@ from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
-from veltrix.formatting.sanitizing import is_broken
+from veltrix.formatting.sanitizing import has_encoding_error
 from veltrix.ports.access import Scope
 from veltrix.ports.system import Clock
-from veltrix.records.actors import Actors
-from veltrix.records.notes import Note, NoteChange, Notes, with_tags
-from veltrix.registrations.actions import Registrations, Subject
+from veltrix.records.actors import ActorDirectory
+from veltrix.records.notes import Note, NoteChange, NoteStore, with_tags
+from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.schemas.registration_requests import check_line
-from veltrix.schemas.registration_responses import time_of
+from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.web.headers import etag
-from veltrix.web.operations import BY_REF, ORGANIZER, Operation, Shape
-from veltrix.web.problems import FaultAt, Problem, invalid_body
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.operations import BY_REF, ORGANIZER, BodySchema, Operation
+from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
-_ROUNDS: Final = 10
+_MAX_ATTEMPTS: Final = 10
 _Tag = Annotated[str, Meta(min_length=1, max_length=limits.TAG_MAX_CHARS)]
 _Tags = Annotated[list[_Tag], Meta(max_length=limits.TAGS_MAX)]
 
@@ -52,10 +55,13 @@ _EXAMPLE: Final = {"text": "Arrives late.", "add_tags": ["speaker"]}
 
 
 class NoteOperations:
-    """Handlers of notes."""
-
     def __init__(
-        self, clock: Clock, settings: LiveSettings, notes: Notes, actors: Actors, registrations: Registrations
+        self,
+        clock: Clock,
+        settings: LiveSettings,
+        notes: NoteStore,
+        actors: ActorDirectory,
+        registrations: RegistrationOperations,
     ) -> None:
         self._clock = clock
         self._settings = settings
@@ -72,14 +78,13 @@ class NoteOperations:
         "Only organizers see them.",
         scope=Scope.READ,
         etag=True,
-        answers={200: Shape(NoteOut, meaning="The note; empty if there is none")},
+        answers={200: BodySchema(NoteOut, meaning="The note; empty if there is none")},
         problems=(*BY_REF, "organizers_only"),
     )
-    async def read(self, call: Call) -> Answer:
-        """The present note."""
+    async def read(self, call: HttpRequest) -> HttpResponse:
         call.query()
-        subject = await self._registrations.subject(call)
-        return _answer(await self._current(subject))
+        subject = await self._registrations.resolve(call)
+        return _note_response(await self._load_note(subject))
 
     @Operation(
         "PATCH",
@@ -92,60 +97,60 @@ class NoteOperations:
         etag=True,
         if_match=True,
         body=(
-            Shape(NoteBody, example=_EXAMPLE),
-            Shape(NoteBody, "application/merge-patch+json", example=_EXAMPLE),
+            BodySchema(NoteBody, example=_EXAMPLE),
+            BodySchema(NoteBody, "application/merge-patch+json", example=_EXAMPLE),
         ),
-        answers={200: Shape(NoteOut, meaning="The note after the change")},
+        answers={200: BodySchema(NoteOut, meaning="The note after the change")},
         problems=(*BY_REF, "organizers_only", "person_erased"),
     )
-    async def change(self, call: Call) -> Answer:
-        """Change the note. Changes by others at the same time are kept, unless If-Match refuses that."""
+    async def change(self, call: HttpRequest) -> HttpResponse:
+        """Change the note. Concurrent changes are preserved, unless If-Match makes the request fail."""
         body = await call.json(_decoder, self._settings.current.body_max_bytes)
         faults = list(note_faults(body))
         if faults:
             raise invalid_body(*faults)
-        subject, accepted = await self._registrations.subject(call), call.if_match()
-        organizer, by = subject.entry.event.organizer, await self._actors.name(call.organizer_key.id)
-        for _ in range(_ROUNDS):
-            before = await self._current(subject)
-            if accepted is not None and before.number not in accepted:
+        subject, accepted_versions = await self._registrations.resolve(call), call.if_match()
+        organizer, author = subject.entry.event.organizer, await self._actors.name(call.organizer_key.id)
+        for _ in range(_MAX_ATTEMPTS):
+            current = await self._load_note(subject)
+            if accepted_versions is not None and current.number not in accepted_versions:
                 raise Problem("precondition_failed")
-            text = before.note.text if body.text is UNSET else body.text.strip()
-            kept = before.note.tags if body.tags is UNSET else body.tags
-            tags = with_tags(kept, added=body.add_tags, removed=body.remove_tags)
+            text = current.note.text if body.text is UNSET else body.text.strip()
+            base_tags = current.note.tags if body.tags is UNSET else body.tags
+            tags = with_tags(base_tags, added=body.add_tags, removed=body.remove_tags)
             if len(tags) > limits.TAGS_MAX:
-                raise invalid_body(FaultAt("/add_tags", "too_many", {"most": limits.TAGS_MAX}))
-            if (text, tags) == (before.note.text, before.note.tags):
-                return _answer(before)
+                raise invalid_body(FieldFault("/add_tags", "too_many", {"most": limits.TAGS_MAX}))
+            if (text, tags) == (current.note.text, current.note.tags):
+                return _note_response(current)
             now_ms = self._clock.now_ms()
-            change = subject.registration, before, Note(text, tags, by)
-            (after,) = await self._notes.write(organizer, [change], now_ms)
-            if after is not None and after.erased:
+            change = subject.registration, current, Note(text, tags, author)
+            (saved,) = await self._notes.write(organizer, [change], now_ms)
+            if saved is not None and saved.erased:
                 raise Problem("person_erased")
-            if after is not None:
-                return _answer(after)
-        raise Problem("unavailable").retry_after(1)  # others kept changing it
+            if saved is not None:
+                return _note_response(saved)
+        raise Problem("unavailable").retry_after(1)  # every attempt lost to a concurrent change
 
-    async def _current(self, subject: Subject) -> NoteChange:
-        registration = subject.registration.id
-        found = await self._notes.of(subject.entry.event.organizer, [registration])
-        return found.get(registration) or NoteChange(registration, Note())
+    async def _load_note(self, subject: RegistrationAccess) -> NoteChange:
+        registration_id = subject.registration.id
+        notes = await self._notes.latest(subject.entry.event.organizer, [registration_id])
+        return notes.get(registration_id) or NoteChange(registration_id, Note())
 
 
-def note_faults(body: NoteBody) -> Iterator[FaultAt]:
-    """What is wrong with a change."""
-    if body.text is not UNSET and is_broken(body.text):
-        yield FaultAt("/text", "broken_text")
+def note_faults(body: NoteBody) -> Iterator[FieldFault]:
+    """The validation errors in a change of a note."""
+    if body.text is not UNSET and has_encoding_error(body.text):
+        yield FieldFault("/text", "broken_text")
     lists = {"tags": body.tags or [], "add_tags": body.add_tags, "remove_tags": body.remove_tags}
     for name, tags in lists.items():
         for index, tag in enumerate(tags):
             yield from check_line(f"/{name}/{index}", tag)
             if "," in tag:
-                yield FaultAt(f"/{name}/{index}", "comma")
+                yield FieldFault(f"/{name}/{index}", "comma")
 
 
-def _answer(change: NoteChange) -> Answer:
-    note, known = change.note, change.number > 0
-    at = time_of(change.at_ms) if known else None
-    made = NoteOut(note.text, note.tags, change.number, at, note.by or None)
-    return json_answer(made, headers=[(b"etag", etag(change.number))])
+def _note_response(change: NoteChange) -> HttpResponse:
+    note, exists = change.note, change.number > 0
+    changed_at = format_timestamp(change.at_ms) if exists else None
+    body = NoteOut(note.text, note.tags, change.number, changed_at, note.by or None)
+    return json_response(body, headers=[(b"etag", etag(change.number))])

@@ -1,7 +1,8 @@
-"""Finds people by any part of a name, an address or an answer, in an index in memory.
+"""An in-memory search index of registrations: finds any part of a name, an address, an answer or a note, and
+keeps the totals for summaries and reports.
 
-Personal data is encrypted at rest, so an event's registrations are decrypted at its first search, and facts
-keep the index current from then on. It runs outside the process that answers registrations
+Personal data is encrypted at rest, so an event's registrations are decrypted at its first search; each later
+search first applies the new facts. The index runs outside the process that handles registrations
 (`app/people_search.py`).
 """
 
@@ -20,28 +21,29 @@ from veltrix.domain.identifiers import partition_of
 from veltrix.domain.money.payment_reference import payment_reference
 from veltrix.domain.registration import ACTIVE, PaymentState, Registration, RegistrationStatus
 from veltrix.encoding.encryption import Answer, Person
-from veltrix.formatting.name_matching import folded, search_words, sounding
+from veltrix.formatting.name_matching import fold_name, phonetic_key, search_words
 from veltrix.ports.people_search import Counts, Movements, PeopleFound, PeopleQuery, ReportQuery, Totals
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.vault import Vault
-from veltrix.records.notes import Notes
-from veltrix.registrations.event_totals import EventTotals, movements_of
-from veltrix.registrations.report_totals import Given, ReportTotals, given_in
-from veltrix.schemas.personal_data import RegistrationData, decrypt_registrations
+from veltrix.records.notes import NoteStore
+from veltrix.registrations.event_totals import EventTotals, payment_movements
+from veltrix.registrations.report_totals import ReportAnswers, ReportTotals, report_answers_of
+from veltrix.schemas.personal_data import PersonalData, decrypt_registrations
 
-_AT_ONCE: Final = 100
-_FACTS_AT_ONCE: Final = 1_000
-_CODE_LEAST_CHARS: Final = 4
-"""Ids and references are found by so many of their first characters. Any part of them may be a short name."""
+_BATCH_SIZE: Final = 100
+_FACTS_PER_PAGE: Final = 1_000
+_CODE_PREFIX_MIN_CHARS: Final = 4
+"""Ids and payment references match only by a prefix of at least this length, because an arbitrary part of
+them could equal a short name."""
 
 
 @dataclass(slots=True)
-class _Entry:
+class _IndexEntry:
     """A registration, its searchable text, and its answers and metadata as pairs of a key and a folded text.
     `codes` are its id and payment reference, each at the beginning of a line.
 
-    Its state of payment is kept too, because computing it for everybody takes longer than all else. `given`
-    are the answers that reports count; None if it left the waitlist and counts for nothing.
+    `payment` is cached because computing it for every entry would dominate a search. `given` are the answers
+    that reports count; None if the registration was cancelled while waitlisted, which reports ignore.
     """
 
     registration: Registration
@@ -50,12 +52,13 @@ class _Entry:
     payment: PaymentState | None = None
     answers: tuple[tuple[str, str], ...] = ()
     metadata: tuple[tuple[str, str], ...] = ()
-    given: Given | None = None
+    given: ReportAnswers | None = None
 
 
 @dataclass(slots=True)
-class _Noted:
-    """A registration's note and tags, as folded text. `tags` has them as written, by their folded text."""
+class _IndexedNote:
+    """A registration's note and tags as folded text. `number` is the note's version; `tags` maps each folded
+    tag to its original spelling."""
 
     number: int
     text: str
@@ -63,329 +66,336 @@ class _Noted:
 
 
 @dataclass(slots=True)
-class _People:
-    """The people of one event. `loading` reads them; `seq` is the last fact that they include, `noted_ms` the
-    time of the last change of a note."""
+class _EventIndex:
+    """The index of one event. `loading` is the task of the initial load, `seq` the last fact applied, and
+    `noted_ms` the time of the last note change applied."""
 
     seq: int
     organizer: str = ""
-    notes: dict[str, _Noted] = field(default_factory=dict)
+    notes: dict[str, _IndexedNote] = field(default_factory=dict)
     noted_ms: int = 0
-    entries: dict[str, _Entry] = field(default_factory=dict)
+    entries: dict[str, _IndexEntry] = field(default_factory=dict)
     totals: EventTotals = field(default_factory=EventTotals)
     report: ReportTotals = field(default_factory=ReportTotals)
     loading: asyncio.Task[None] | None = None
 
     def failed(self) -> bool:
-        """Whether they could not be read, and must be read again."""
+        """Whether the initial load failed and must be retried."""
         return self.loading is not None and self.loading.done() and self.loading.exception() is not None
 
 
 class PeopleIndex:
-    """The people of the events searched last."""
+    """Implements `PeopleSearch` with an LRU cache of event indexes. While an event is still loading, results
+    cover the registrations loaded so far and have `complete` false."""
 
     def __init__(
         self,
         queries: Queries,
         vault: Vault,
-        notes: Notes | None = None,
+        notes: NoteStore | None = None,
         events_max: int = limits.SEARCHED_EVENTS_MAX,
     ) -> None:
         self._queries = queries
         self._vault = vault
         self._notes = notes
         self._events_max = events_max
-        self._events: OrderedDict[str, _People] = OrderedDict()
+        self._events: OrderedDict[str, _EventIndex] = OrderedDict()
 
     async def find(self, query: PeopleQuery) -> PeopleFound:
-        """Search; while the event's people are being read, among those that are there."""
-        people, complete = await self._current(query.wanted.event)
-        entries, notes = list(reversed(people.entries.values())), people.notes  # in order of arrival
+        index, complete = await self._updated_index(query.wanted.event)
+        entries, notes = list(reversed(index.entries.values())), index.notes  # newest first
         if query.twice:
-            entries = _several(entries)
+            entries = _duplicate_entries(entries)
         if query.registrations is not None:
             entries = [entry for entry in entries if entry.registration.id in query.registrations]
         if query.tags:
-            tags = set(map(folded, query.tags))
-            noted = {key for key, note in notes.items() if not tags.isdisjoint(note.tags)}
-            entries = [entry for entry in entries if entry.registration.id in noted]
-        for word, sound in search_words(query.text):
-            found_in = {key for key, note in notes.items() if word in note.text or sound in note.text}
-            code = f"\n{word}" if len(word) >= _CODE_LEAST_CHARS else "\0"
+            tags = set(map(fold_name, query.tags))
+            tagged = {key for key, note in notes.items() if not tags.isdisjoint(note.tags)}
+            entries = [entry for entry in entries if entry.registration.id in tagged]
+        for word, phonetic in search_words(query.text):
+            note_matches = {key for key, note in notes.items() if word in note.text or phonetic in note.text}
+            code = f"\n{word}" if len(word) >= _CODE_PREFIX_MIN_CHARS else "\0"
             entries = [
                 entry
                 for entry in entries
                 if word in entry.text
-                or sound in entry.text
+                or phonetic in entry.text
                 or code in entry.codes
-                or (found_in and entry.registration.id in found_in)
+                or (note_matches and entry.registration.id in note_matches)
             ]
         if query.answer is not None:
-            question, answer = query.answer[0], folded(query.answer[1].strip())
-            entries = [entry for entry in entries if _has(entry.answers, question, answer)]
+            question, answer = query.answer[0], fold_name(query.answer[1].strip())
+            entries = [entry for entry in entries if _has_value(entry.answers, question, answer)]
         if query.metadata is not None:
-            key, text = query.metadata[0], folded(query.metadata[1].strip())
-            entries = [entry for entry in entries if _has(entry.metadata, key, text)]
-        wanted = query.wanted
-        if wanted.payments is not None:
-            entries = [entry for entry in entries if entry.payment in wanted.payments]
-            wanted = replace(wanted, payments=None)
-        if wanted != Filter(wanted.event):
-            entries = [entry for entry in entries if wanted.matches(entry.registration)]
+            key, text = query.metadata[0], fold_name(query.metadata[1].strip())
+            entries = [entry for entry in entries if _has_value(entry.metadata, key, text)]
+        row_filter = query.wanted
+        if row_filter.payments is not None:
+            entries = [entry for entry in entries if entry.payment in row_filter.payments]
+            row_filter = replace(row_filter, payments=None)
+        if row_filter != Filter(row_filter.event):
+            entries = [entry for entry in entries if row_filter.matches(entry.registration)]
         page = entries[query.offset :][: query.limit]
-        return PeopleFound(tuple(each.registration.id for each in page), len(entries), complete)
+        return PeopleFound(tuple(entry.registration.id for entry in page), len(entries), complete)
 
     async def totals(self, event: str) -> Totals:
-        """Count the registrations; while they are being read, those that are there."""
-        people, complete = await self._current(event)
+        index, complete = await self._updated_index(event)
         names: dict[str, str] = {}
-        for note in people.notes.values():
+        for note in index.notes.values():
             names |= note.tags
-        counts = Counter(tag for note in people.notes.values() for tag in note.tags)
+        counts = Counter(tag for note in index.notes.values() for tag in note.tags)
         tags = {names[tag]: count for tag, count in counts.most_common(limits.TAGS_SHOWN_MAX)}
-        kept = Counter(key for entry in people.entries.values() for key, _ in entry.metadata)
-        twice, metadata = len(_several(people.entries.values())), dict(kept.most_common())
-        return replace(people.totals.totals(complete=complete), tags=tags, metadata=metadata, twice=twice)
+        metadata_counts = Counter(key for entry in index.entries.values() for key, _ in entry.metadata)
+        duplicates, metadata = (
+            len(_duplicate_entries(index.entries.values())),
+            dict(metadata_counts.most_common()),
+        )
+        return replace(index.totals.totals(complete=complete), tags=tags, metadata=metadata, twice=duplicates)
 
     async def counts(self, query: ReportQuery) -> Counts:
-        """Count sales and answers; while people are being read, those that are there."""
-        people, complete = await self._current(query.event)
-        return replace(people.report.counts(query), complete=complete)
+        index, complete = await self._updated_index(query.event)
+        return replace(index.report.counts(query), complete=complete)
 
     async def money(self, event: str, offset: int, limit: int) -> Movements:
-        """What was paid and given back, of those who were read."""
-        people, complete = await self._current(event)
-        found = [each for entry in people.entries.values() for each in movements_of(entry.registration)]
-        found.sort(key=lambda each: (each.at_ms, each.registration), reverse=True)
-        return Movements(tuple(found[offset:][:limit]), len(found), complete)
+        """A page of the event's payments and refunds, the newest first."""
+        index, complete = await self._updated_index(event)
+        movements = [
+            movement for entry in index.entries.values() for movement in payment_movements(entry.registration)
+        ]
+        movements.sort(key=lambda movement: (movement.at_ms, movement.registration), reverse=True)
+        return Movements(tuple(movements[offset:][:limit]), len(movements), complete)
 
     async def close(self) -> None:
-        """Forget everything."""
-        for people in self._events.values():
-            if people.loading is not None:
-                people.loading.cancel()
+        for index in self._events.values():
+            if index.loading is not None:
+                index.loading.cancel()
         self._events.clear()
 
-    async def _current(self, event: str) -> tuple[_People, bool]:
-        """The event's people, and whether all were read."""
-        people = await self._of(event)
-        complete = people.loading is not None and people.loading.done()
+    async def _updated_index(self, event: str) -> tuple[_EventIndex, bool]:
+        """The event's up-to-date index, and whether it is fully loaded. Waits briefly for a load in
+        progress."""
+        index = await self._get_or_start_loading(event)
+        complete = index.loading is not None and index.loading.done()
         if complete:
-            await self._catch_up(event, people)
-        elif people.loading is not None:
-            await asyncio.wait([people.loading], timeout=limits.SEARCH_WAIT_S)
-            complete = people.loading.done()
+            await self._catch_up(event, index)
+        elif index.loading is not None:
+            await asyncio.wait([index.loading], timeout=limits.SEARCH_WAIT_S)
+            complete = index.loading.done()
             if complete:
-                people.loading.result()  # raises what it failed with
-        return people, complete
+                index.loading.result()  # re-raises the load's error
+        return index, complete
 
-    async def _of(self, event: str) -> _People:
-        people = self._events.get(event)
-        if people is None or people.failed():
+    async def _get_or_start_loading(self, event: str) -> _EventIndex:
+        index = self._events.get(event)
+        if index is None or index.failed():
             head = await self._queries.head(partition_of(event))
-            people = self._events[event] = _People(0 if head is None else head.next_seq - 1)
-            people.loading = asyncio.create_task(self._load(event, people), name="people/load")
+            index = self._events[event] = _EventIndex(0 if head is None else head.next_seq - 1)
+            index.loading = asyncio.create_task(self._load(event, index), name="people/load")
             while len(self._events) > self._events_max:
                 _, oldest = self._events.popitem(last=False)
                 if oldest.loading is not None:
                     oldest.loading.cancel()
         self._events.move_to_end(event)
-        return people
+        return index
 
-    async def _load(self, event: str, people: _People) -> None:
-        after = -1
+    async def _load(self, event: str, index: _EventIndex) -> None:
+        after_arrival = -1
         while True:
-            page = await self._queries.registrations(Filter(event), after, limits.PAGE_MAX_ROWS)
-            for start in range(0, len(page), _AT_ONCE):
-                await self._put(people, page[start : start + _AT_ONCE])
+            page = await self._queries.registrations(Filter(event), after_arrival, limits.PAGE_MAX_ROWS)
+            for start in range(0, len(page), _BATCH_SIZE):
+                await self._index_registrations(index, page[start : start + _BATCH_SIZE])
                 await asyncio.sleep(0)
             if len(page) < limits.PAGE_MAX_ROWS:
                 break
-            after = page[-1].arrival
-        await self._catch_up(event, people)
+            after_arrival = page[-1].arrival
+        await self._catch_up(event, index)
 
-    async def _catch_up(self, event: str, people: _People) -> None:
-        """Apply the facts since the last search."""
-        await self._read_notes(event, people)
-        await self._apply_facts(event, people)  # which also remove the notes about erased people
+    async def _catch_up(self, event: str, index: _EventIndex) -> None:
+        """Apply the note changes and facts since the last search."""
+        await self._read_notes(event, index)
+        await self._apply_facts(event, index)  # second, because erasures also remove notes
 
-    async def _read_notes(self, event: str, people: _People) -> None:
+    async def _read_notes(self, event: str, index: _EventIndex) -> None:
         """Read the notes that changed since the last search."""
         if self._notes is None:
             return
-        if not people.organizer:
+        if not index.organizer:
             view = await self._queries.event(event)
-            people.organizer = "" if view is None else view.event.organizer
-        async for page in self._notes.since(people.organizer, event, people.noted_ms):
-            for each in page:
-                known = people.notes.get(each.registration)
-                if known is None or known.number < each.number:
-                    note = each.note
+            index.organizer = "" if view is None else view.event.organizer
+        async for page in self._notes.changes_since(index.organizer, event, index.noted_ms):
+            for change in page:
+                indexed = index.notes.get(change.registration)
+                if indexed is None or indexed.number < change.number:
+                    note = change.note
                     text = "\n".join(_spellings((note.text, *note.tags)))
-                    tags = {folded(tag): tag for tag in note.tags}
-                    people.notes[each.registration] = _Noted(each.number, text, tags)
-                people.noted_ms = max(people.noted_ms, each.at_ms)
+                    tags = {fold_name(tag): tag for tag in note.tags}
+                    index.notes[change.registration] = _IndexedNote(change.number, text, tags)
+                index.noted_ms = max(index.noted_ms, change.at_ms)
 
-    async def _apply_facts(self, event: str, people: _People) -> None:
-        while facts := await self._queries.facts(partition_of(event), people.seq, _FACTS_AT_ONCE):
+    async def _apply_facts(self, event: str, index: _EventIndex) -> None:
+        while facts := await self._queries.facts(partition_of(event), index.seq, _FACTS_PER_PAGE):
             changed = {
-                each.fact.registration.id: each.fact.registration
-                for each in facts
-                if each.fact.event == event and each.fact.registration is not None
+                numbered.fact.registration.id: numbered.fact.registration
+                for numbered in facts
+                if numbered.fact.event == event and numbered.fact.registration is not None
             }
-            await self._put(people, changed.values())
-            for each in facts:
-                self._forget(event, people, each)
-            people.seq = facts[-1].seq
-            if len(facts) < _FACTS_AT_ONCE:
+            await self._index_registrations(index, changed.values())
+            for numbered in facts:
+                self._apply_erasure(event, index, numbered)
+            index.seq = facts[-1].seq
+            if len(facts) < _FACTS_PER_PAGE:
                 return
             await asyncio.sleep(0)
 
-    def _forget(self, event: str, people: _People, numbered: NumberedFact) -> None:
-        """Remove an erased person. Others of the same registration can be found again after it changes.
-
-        Notes about a registration go with everybody whom it names.
-        """
+    def _apply_erasure(self, event: str, index: _EventIndex, numbered: NumberedFact) -> None:
+        """If the fact is an erasure, clear the searchable data and the note of every registration that names
+        the person. The other people in such a registration become searchable again at its next change."""
         person, changed = numbered.fact.person, numbered.fact.registration
         if numbered.fact.reason == ERASURE and changed is not None:
-            self._forget_note(people, changed.id)
+            self._clear_note(index, changed.id)
         if numbered.fact.event != event or person is None or numbered.fact.registration is not None:
             return
-        for entry in people.entries.values():
-            theirs = entry.registration
-            if person == theirs.person or any(seat.person == person for seat in theirs.seats):
+        for entry in index.entries.values():
+            registration = entry.registration
+            if person == registration.person or any(seat.person == person for seat in registration.seats):
                 if entry.given is not None:
-                    people.report.add(theirs, entry.given, -1)
-                    people.report.add(theirs, ())
+                    index.report.add(registration, entry.given, -1)
+                    index.report.add(registration, ())
                     entry.given = ()
                 entry.text, entry.codes, entry.answers, entry.metadata = "", "", (), ()
-                self._forget_note(people, theirs.id)
+                self._clear_note(index, registration.id)
 
     @staticmethod
-    def _forget_note(people: _People, registration: str) -> None:
-        if registration in people.notes:  # its number stays, so that the erased change is not read again
-            people.notes[registration] = _Noted(people.notes[registration].number, "", {})
+    def _clear_note(index: _EventIndex, registration_id: str) -> None:
+        if registration_id in index.notes:  # keep the version, so that the erased note is not indexed again
+            index.notes[registration_id] = _IndexedNote(index.notes[registration_id].number, "", {})
 
-    async def _put(self, people: _People, registrations: Iterable[Registration]) -> None:
-        found = list(registrations)
-        opened = await decrypt_registrations(self._vault, found)
-        left = {each.id for each in found if await self._left_the_waitlist(each)}
-        for registration, data in zip(found, opened, strict=True):
-            known = people.entries.get(registration.id)
-            if known is None or known.registration.version <= registration.version:
-                if known is not None:
-                    people.totals.add(known.registration, -1)
-                    if known.given is not None:
-                        people.report.add(known.registration, known.given, -1)
+    async def _index_registrations(self, index: _EventIndex, registrations: Iterable[Registration]) -> None:
+        batch = list(registrations)
+        decrypted = await decrypt_registrations(self._vault, batch)
+        left_waitlist = {
+            registration.id for registration in batch if await self._left_the_waitlist(registration)
+        }
+        for registration, data in zip(batch, decrypted, strict=True):
+            previous = index.entries.get(registration.id)
+            if previous is None or previous.registration.version <= registration.version:
+                if previous is not None:
+                    index.totals.add(previous.registration, -1)
+                    if previous.given is not None:
+                        index.report.add(previous.registration, previous.given, -1)
                 if registration.status is RegistrationStatus.DELETED:
-                    people.entries.pop(registration.id, None)
+                    index.entries.pop(registration.id, None)
                     continue
-                people.totals.add(registration)
-                given = None if registration.id in left else given_in(registration, data)
-                if given is not None:
-                    people.report.add(registration, given)
+                index.totals.add(registration)
+                report_answers = (
+                    None if registration.id in left_waitlist else report_answers_of(registration, data)
+                )
+                if report_answers is not None:
+                    index.report.add(registration, report_answers)
                 text, answers = (
-                    _text_of(registration, data),
+                    _search_text(registration, data),
                     tuple(_interned(_answers_of(registration, data))),
                 )
-                kept = () if data.person is None else tuple(_interned(data.person.metadata.items()))
-                people.entries[registration.id] = _Entry(
+                metadata = () if data.person is None else tuple(_interned(data.person.metadata.items()))
+                index.entries[registration.id] = _IndexEntry(
                     registration,
                     text,
-                    _codes_of(registration),
+                    _search_codes(registration),
                     registration.payment_state(),
                     answers,
-                    kept,
-                    given,
+                    metadata,
+                    report_answers,
                 )
 
     async def _left_the_waitlist(self, registration: Registration) -> bool:
-        """Whether it was cancelled before it got a place."""
+        """Whether the registration was cancelled before it got a seat."""
         if registration.status is not RegistrationStatus.CANCELLED or registration.hold_number:
             return False
         event, person = registration.event, registration.person
-        before = {
+        status_by_version = {
             fact.fact.registration.version: fact.fact.registration.status
             for _, fact in await self._queries.history(event, person, -1, limits.PAGE_MAX_ROWS)
             if fact and fact.fact.registration and fact.fact.registration.id == registration.id
         }
-        ends = [version for version, status in before.items() if status is RegistrationStatus.CANCELLED]
-        last = min(ends, default=registration.version) - 1
-        return before.get(last) is RegistrationStatus.WAITLISTED
+        cancelled_versions = [
+            version for version, status in status_by_version.items() if status is RegistrationStatus.CANCELLED
+        ]
+        last_active_version = min(cancelled_versions, default=registration.version) - 1
+        return status_by_version.get(last_active_version) is RegistrationStatus.WAITLISTED
 
 
-def _has(pairs: Iterable[tuple[str, str]], key: str, text: str) -> bool:
-    """Whether the key has this text; "" is none."""
-    return (key, text) in pairs if text else all(each != key for each, _ in pairs)
+def _has_value(pairs: Iterable[tuple[str, str]], key: str, text: str) -> bool:
+    """Whether the key has this text. An empty text matches if the key is absent."""
+    return (key, text) in pairs if text else all(other_key != key for other_key, _ in pairs)
 
 
 def _interned(pairs: Iterable[tuple[str, str]]) -> Iterator[tuple[str, str]]:
-    """Keys with folded texts. Equal ones share their memory."""
+    """The pairs with their texts folded, and all strings interned to save memory."""
     for key, text in pairs:
-        yield sys.intern(key), sys.intern(folded(text.strip()))
+        yield sys.intern(key), sys.intern(fold_name(text.strip()))
 
 
-def _several(entries: Iterable[_Entry]) -> list[_Entry]:
+def _duplicate_entries(entries: Iterable[_IndexEntry]) -> list[_IndexEntry]:
     """The active registrations of people who have more than one."""
-    active = [each for each in entries if each.registration.status in ACTIVE]
-    counts = Counter(each.registration.person for each in active)
-    return [each for each in active if counts[each.registration.person] > 1]
+    active = [entry for entry in entries if entry.registration.status in ACTIVE]
+    counts = Counter(entry.registration.person for entry in active)
+    return [entry for entry in active if counts[entry.registration.person] > 1]
 
 
-def _text_of(registration: Registration, data: RegistrationData) -> str:
-    """All that a registration can be found by any part of, in parts that no search text spans."""
+def _search_text(registration: Registration, data: PersonalData) -> str:
+    """The text for substring search, one part per line so that no match spans two parts."""
     numbers = {f"#{seat.number}#" for seat in registration.seats}
     parts = (
         part
         for person in (data.person, *data.seats.values())
         if person is not None
-        for part in _parts_of(person)
+        for part in _searchable_texts(person)
         if part
     )
     return "\n".join((numbers | _spellings(parts)) - {""})
 
 
-def _codes_of(registration: Registration) -> str:
-    """Its id, and its payment reference as people may write it."""
+def _search_codes(registration: Registration) -> str:
+    """The registration's id, and its payment reference in the ways that payers write it."""
     reference = payment_reference(registration).lower() if registration.seats else ""
-    codes = folded(registration.id), reference, reference.replace("-", ""), *reference.split("-")
+    codes = fold_name(registration.id), reference, reference.replace("-", ""), *reference.split("-")
     return "".join(f"\n{code}" for code in codes)
 
 
 def _spellings(parts: Iterable[str]) -> set[str]:
-    """Texts as they are written and as they sound."""
-    return {spelling for part in parts for spelling in (folded(part), sounding(part))}
+    """Each text in its folded and its phonetic form."""
+    return {spelling for part in parts for spelling in (fold_name(part), phonetic_key(part))}
 
 
-def _parts_of(person: Person) -> Iterable[str]:
+def _searchable_texts(person: Person) -> Iterable[str]:
     yield from (person.name, person.email)
     for attendee in person.attendees:
         if attendee is not None:
             yield from (attendee.name, attendee.email or "")
     for answers in (person.answers, *filter(None, person.seat_answers)):
-        yield from map(_shown, answers.values())
+        yield from map(_answer_text, answers.values())
     yield from person.metadata.values()
 
 
-def _answers_of(registration: Registration, data: RegistrationData) -> Iterator[tuple[str, str]]:
+def _answers_of(registration: Registration, data: PersonalData) -> Iterator[tuple[str, str]]:
     """The answers for the registration and its active seats, as text."""
     person = data.person
-    given = [] if person is None else [person.answers]
+    answer_sets = [] if person is None else [person.answers]
     for index, seat in enumerate(registration.seats if person is not None or data.seats else ()):
         if not seat.active:
             continue
         if seat.number in data.seats:
             holder = data.seats[seat.number]
-            given.append({} if holder is None else holder.answers)
+            answer_sets.append({} if holder is None else holder.answers)
         elif person is not None and index < len(person.seat_answers):
-            given.append(person.seat_answers[index] or {})
-    for question, answer in ((key, value) for answers in given for key, value in answers.items()):
-        for each in answer if isinstance(answer, list) else [answer]:
-            text = str(each).lower() if isinstance(each, bool) else str(each)
+            answer_sets.append(person.seat_answers[index] or {})
+    for question, answer in ((key, value) for answers in answer_sets for key, value in answers.items()):
+        for item in answer if isinstance(answer, list) else [answer]:
+            text = str(item).lower() if isinstance(item, bool) else str(item)
             yield question, text
 
 
-def _shown(answer: Answer) -> str:
+def _answer_text(answer: Answer) -> str:
     if isinstance(answer, bool):
         return ""
     return " ".join(answer) if isinstance(answer, list) else str(answer)

@@ -1,6 +1,8 @@
-"""Accepts new registrations: POST /v1/events/{event}/registrations.
+"""Creates registrations: POST /v1/events/{event}/registrations.
 
-This is the hot path: it waits only for the log and the decision."""
+The handler validates the body, encrypts the personal data and submits a `Register` command to the log. This
+is the hot path: it waits only for the log and the decision. Imports build their commands here too.
+"""
 
 from __future__ import annotations
 
@@ -10,12 +12,12 @@ from typing import Final
 import msgspec
 from msgspec import UNSET
 
-from veltrix.commands.code_lookup import TypedCodes, named_code
+from veltrix.commands.code_lookup import AccessCodeLookup, resolve_code_name
 from veltrix.commands.event_cache import REGISTER, CachedEvent, EventCache
 from veltrix.commands.feature_interfaces import OnlineSales, SeriesReader
-from veltrix.commands.intake import Demand, Standing
+from veltrix.commands.intake import DemandEstimator, QueueEntry
 from veltrix.commands.settings import LiveSettings
-from veltrix.commands.submitter import CommandSubmitter, Request, canonical
+from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, canonical_json
 from veltrix.domain.codes import ordered_minor
 from veltrix.domain.commands import ChosenAddOn, Envelope, Guest, Register
 from veltrix.domain.event import Event, Form
@@ -23,12 +25,18 @@ from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import InvoiceWish, PaymentMethod, Source
 from veltrix.domain.rules.invoices import INVOICES
 from veltrix.domain.rules.prices import CHOSEN_PRICES
-from veltrix.encoding.encryption import NONCE_BYTES, DateBefore, EntryBefore, Person, seal
+from veltrix.encoding.encryption import (
+    NONCE_BYTES,
+    DateBefore,
+    EntryBefore,
+    Person,
+    encrypt_person,
+)
 from veltrix.formatting.email_addresses import canonical_email, cleaned_email
 from veltrix.formatting.sanitizing import is_clean_json
 from veltrix.ports.access import Scope
 from veltrix.ports.system import Clock
-from veltrix.registrations.consents import note_permissions
+from veltrix.registrations.consents import record_permissions
 from veltrix.schemas.registration_requests import (
     UNANSWERED,
     RegisterBody,
@@ -38,15 +46,17 @@ from veltrix.schemas.registration_requests import (
 )
 from veltrix.schemas.registration_responses import Registered
 from veltrix.web.authentication import require_scope
-from veltrix.web.authorization import Who
+from veltrix.web.authorization import Audience
 from veltrix.web.headers import preferred_locale
-from veltrix.web.operations import PUBLIC, Operation, Shape
-from veltrix.web.problems import FaultAt, Problem
-from veltrix.web.requests import Answer, Call, cleaned
+from veltrix.web.operations import PUBLIC, BodySchema, Operation
+from veltrix.web.problems import FieldFault, Problem
+from veltrix.web.requests import HttpRequest, HttpResponse, sanitize_body
 
-WishMaker = Callable[[CachedEvent, str, RegisterBody, Register, str, int, bool], Awaitable[InvoiceWish]]
-"""Prepares the invoice that somebody asks for in this command, in the language of their mails. Raises
-`Problem`."""
+InvoiceWishBuilder = Callable[
+    [CachedEvent, str, RegisterBody, Register, str, int, bool], Awaitable[InvoiceWish]
+]
+"""Prepares the invoice that a buyer requests with a registration. Arguments: event, command id, body,
+command, locale, number of occurrences booked, and whether it is a rebooking. Raises `Problem`."""
 
 _decoder = msgspec.json.Decoder(RegisterBody)
 _EXAMPLE: Final = {
@@ -55,7 +65,7 @@ _EXAMPLE: Final = {
 }
 
 
-def validated(
+def validate_registration(
     body: RegisterBody,
     form: Form,
     private_domains: tuple[str, ...],
@@ -63,10 +73,10 @@ def validated(
     incomplete: bool = False,
     named: bool = False,
 ) -> tuple[str, int, tuple[str, ...]]:
-    """The canonical address, the form version and the categories of a registration. Raises `Problem`.
+    """Validate a registration; return the canonical e-mail address, the form version and the category of each
+    seat. Raises `Problem`.
 
-    `incomplete`: answers may be missing, also to required questions. `named`: somebody is to be named for
-    each ticket.
+    `incomplete`: required questions may be unanswered. `named`: each ticket needs a named attendee.
     """
     email, faults = check_register(body, private_domains)
     version = form.version if body.form_version is None else body.form_version
@@ -74,7 +84,7 @@ def validated(
     for seat in body.seats:
         categories.append(seat.category)
         answered = answered or bool(seat.answers)
-    # Only the present form is known here. Answers to older versions are checked only for size, and the
+    # Only the current form is known here. Answers to older versions are checked only for size, and the
     # decider checks whether the version is still accepted.
     if (answered or form.questions) and version == form.version:
         chosen = [(seat.category, *(seat.addons or ())) for seat in body.seats]
@@ -83,18 +93,20 @@ def validated(
         faults = [fault for fault in faults if fault.code not in UNANSWERED]
     elif faults:
         later = tuple(f"/seats/{index}/" for index, seat in enumerate(body.seats) if seat.answers_later)
-        faults = [each for each in faults if each.code not in UNANSWERED or not each.field.startswith(later)]
+        faults = [
+            fault for fault in faults if fault.code not in UNANSWERED or not fault.field.startswith(later)
+        ]
     if named:
-        faults = [*faults, *_names_missing(body)]
+        faults = [*faults, *_missing_attendee_faults(body)]
     if faults:
         raise Problem("invalid_body", errors=faults)
     return email, version, tuple(categories)
 
 
-def _names_missing(body: RegisterBody) -> list[FaultAt]:
-    """The tickets of which nobody knows who comes with them. The first is the contact's."""
+def _missing_attendee_faults(body: RegisterBody) -> list[FieldFault]:
+    """A fault for each ticket without an attendee. The first ticket is the contact's and needs none."""
     return [
-        FaultAt(f"/seats/{index}/attendee", "no_attendee")
+        FieldFault(f"/seats/{index}/attendee", "no_attendee")
         for index, seat in enumerate(body.seats)
         if index and seat.attendee is None and not seat.answers_later
     ]
@@ -109,11 +121,11 @@ class RegisterHandler:
         settings: LiveSettings,
         event_cache: EventCache,
         submitter: CommandSubmitter,
-        demand: Demand,
-        typed_codes: TypedCodes,
+        demand: DemandEstimator,
+        typed_codes: AccessCodeLookup,
         series_reader: SeriesReader,
         online_sales: OnlineSales,
-        wish: WishMaker | None,
+        wish: InvoiceWishBuilder | None,
     ) -> None:
         self._clock = clock
         self._settings = settings
@@ -135,12 +147,12 @@ class RegisterHandler:
         "to the registration. With `If-Match` and the event's `ETag`, the request fails if the event "
         "has changed.",
         scope=Scope.WRITE,
-        open_to=Who.EVERYBODY,
+        open_to=Audience.EVERYBODY,
         keyed=True,
         waits=True,
         if_match=True,
-        body=(Shape(RegisterBody, example=_EXAMPLE),),
-        answers={201: Shape(Registered, meaning="Confirmed, held or waitlisted")},
+        body=(BodySchema(RegisterBody, example=_EXAMPLE),),
+        answers={201: BodySchema(Registered, meaning="Confirmed, held or waitlisted")},
         problems=(
             "unknown_event",
             Refusal.EVENT_CANCELLED,
@@ -172,58 +184,64 @@ class RegisterHandler:
             "forbidden",
         ),
     )
-    async def register(self, call: Call) -> Answer:
-        """Validate a registration, append it, and answer with the decision."""
-        return await self.decided(call, await self.read(call))
+    async def register(self, call: HttpRequest) -> HttpResponse:
+        return await self.submit_registration(call, await self.parse_body(call))
 
-    async def read(self, call: Call) -> RegisterBody:
-        """The body of a registration. Raises `Problem`."""
-        return await call.json_as_sent(_decoder, self._settings.current.body_max_bytes)
+    async def parse_body(self, call: HttpRequest) -> RegisterBody:
+        return await call.unsanitized_json(_decoder, self._settings.current.body_max_bytes)
 
-    async def decided(self, call: Call, body: RegisterBody, standing: Standing | None = None) -> Answer:
-        """The answer to a registration that was read. `standing` is for whoever watches where it stands."""
-        await self._submitter.gateway.intake.turn(standing)
-        event = call.params["event"]
+    async def submit_registration(
+        self, call: HttpRequest, body: RegisterBody, standing: QueueEntry | None = None
+    ) -> HttpResponse:
+        """Submit a parsed registration and respond with its decision. `standing` is filled in for a caller
+        that tracks the request's queue position."""
+        await self._submitter.gateway.intake.wait_for_turn(standing)
+        event_id = call.params["event"]
         request = self._submitter.request(call, REGISTER)
-        entry = self._event_cache.known(event) or await self._event_cache.find(event)
+        cached_event = self._event_cache.get_cached(event_id) or await self._event_cache.find(event_id)
         if call.key is not None:  # organizers need no access code, and may register at any time
             require_scope(call.key, Scope.WRITE)
-            if call.key.organizer != entry.event.organizer:
+            if call.key.organizer != cached_event.event.organizer:
                 raise Problem("unknown_event")
-        self._submitter.gateway.admit(entry.partition, event, newcomer=True)  # before any expensive work
+        self._submitter.gateway.admit(
+            cached_event.partition, event_id, newcomer=True
+        )  # before any expensive work
         if body.access_code is not None and call.key is None:
-            self._typed_codes.find(call, entry, body.access_code)  # refuses too many wrong ones
+            self._typed_codes.find(call, cached_event, body.access_code)  # throttles guessing of codes
         source = Source.PUBLIC if call.key is None else Source.ORGANIZER
         locale = body.contact.locale or preferred_locale(
-            call.headers.get(b"accept-language"), entry.event.spec.title
+            call.headers.get(b"accept-language"), cached_event.event.spec.title
         )
-        envelope = await self.envelope(request, entry, body, source, locale)
+        envelope = await self.build_envelope(request, cached_event, body, source, locale)
         if b"if-match" in call.headers:
-            await self._match(call, entry, envelope)
-        self._demand.add(event, [seat.category for seat in body.seats])
+            await self._check_if_match(call, cached_event, envelope)
+        self._demand.add(event_id, [seat.category for seat in body.seats])
         if standing is not None:
             standing.email = body.contact.email
             standing.command, standing.fingerprint = envelope.id, envelope.fingerprint
-        return await self._submitter.submit(call, request, envelope, entry.partition, standing=standing)
+        return await self._submitter.submit(
+            call, request, envelope, cached_event.partition, standing=standing
+        )
 
-    async def _match(self, call: Call, entry: CachedEvent, envelope: Envelope) -> None:
-        """Raise `Problem` if If-Match does not match the event's version, unless this request was already
-        decided. The client may have seen other terms."""
-        accepted = call.if_match()
-        if accepted is None or entry.event.version in accepted:
+    async def _check_if_match(self, call: HttpRequest, cached_event: CachedEvent, envelope: Envelope) -> None:
+        """Raise `Problem` if If-Match does not match the event's version: the client may have seen other
+        terms. A retry of a request that is already decided passes."""
+        accepted_versions = call.if_match()
+        if accepted_versions is None or cached_event.event.version in accepted_versions:
             return
         if await self._submitter.gateway.first_decision(envelope.id, envelope.fingerprint) is None:
             raise Problem("precondition_failed")
 
-    async def _check_alone(self, event: Event, *, public: bool) -> None:
-        """Raise `Problem` if the public books an event only with others."""
-        if public and not await self._series_reader.is_alone(event):
+    async def _check_sold_separately(self, event: Event, *, public: bool) -> None:
+        """Raise `Problem` if the public tries to book a single occurrence of a course, which is sold only as
+        a whole."""
+        if public and not await self._series_reader.is_sold_individually(event):
             raise Problem("only_together")
 
-    async def envelope(  # noqa: PLR0913 - each way to register has an option of its own
+    async def build_envelope(  # noqa: PLR0913 - each way to register has an option of its own
         self,
-        request: Request,
-        entry: CachedEvent,
+        request: RequestIdentity,
+        cached_event: CachedEvent,
         body: RegisterBody,
         source: Source,
         locale: str,
@@ -235,121 +253,135 @@ class RegisterHandler:
         instead_of: DateBefore | None = None,
         entry_before: EntryBefore | None = None,
     ) -> Envelope:
-        """The command for a registration, with encrypted personal data. Raises `Problem`.
+        """Build the `Register` command, with encrypted personal data. Raises `Problem`.
 
-        `incomplete`: see `validated`. `quiet`, `listed`, `instead_of` and `entry_before`: see `Person`.
-        `dates`: how many are booked together, all of which are on the invoice.
+        `incomplete`: required questions may be unanswered. `quiet`, `listed`, `instead_of` and `entry_before`
+        are stored with the personal data: see `Person`. `dates`: the number of occurrences in the booking,
+        all of which are on the invoice.
         """
-        event = entry.event
-        await self._check_alone(event, public=source is Source.PUBLIC and dates == 1 and not incomplete)
-        sent, code = canonical(body), body.access_code
-        body = body if is_clean_json(sent) else cleaned(body)
-        # Lists have choices that are not offered any more.
-        form = event.spec.form if source is Source.PUBLIC else event.spec.form.with_choices()
-        named = source is Source.PUBLIC and event.spec.attendee_names
-        email, version, categories = validated(
-            body, form, self._settings.current.private_domains, incomplete=incomplete, named=named
+        event = cached_event.event
+        await self._check_sold_separately(
+            event, public=source is Source.PUBLIC and dates == 1 and not incomplete
         )
-        command = self._submitter.command_id(request, entry)
+        canonical_body, code = canonical_json(body), body.access_code
+        body = body if is_clean_json(canonical_body) else sanitize_body(body)
+        form, email, form_version, categories = self._validate(event, body, source, incomplete=incomplete)
+        command_id = self._submitter.command_id(request, cached_event)
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
-        hashes = entry.hashes
+        hashes = cached_event.hashes
         person, nonce = person_of(body, locale), self._submitter.random_bytes.token(NONCE_BYTES)
         person.quiet, person.listed, person.entry, person.instead_of = quiet, listed, entry_before, instead_of
-        note_permissions(person, form, version)
-        guests = await self._guests(entry, body, person, email, (command, version))
-        made = Register(
+        record_permissions(person, form, form_version)
+        guests = await self._split_off_guests(cached_event, body, person, email, (command_id, form_version))
+        register = Register(
             hashes.person(email),
-            seal(person, key, nonce, event.id, command, key_id, version),
+            encrypt_person(person, key, nonce, event.id, command_id, key_id, form_version),
             categories,
-            version,
-            None if code is None else named_code(entry, code),
+            form_version,
+            None if code is None else resolve_code_name(cached_event, code),
             source,
         )
         if guests is not None:
-            made.guests = guests
-        await self._add_choices(entry, body, made)
+            register.guests = guests
+        await self._add_choices(cached_event, body, register)
         if body.invoice and self._wish is not None:
-            await self._submitter.rules.require(entry.partition, INVOICES)
-            made.invoice = await self._wish(entry, command, body, made, locale, dates, instead_of is not None)
+            await self._submitter.rules.require(cached_event.partition, INVOICES)
+            register.invoice = await self._wish(
+                cached_event, command_id, body, register, locale, dates, instead_of is not None
+            )
         return Envelope(
-            command,
+            command_id,
             event.organizer,
             event.id,
-            made,
+            register,
             request.actor,
             self._clock.now_ms(),
-            hashes.request(sent),
+            hashes.request(canonical_body),
         )
 
-    async def _check_payable(self, event: Event, made: Register) -> None:
-        """Let nobody order what they cannot pay, because the organizer has no account for online payments.
-        Whoever has not chosen how to pay pays in another way. Raises `Problem`."""
+    def _validate(
+        self, event: Event, body: RegisterBody, source: Source, *, incomplete: bool
+    ) -> tuple[Form, str, int, tuple[str, ...]]:
+        """Return the form that applies to `source`, and the results of `validate_registration` for it."""
+        # Organizers and imported lists may use choices that are no longer offered.
+        form = event.spec.form if source is Source.PUBLIC else event.spec.form.with_choices()
+        needs_names = source is Source.PUBLIC and event.spec.attendee_names
+        email, form_version, categories = validate_registration(
+            body, form, self._settings.current.private_domains, incomplete=incomplete, named=needs_names
+        )
+        return form, email, form_version, categories
+
+    async def _check_payable(self, event: Event, register: Register) -> None:
+        """Handle an organizer without an account for online payments: refuse a buyer who chose to pay online,
+        and give a buyer who chose nothing another payment method, if there is one. Raises `Problem`."""
         terms = event.spec.payment
-        if terms is None or terms.online is None or made.payment not in (UNSET, PaymentMethod.ONLINE):
+        if terms is None or terms.online is None or register.payment not in (UNSET, PaymentMethod.ONLINE):
             return
-        if not any(ordered_minor(event.spec, made)):
+        if not any(ordered_minor(event.spec, register)):
             return
         if await self._online_sales.sells_online(event.organizer):
             return
-        now_ms, transfer = self._clock.now_ms(), terms.transfer
-        by_transfer = transfer is not None and transfer.offered(now_ms, event.spec.starts_ms())
-        if made.payment is not UNSET or not (by_transfer or terms.at_door):
+        now_ms, bank_transfer = self._clock.now_ms(), terms.transfer
+        by_bank_transfer = bank_transfer is not None and bank_transfer.offered(now_ms, event.spec.starts_ms())
+        if register.payment is not UNSET or not (by_bank_transfer or terms.at_door):
             raise Problem("no_payment_account")
-        made.payment = PaymentMethod.TRANSFER if by_transfer else PaymentMethod.AT_DOOR
+        register.payment = PaymentMethod.TRANSFER if by_bank_transfer else PaymentMethod.AT_DOOR
 
-    async def _add_choices(self, entry: CachedEvent, body: RegisterBody, made: Register) -> None:
-        """Add what people chose with their tickets: how to pay, add-ons and prices."""
+    async def _add_choices(self, cached_event: CachedEvent, body: RegisterBody, register: Register) -> None:
+        """Copy the buyer's payment method, add-ons and chosen prices to the command."""
         rules = self._submitter.rules
         if body.payment:
-            made.payment = body.payment
+            register.payment = body.payment
         addons = tuple(
             ChosenAddOn(index, key) for index, seat in enumerate(body.seats) for key in seat.addons or ()
         )
         if addons:
-            await rules.require_ticketing(entry.partition)
-            made.addons = addons
+            await rules.require_ticketing(cached_event.partition)
+            register.addons = addons
         if any(seat.price_minor is not UNSET for seat in body.seats):
-            await rules.require(entry.partition, CHOSEN_PRICES)
-            made.prices = tuple(
+            await rules.require(cached_event.partition, CHOSEN_PRICES)
+            register.prices = tuple(
                 None if seat.price_minor is UNSET else seat.price_minor for seat in body.seats
             )
-        if made.source is Source.PUBLIC:
-            await self._check_payable(entry.event, made)
+        if register.source is Source.PUBLIC:
+            await self._check_payable(cached_event.event, register)
 
-    async def _guests(
+    async def _split_off_guests(
         self,
-        entry: CachedEvent,
+        cached_event: CachedEvent,
         body: RegisterBody,
         person: Person,
-        contact: str,
+        contact_email: str,
         bound_to: tuple[str, int],
     ) -> tuple[Guest | None, ...] | None:
-        """Move the data of attendees with an own address out of the contact's data, under keys of their own.
+        """Move the data of guests (attendees with their own e-mail address) out of `person`, and encrypt each
+        guest's data under its own key.
 
-        `contact` is the contact's canonical address, `bound_to` the command and the form version. None if the
-        partition's rules do not have guests yet.
+        `contact_email` is the contact's canonical address, `bound_to` the command id and the form version.
+        Returns one item per seat; None if there are no guests or the partition's rules version does not
+        support them.
         """
-        event = entry.event.id
+        event_id = cached_event.event.id
         if not any(seat.attendee is not None and seat.attendee.email for seat in body.seats):
             return None
-        if not await self._submitter.rules.ticketing(entry.partition):
+        if not await self._submitter.rules.ticketing(cached_event.partition):
             return None
         guests: list[Guest | None] = []
         for index, seat in enumerate(body.seats):
             email = None if seat.attendee is None else canonical_email(seat.attendee.email or "")
-            if seat.attendee is None or email is None or email == contact:
+            if seat.attendee is None or email is None or email == contact_email:
                 guests.append(None)
                 continue
-            theirs = Person(
+            guest = Person(
                 seat.attendee.name.strip(), cleaned_email(seat.attendee.email or ""), person.locale
             )
-            theirs.answers, theirs.quiet = seat.answers or {}, person.quiet
-            note_permissions(theirs, entry.event.spec.form, bound_to[1])
+            guest.answers, guest.quiet = seat.answers or {}, person.quiet
+            record_permissions(guest, cached_event.event.spec.form, bound_to[1])
             person.attendees[index] = None
             if person.seat_answers:
                 person.seat_answers[index] = None
             key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
             nonce = self._submitter.random_bytes.token(NONCE_BYTES)
-            box = seal(theirs, key, nonce, event, bound_to[0], key_id, bound_to[1])
-            guests.append(Guest(entry.hashes.person(email), box))
+            box = encrypt_person(guest, key, nonce, event_id, bound_to[0], key_id, bound_to[1])
+            guests.append(Guest(cached_event.hashes.person(email), box))
         return tuple(guests) if any(guests) else None

@@ -1,4 +1,8 @@
-"""Counts an event's sales and answers for reports, one changed registration at a time."""
+"""Running totals of an event's sales and form answers, kept by the search index (`people_index.py`) for
+reports.
+
+Sales are counted per quarter of an hour, so that they can be summed by day in any time zone.
+"""
 
 from __future__ import annotations
 
@@ -23,117 +27,122 @@ from veltrix.domain.registration import (
 )
 from veltrix.encoding.encryption import Answer
 from veltrix.ports.people_search import Answered, Counts, ReportQuery, Sales, Standing
-from veltrix.schemas.personal_data import RegistrationData
+from veltrix.schemas.personal_data import PersonalData
 
 _QUARTER_S: Final = 900
 """Days begin at full quarters of an hour in all time zones."""
-_ANYTHING: Final = ""
-"""In the place of a question or an answer, which are never empty: everybody, or whoever answered it."""
-_HAS, _WAITS, _RETURNED = 0, 2, 3
-"""Where a ticket is: the place of its number in `Sales`, and in `Standing`."""
+_ANY: Final = ""
+"""A wildcard; real keys and answers are never empty. As a question it counts everybody, as an answer
+everybody who answered the question, and as a category all categories."""
+_SEATED, _WAITING, _CANCELLED = 0, 2, 3
+"""The state of a seat, which is also the index of its counter in a sales row (the field order of `Sales`)."""
 _UNPAID: Final = 1
 _AMOUNT: Final = 4
-_EVERYBODY: Final = (_ANYTHING, _ANYTHING)
+_EVERYBODY: Final = (_ANY, _ANY)
 
-Value = str | int | float
-Pair = tuple[str, Value]
+AnswerValue = str | int | float
+AnswerPair = tuple[str, AnswerValue]
 """A question and an answer."""
-Given = tuple[tuple[Pair, ...], ...]
+ReportAnswers = tuple[tuple[AnswerPair, ...], ...]
 """The answers for the registration, then those for each of its tickets."""
 
 
-class _Alike(NamedTuple):
-    """Whose answers are counted together: those for a registration, or for a ticket, with places of these
-    categories. There are few such groups, so that to count a person takes little time."""
+class _AnswerGroup(NamedTuple):
+    """Registrations or tickets whose answers are counted together, because they have the same seats. `places`
+    are pairs of a category and a seat state. There are few such groups, so counting is fast."""
 
     ticket: bool
     places: tuple[tuple[str, int], ...]
     unpaid: bool
 
-    def place(self, category: str) -> int | None:
-        """Where those are that have this category, or any."""
-        found = [place for key, place in self.places if category in (_ANYTHING, key)]
-        return min(found) if found else None
+    def best_state(self, category: str) -> int | None:
+        """The best state (seated before waiting) of the group's seats in this category; None if it has
+        none."""
+        states = [state for key, state in self.places if category in (_ANY, key)]
+        return min(states) if states else None
 
 
 class ReportTotals:
-    """The counts of one event. A changed registration is taken off as it was and added as it is."""
+    """The counts of one event. To update a registration, subtract its old state and add its new one."""
 
     def __init__(self) -> None:
         self._sales: dict[tuple[int, str, bool], list[int]] = {}
-        self._answers: defaultdict[_Alike, dict[Pair, int]] = defaultdict(dict)
+        self._answers: defaultdict[_AnswerGroup, dict[AnswerPair, int]] = defaultdict(dict)
 
-    def add(self, registration: Registration, given: Given, times: int = 1) -> None:
-        """Count a registration with its answers; -1 takes it off."""
+    def add(self, registration: Registration, report_answers: ReportAnswers, times: int = 1) -> None:
+        """Count a registration with its answers; `times=-1` subtracts it."""
         unpaid = (
             registration.status is RegistrationStatus.HELD or registration.payment_state() is PaymentState.DUE
         )
         quarter = registration.decided_ms // 1000 // _QUARTER_S
         tickets: dict[int, list[tuple[str, int]]] = {}
         for seat in registration.seats:
-            place = _place(registration, seat)
-            if place is None:
+            state = _seat_state(registration, seat)
+            if state is None:
                 continue
             is_ticket = seat.addon is UNSET
             row = self._sales.setdefault((quarter, seat.category, is_ticket), [0] * 5)
-            row[place] += times
-            if place == _HAS:
+            row[state] += times
+            if state == _SEATED:
                 row[_UNPAID] += times * unpaid
                 row[_AMOUNT] += times * seat.price_minor
-            if place != _RETURNED:
+            if state != _CANCELLED:
                 ticket = seat.number if seat.addon is UNSET else seat.addon.ticket
-                tickets.setdefault(ticket, []).append((seat.category, place))
+                tickets.setdefault(ticket, []).append((seat.category, state))
         if not tickets:
             return
-        every = tuple(sorted({each for places in tickets.values() for each in places}))
-        self._count(_Alike(False, every, unpaid), given[0] if given else (), times)
-        for number, places in enumerate(tickets.values(), start=1):
-            answers = given[number] if number < len(given) else ()
-            self._count(_Alike(True, tuple(places), unpaid), answers, times)
+        all_seats = tuple(
+            sorted({seat_state for seat_states in tickets.values() for seat_state in seat_states})
+        )
+        self._count(
+            _AnswerGroup(False, all_seats, unpaid), report_answers[0] if report_answers else (), times
+        )
+        for number, seat_states in enumerate(tickets.values(), start=1):
+            answers = report_answers[number] if number < len(report_answers) else ()
+            self._count(_AnswerGroup(True, tuple(seat_states), unpaid), answers, times)
 
-    def _count(self, group: _Alike, answers: tuple[Pair, ...], times: int) -> None:
+    def _count(self, group: _AnswerGroup, answers: tuple[AnswerPair, ...], times: int) -> None:
         counts = self._answers[group]
         for pair in (_EVERYBODY, *answers):
-            number = counts.get(pair, 0) + times
-            if number:
-                counts[pair] = number
+            count = counts.get(pair, 0) + times
+            if count:
+                counts[pair] = count
             else:
-                del counts[pair]  # it may be personal
+                del counts[pair]  # the answer may be personal data
 
     def counts(self, query: ReportQuery) -> Counts:
-        """The present counts."""
         zone, sales, days = ZoneInfo(query.time_zone), dict[str, Sales](), dict[str, Sales]()
         for (quarter, category, is_ticket), row in sorted(self._sales.items()):
             if not any(row):
                 continue
-            _add(sales.setdefault(category, Sales()), row)
-            if query.category in (_ANYTHING, category):
+            _add_sales(sales.setdefault(category, Sales()), row)
+            if query.category in (_ANY, category):
                 day = datetime.fromtimestamp(quarter * _QUARTER_S, zone).date().isoformat()
                 counted = row if is_ticket or query.category else [0, 0, 0, 0, row[_AMOUNT]]
-                _add(days.setdefault(day, Sales()), counted)
+                _add_sales(days.setdefault(day, Sales()), counted)
         everybody = {False: Standing(), True: Standing()}
-        answers: defaultdict[str, dict[Value, Standing]] = defaultdict(dict)
+        answers: defaultdict[str, dict[AnswerValue, Standing]] = defaultdict(dict)
         for group, counts in self._answers.items():
-            place = group.place(query.category)
-            if place is None:
+            state = group.best_state(query.category)
+            if state is None:
                 continue
-            for (question, value), number in counts.items():
+            for (question, value), count in counts.items():
                 standing = (
                     answers[question].setdefault(value, Standing()) if question else everybody[group.ticket]
                 )
-                if place == _WAITS:
-                    standing.waiting += number
+                if state == _WAITING:
+                    standing.waiting += count
                 else:
-                    standing.places += number
-                    standing.unpaid += number * group.unpaid
-        found = {question: _answered(values) for question, values in answers.items()}
-        return Counts(sales, days, everybody[False], everybody[True], found)
+                    standing.places += count
+                    standing.unpaid += count * group.unpaid
+        top_answers = {question: _top_answers(values) for question, values in answers.items()}
+        return Counts(sales, days, everybody[False], everybody[True], top_answers)
 
 
-def given_in(registration: Registration, data: RegistrationData) -> Given:
-    """The answers for a registration and its tickets, as far as they were not erased."""
+def report_answers_of(registration: Registration, data: PersonalData) -> ReportAnswers:
+    """The answers for a registration and for each of its active tickets, except erased ones."""
     person = data.person
-    made = [() if person is None else tuple(_pairs(person.answers.items()))]
+    groups = [() if person is None else tuple(_answer_pairs(person.answers.items()))]
     for index, seat in enumerate(registration.seats):
         if not seat.active or seat.addon is not UNSET:
             continue
@@ -143,58 +152,62 @@ def given_in(registration: Registration, data: RegistrationData) -> Given:
             answers = None if holder is None else holder.answers
         elif person is not None and index < len(person.seat_answers):
             answers = person.seat_answers[index]
-        made.append(tuple(_pairs((answers or {}).items())))
-    return tuple(made)
+        groups.append(tuple(_answer_pairs((answers or {}).items())))
+    return tuple(groups)
 
 
-def _pairs(answers: Iterable[tuple[str, Answer]]) -> Iterator[Pair]:
-    """Each question with anything, and with its answers. Equal texts share their memory."""
+def _answer_pairs(answers: Iterable[tuple[str, Answer]]) -> Iterator[AnswerPair]:
+    """For each answered question, a wildcard pair and one pair per value. Strings are interned to save
+    memory."""
     for question, answer in answers:
-        values = [_value(each) for each in (answer if isinstance(answer, list) else [answer])]
-        if any(value != _ANYTHING for value in values):
-            yield _answered_at_all(question)
-            yield from ((sys.intern(question), value) for value in values if value != _ANYTHING)
+        values = [_normalize_answer(item) for item in (answer if isinstance(answer, list) else [answer])]
+        if any(value != _ANY for value in values):
+            yield _any_answer_pair(question)
+            yield from ((sys.intern(question), value) for value in values if value != _ANY)
 
 
 @lru_cache(maxsize=1024)
-def _answered_at_all(question: str) -> Pair:
-    return sys.intern(question), _ANYTHING
+def _any_answer_pair(question: str) -> AnswerPair:
+    return sys.intern(question), _ANY
 
 
-def _value(answer: str | bool | float) -> Value:
+def _normalize_answer(answer: str | bool | float) -> AnswerValue:
     if isinstance(answer, bool):
         return "true" if answer else "false"
     return sys.intern(answer.strip()[: limits.ANSWER_LISTED_MAX_CHARS]) if isinstance(answer, str) else answer
 
 
-def _answered(values: dict[Value, Standing]) -> Answered:
+def _top_answers(values: dict[AnswerValue, Standing]) -> Answered:
     """The most frequent answers to a question."""
-    anybody = values.pop(_ANYTHING)
-    found = sorted(values.items(), key=lambda each: (-each[1].places, -each[1].waiting, str(each[0])))
+    respondents = values.pop(_ANY)
+    ranked = sorted(values.items(), key=lambda item: (-item[1].places, -item[1].waiting, str(item[0])))
     return Answered(
-        anybody,
-        len(found),
-        found[: limits.ANSWERS_LISTED_MAX],
-        sum(value * standing.places for value, standing in found if not isinstance(value, str)),
+        respondents,
+        len(ranked),
+        ranked[: limits.ANSWERS_LISTED_MAX],
+        sum(value * standing.places for value, standing in ranked if not isinstance(value, str)),
     )
 
 
-def _place(registration: Registration, seat: Seat) -> int | None:
-    """Where a ticket or add-on is; None if it never was anywhere, or belongs to another registration now."""
+def _seat_state(registration: Registration, seat: Seat) -> int | None:
+    """The state of a ticket or add-on; None if it does not count, because it expired, was refused, left the
+    waitlist or was transferred."""
     status = registration.status
     if status in SEATED and seat.active:
-        return _HAS if seat.has_place else _WAITS
+        return _SEATED if seat.has_place else _WAITING
     if status is RegistrationStatus.WAITLISTED:
-        return _WAITS if seat.active else None
+        return _WAITING if seat.active else None
     if status not in SEATED and status is not RegistrationStatus.CANCELLED:
         return None
-    gone = seat.passed_on is True or (seat.addon is not UNSET and seat.addon.status is not AddOnStatus.GIVEN)
-    return None if gone else _RETURNED
+    is_excluded = seat.passed_on is True or (
+        seat.addon is not UNSET and seat.addon.status is not AddOnStatus.GIVEN
+    )
+    return None if is_excluded else _CANCELLED
 
 
-def _add(total: Sales, row: list[int]) -> None:
-    total.places += row[_HAS]
+def _add_sales(total: Sales, row: list[int]) -> None:
+    total.places += row[_SEATED]
     total.unpaid += row[_UNPAID]
-    total.waiting += row[_WAITS]
-    total.returned += row[_RETURNED]
+    total.waiting += row[_WAITING]
+    total.returned += row[_CANCELLED]
     total.amount_minor += row[_AMOUNT]

@@ -1,4 +1,7 @@
-"""Reports: an event's sales by ticket and day, and its counted answers."""
+"""An event's report: sales by category and by day, and counts of form answers. GET /v1/events/{event}/report.
+
+The counts come from the search index; this module adds labels, tax and the number of missing answers.
+"""
 
 from __future__ import annotations
 
@@ -11,28 +14,28 @@ from veltrix.commands.consistent_reads import wait_for_consistency
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain.event import Category, Event, Question, QuestionKind, QuestionScope
 from veltrix.domain.money.invoicing import part_prices
-from veltrix.events.operations import owned
+from veltrix.events.operations import load_own_event
 from veltrix.formatting.formats import language_of
 from veltrix.ports.access import Scope
 from veltrix.ports.people_search import Answered, Counts, PeopleSearch, ReportQuery, Sales, Standing
 from veltrix.ports.queries import Queries
-from veltrix.schemas.answer_labels import answer_words
+from veltrix.schemas.answer_labels import labels_for_answers
 from veltrix.schemas.registration_requests import YES_OR_NO
-from veltrix.web.operations import ORGANIZER, STRONG, Operation, Param, Shape
+from veltrix.web.operations import ORGANIZER, STRONG, BodySchema, Operation, QueryParam
 from veltrix.web.problems import invalid_query
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
-_WHOLE: Final = 10_000
-WITH: Final = Param(
+_BASIS_POINTS: Final = 10_000
+CATEGORY_PARAM: Final = QueryParam(
     "category", "Count only the answers of people with this ticket or add-on.", {"type": "string"}
 )
-_NOBODY: Final = Standing()
+_ZERO_COUNTS: Final = Standing()
 _YES_NO: Final = ("true", "false")
 
 
 class People(msgspec.Struct):
-    """How many have a place (`places`), how many of these have not paid yet or only hold it (`unpaid`), and
-    how many wait for one. People who cancelled do not count."""
+    """How many have a seat (`places`), how many of these have not paid yet or only hold it (`unpaid`), and
+    how many are on the waitlist. Cancelled registrations do not count."""
 
     places: int
     unpaid: int
@@ -40,8 +43,8 @@ class People(msgspec.Struct):
 
 
 class TicketSales(People):
-    """The sales of a ticket or add-on. `returned` were given back. Those with a place cost `amount_minor`
-    together, in minor units, with `tax_minor` of tax in it."""
+    """The sales of a ticket or add-on. `returned` were cancelled. Those with a seat cost `amount_minor` in
+    total, in minor units, including `tax_minor` of tax."""
 
     category: str
     label: str
@@ -69,8 +72,8 @@ class AnswerTotal(People):
 class QuestionTotals(msgspec.Struct):
     """The answers to a question that is asked once for each registration, or for each ticket (`scope`).
 
-    `more` is how many different answers are not listed, because they are rarer. `unanswered` is null if it is
-    not known who was asked. `sum` adds up numbers of those with a place.
+    `more` is the number of rarer answers that are not listed. `unanswered` is null if it is not known who was
+    asked. `sum` adds up the numeric answers of attendees with a seat.
     """
 
     question: str
@@ -97,8 +100,8 @@ class Report(msgspec.Struct):
     questions: list[QuestionTotals]
 
 
-class Reports:
-    """The handler for reports. `read` is for those that make files of them."""
+class ReportOperations:
+    """Serves reports as JSON, and builds them for the workbook and PDF downloads."""
 
     def __init__(self, queries: Queries, event_cache: EventCache, people: PeopleSearch) -> None:
         self._queries = queries
@@ -113,23 +116,22 @@ class Reports:
         ORGANIZER,
         "Diets, T-shirt sizes and all other answers, and tickets and money by ticket and by day.",
         scope=Scope.READ,
-        query=(WITH, STRONG),
-        answers={200: Shape(Report, meaning="The counts")},
+        query=(CATEGORY_PARAM, STRONG),
+        answers={200: BodySchema(Report, meaning="The counts")},
         problems=("unknown_event",),
     )
-    async def report(self, call: Call) -> Answer:
-        """Count an event's sales and answers."""
+    async def report(self, call: HttpRequest) -> HttpResponse:
         query = call.query("category", "consistency")
-        event = (await owned(self._event_cache, call)).event
+        event = (await load_own_event(self._event_cache, call)).event
         await wait_for_consistency(self._queries, query)
-        return json_answer(await self.read(event, query, language_of(call.language)))
+        return json_response(await self.build_report(event, query, language_of(call.language)))
 
-    async def read(self, event: Event, query: Mapping[str, str], language: str) -> Report:
+    async def build_report(self, event: Event, query: Mapping[str, str], language: str) -> Report:
         """The report of an event. Raises `Problem` for an unknown category."""
         category = query.get("category", "")
-        known = [each.key for each in event.spec.categories]
-        if "category" in query and category not in known:
-            raise invalid_query("category", "wrong_value", expected=", ".join(known))
+        category_keys = [category_spec.key for category_spec in event.spec.categories]
+        if "category" in query and category not in category_keys:
+            raise invalid_query("category", "wrong_value", expected=", ".join(category_keys))
         counts = await self._people.counts(ReportQuery(event.id, event.spec.time_zone, category))
         return Report(
             event.id,
@@ -137,32 +139,38 @@ class Reports:
             event.spec.categories[0].currency,
             category or None,
             [
-                _sales_of(each, counts.sales.get(each.key, Sales()), language)
-                for each in event.spec.categories
+                _sales_of(category_spec, counts.sales.get(category_spec.key, Sales()), language)
+                for category_spec in event.spec.categories
             ],
             [
-                DaySales(*_people(sales), day, sales.returned, sales.amount_minor)
+                DaySales(*_head_counts(sales), day, sales.returned, sales.amount_minor)
                 for day, sales in counts.days.items()
             ],
-            [_question(each, event, counts, category, language) for each in event.spec.form.questions],
+            [
+                _question_totals(question, event, counts, category, language)
+                for question in event.spec.form.questions
+            ],
         )
 
 
-def tax_in(amount_minor: int, tax_bp: int) -> int:
-    """The tax that an amount contains."""
-    return round(amount_minor * tax_bp / (_WHOLE + tax_bp))
+def included_tax(amount_minor: int, tax_bp: int) -> int:
+    """The tax included in a gross amount, at a rate in basis points."""
+    return round(amount_minor * tax_bp / (_BASIS_POINTS + tax_bp))
 
 
 def _tax_of(category: Category, amount_minor: int) -> int:
-    """The tax in what tickets of a category cost together. Their parts can have rates of their own."""
+    """The tax included in a category's total sales. Parts of its price can have their own tax rates."""
     parts = part_prices(category, amount_minor)
-    taxes = [tax_in(part, of.rate_bp) for part, of in zip(parts, category.tax_parts, strict=True)]
-    return sum(taxes) + tax_in(amount_minor - sum(parts), category.tax_bp)
+    taxes = [
+        included_tax(part_minor, tax_part.rate_bp)
+        for part_minor, tax_part in zip(parts, category.tax_parts, strict=True)
+    ]
+    return sum(taxes) + included_tax(amount_minor - sum(parts), category.tax_bp)
 
 
 def _sales_of(category: Category, sales: Sales, language: str) -> TicketSales:
     return TicketSales(
-        *_people(sales),
+        *_head_counts(sales),
         category.key,
         category.title.best(language),
         sales.returned,
@@ -171,43 +179,58 @@ def _sales_of(category: Category, sales: Sales, language: str) -> TicketSales:
     )
 
 
-def _people(standing: Standing) -> tuple[int, int, int]:
+def _head_counts(standing: Standing) -> tuple[int, int, int]:
     return standing.places, standing.unpaid, standing.waiting
 
 
-def _question(asked: Question, event: Event, counts: Counts, category: str, language: str) -> QuestionTotals:
-    found = counts.answers.get(asked.key, Answered(_NOBODY, 0, []))
-    labels = answer_words(asked, language)
-    given = dict(found.answers)
-    # Choices stand in the order of the form, also those that nobody made.
-    listed = [*asked.choices, *(_YES_NO if asked.kind in YES_OR_NO else ())]
-    order = [*listed, *(each for each in given if each not in listed)]
+def _question_totals(
+    question: Question, event: Event, counts: Counts, category: str, language: str
+) -> QuestionTotals:
+    answered = counts.answers.get(question.key, Answered(_ZERO_COUNTS, 0, []))
+    labels = labels_for_answers(question, language)
+    counts_by_answer = dict(answered.answers)
+    # Choices are listed in the form's order, including those that nobody selected.
+    form_choices = [*question.choices, *(_YES_NO if question.kind in YES_OR_NO else ())]
+    ordered_answers = [*form_choices, *(answer for answer in counts_by_answer if answer not in form_choices)]
     return QuestionTotals(
-        asked.key,
-        asked.label.best(language),
-        asked.kind.value,
-        asked.scope.value,
-        People(*_people(found.people)),
-        _unanswered(asked, event, counts, category, found.people),
+        question.key,
+        question.label.best(language),
+        question.kind.value,
+        question.scope.value,
+        People(*_head_counts(answered.people)),
+        _unanswered(question, event, counts, category, answered.people),
         [
-            AnswerTotal(*_people(given.get(each, _NOBODY)), each, labels.get(str(each), str(each)))
-            for each in order
+            AnswerTotal(
+                *_head_counts(counts_by_answer.get(answer, _ZERO_COUNTS)),
+                answer,
+                labels.get(str(answer), str(answer)),
+            )
+            for answer in ordered_answers
         ],
-        found.different - len(found.answers),
-        found.sum if asked.kind is QuestionKind.NUMBER else None,
+        answered.different - len(answered.answers),
+        answered.sum if question.kind is QuestionKind.NUMBER else None,
     )
 
 
 def _unanswered(
-    asked: Question, event: Event, counts: Counts, category: str, answered: Standing
+    question: Question, event: Event, counts: Counts, category: str, answered: Standing
 ) -> People | None:
-    """Those who were asked and gave no answer."""
-    whole = counts.registrations if asked.scope is QuestionScope.REGISTRATION else counts.tickets
-    if asked.asked_with:
-        tickets = {each.key for each in event.spec.categories if each.addon_to is None}
-        if category or asked.scope is QuestionScope.REGISTRATION or not tickets.issuperset(asked.asked_with):
+    """How many were asked a question and gave no answer; None if the counts do not show who was asked."""
+    total = counts.registrations if question.scope is QuestionScope.REGISTRATION else counts.tickets
+    if question.asked_with:
+        ticket_keys = {
+            category_spec.key for category_spec in event.spec.categories if category_spec.addon_to is None
+        }
+        if (
+            category
+            or question.scope is QuestionScope.REGISTRATION
+            or not ticket_keys.issuperset(question.asked_with)
+        ):
             return None
-        each = [counts.sales.get(key, Sales()) for key in asked.asked_with]
-        whole = Standing(*(sum(column) for column in zip(*map(_people, each), strict=True)))
-    left = [max(0, all_ - some) for all_, some in zip(_people(whole), _people(answered), strict=True)]
-    return People(*left)
+        sales = [counts.sales.get(key, Sales()) for key in question.asked_with]
+        total = Standing(*(sum(column) for column in zip(*map(_head_counts, sales), strict=True)))
+    remaining = [
+        max(0, total_count - answered_count)
+        for total_count, answered_count in zip(_head_counts(total), _head_counts(answered), strict=True)
+    ]
+    return People(*remaining)

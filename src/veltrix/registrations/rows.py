@@ -1,4 +1,5 @@
-"""Registrations and seats as lists and exports show them, with their personal data and notes."""
+"""Builds the rows that lists, exports and printouts show: registrations or seats, with decrypted personal
+data and the organizer's notes."""
 
 from __future__ import annotations
 
@@ -12,8 +13,8 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.encoding.encryption import Answer as FormAnswer
 from veltrix.ports.vault import Vault
-from veltrix.records.notes import Note, Notes
-from veltrix.schemas.personal_data import RegistrationData, decrypt_registrations
+from veltrix.records.notes import Note, NoteStore
+from veltrix.schemas.personal_data import PersonalData, decrypt_registrations
 from veltrix.schemas.registration_responses import (
     RegistrationOut,
     add_details,
@@ -21,7 +22,7 @@ from veltrix.schemas.registration_responses import (
     row_out,
 )
 
-Pages = AsyncIterator[list[Registration]]
+RegistrationBatches = AsyncIterator[list[Registration]]
 
 
 class SeatRow(msgspec.Struct):
@@ -50,80 +51,79 @@ class SeatRow(msgspec.Struct):
     tags: list[str]
 
 
-class Rows:
-    """Makes the rows of registrations."""
-
-    def __init__(self, vault: Vault, signer: Signer, notes: Notes) -> None:
+class RegistrationRows:
+    def __init__(self, vault: Vault, signer: Signer, notes: NoteStore) -> None:
         self._vault = vault
         self._signer = signer
         self._notes = notes
 
-    async def of(
-        self, entry: CachedEvent, registrations: list[Registration]
-    ) -> list[tuple[RegistrationOut, RegistrationData]]:
-        """The responses for registrations, with the decrypted data of each."""
-        spec, ids = entry.event.spec, [each.id for each in registrations]
-        opened = await decrypt_registrations(self._vault, registrations)
-        notes = await self._notes.of(entry.event.organizer, ids)
-        made = [
-            (row_out(add_details(registration_out(registration, None), registration, spec), each), each)
-            for registration, each in zip(registrations, opened, strict=True)
+    async def build(
+        self, cached_event: CachedEvent, registrations: list[Registration]
+    ) -> list[tuple[RegistrationOut, PersonalData]]:
+        """The row of each registration, paired with its decrypted data."""
+        spec, ids = cached_event.event.spec, [registration.id for registration in registrations]
+        decrypted = await decrypt_registrations(self._vault, registrations)
+        notes = await self._notes.latest(cached_event.event.organizer, ids)
+        rows = [
+            (row_out(add_details(registration_out(registration, None), registration, spec), data), data)
+            for registration, data in zip(registrations, decrypted, strict=True)
         ]
-        for registration, (row, _) in zip(registrations, made, strict=True):
+        for registration, (row, _) in zip(registrations, rows, strict=True):
             note = notes[row.id].note if row.id in notes else Note()
             row.note, row.tags = note.text, note.tags
             if registration.status not in ACTIVE:
                 for seat in row.seats:
                     seat.status = "cancelled"
-        return made
+        return rows
 
-    async def by(
-        self, entry: CachedEvent, pages: Pages, by: str
+    async def build_pages(
+        self, cached_event: CachedEvent, pages: RegistrationBatches, by: str
     ) -> AsyncIterator[Sequence[RegistrationOut | SeatRow]]:
-        """Pages of rows: registrations, or seats."""
+        """Pages of rows: one row per seat if `by` is "seat", otherwise one per registration."""
         async for page in pages:
-            rows = await self.of(entry, page)
+            rows = await self.build(cached_event, page)
             if by == "seat":
-                yield [seat for registration, (row, opened) in zip(page, rows, strict=True)
-                       for seat in self.seat_rows(registration, row, opened)]  # fmt: skip
+                yield [seat for registration, (row, decrypted) in zip(page, rows, strict=True)
+                       for seat in self.seat_rows(registration, row, decrypted)]  # fmt: skip
             else:
                 yield [row for row, _ in rows]
 
     def seat_rows(
-        self, registration: Registration, row: RegistrationOut, opened: RegistrationData
+        self, registration: Registration, row: RegistrationOut, decrypted: PersonalData
     ) -> list[SeatRow]:
-        """The rows of a registration's seats."""
         contact = row.contact or None
-        made = []
-        for seat, out in zip(registration.seats, row.seats, strict=True):
-            attendee = out.attendee or None
-            ticket = None
+        rows = []
+        for seat, seat_out in zip(registration.seats, row.seats, strict=True):
+            attendee = seat_out.attendee or None
+            ticket_code = None
             if seat.active and seat.addon is UNSET and registration.status is RegistrationStatus.CONFIRMED:
-                ticket = self._signer.ticket(registration.event, seat.number, seat.holder)
-            handed_on = out.number in opened.seats  # then the contact no longer has it
-            who = attendee if handed_on else attendee or contact
-            made.append(
+                ticket_code = self._signer.ticket(registration.event, seat.number, seat.holder)
+            has_own_holder = (
+                seat_out.number in decrypted.seats
+            )  # a guest's or transferred ticket, not the contact's
+            holder = attendee if has_own_holder else attendee or contact
+            rows.append(
                 SeatRow(
                     row.id,
                     row.arrival,
                     row.status,
-                    out.number,
-                    out.category,
-                    out.status,
-                    out.price.amount_minor,
-                    out.price.currency,
-                    ticket,
-                    out.checked_in_at or None,
-                    who.name if who else None,
-                    who.email if who else None,
+                    seat_out.number,
+                    seat_out.category,
+                    seat_out.status,
+                    seat_out.price.amount_minor,
+                    seat_out.price.currency,
+                    ticket_code,
+                    seat_out.checked_in_at or None,
+                    holder.name if holder else None,
+                    holder.email if holder else None,
                     contact.name if contact else None,
                     contact.email if contact else None,
-                    attendee is None if handed_on else bool(row.erased),
-                    (row.answers or {}) | (out.answers or {}),
+                    attendee is None if has_own_holder else bool(row.erased),
+                    (row.answers or {}) | (seat_out.answers or {}),
                     row.metadata or {},
-                    out.addon_to or None,
+                    seat_out.addon_to or None,
                     row.note or "",
                     row.tags or [],
                 )
             )
-        return made
+        return rows

@@ -1,4 +1,7 @@
-"""The totals of an event, for its organizer."""
+"""An event's dashboard totals, for its organizer: GET /v1/events/{event}/summary.
+
+The numbers come from the in-memory search index, which keeps running totals.
+"""
 
 from __future__ import annotations
 
@@ -8,21 +11,21 @@ import msgspec
 
 from veltrix.commands.consistent_reads import wait_for_consistency
 from veltrix.commands.event_cache import EventCache
-from veltrix.events.operations import owned
+from veltrix.events.operations import load_own_event
 from veltrix.ports.access import Scope
 from veltrix.ports.people_search import PeopleSearch
 from veltrix.ports.queries import Queries
 from veltrix.registrations.event_totals import HOUR_MS
-from veltrix.schemas.registration_responses import time_of
-from veltrix.web.operations import ORGANIZER, STRONG, Operation, Shape
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.schemas.registration_responses import format_timestamp
+from veltrix.web.operations import ORGANIZER, STRONG, BodySchema, Operation
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
-_TICKETS: Final = ("taken", "waiting", "checked_in", "with_ticket")
+_TICKET_COUNTERS: Final = ("taken", "waiting", "checked_in", "with_ticket")
 
 
 class TicketTotals(msgspec.Struct):
-    """Tickets or add-ons of a category: with a place, on the waitlist, and checked in. `registrations`: how
-    many active ones have one."""
+    """Tickets or add-ons of a category: with a seat, on the waitlist, and checked in. `registrations`: the
+    number of active registrations that have one."""
 
     category: str
     taken: int
@@ -32,9 +35,9 @@ class TicketTotals(msgspec.Struct):
 
 
 class PaymentTotals(msgspec.Struct):
-    """Payments in minor units, and the registrations by state of payment. `received` is what
-    arrived by source, as far as that is known, and `returned_minor` what was given back of it. `paid_minor`
-    is the difference. If the event is cancelled, `payers` registrations can have `returnable_minor` back."""
+    """Payments in minor units, and the registrations by payment state. `received` is the amount received by
+    source, as far as known, and `returned_minor` the amount refunded. `paid_minor` is the difference. If the
+    event is cancelled, `returnable_minor` can be refunded to `payers` registrations."""
 
     currency: str
     paid_minor: int
@@ -48,7 +51,7 @@ class PaymentTotals(msgspec.Struct):
 
 
 class HourTotal(msgspec.Struct):
-    """Registrations that came within the hour from `time`, and the tickets that these people have now."""
+    """Registrations that arrived within the hour from `time`, and the tickets that they have now."""
 
     time: str
     registrations: int
@@ -56,9 +59,9 @@ class HourTotal(msgspec.Struct):
 
 
 class EventSummary(msgspec.Struct):
-    """How an event is doing. `complete` is false while registrations are still being counted. `tags` has the
-    most frequent tags with the number of registrations. `returned_mails`: how many registrations
-    have somebody to whom a mail could not be delivered."""
+    """The totals of an event. `complete` is false while registrations are still being counted. `tags` has the
+    most frequent tags with the number of registrations. `returned_mails`: the number of registrations with a
+    recipient whose mail bounced."""
 
     event: str
     complete: bool
@@ -71,9 +74,7 @@ class EventSummary(msgspec.Struct):
     registered_twice: int
 
 
-class Summaries:
-    """The handler for an event's totals."""
-
+class SummaryOperations:
     def __init__(self, queries: Queries, event_cache: EventCache, people: PeopleSearch) -> None:
         self._queries = queries
         self._event_cache = event_cache
@@ -88,19 +89,18 @@ class Summaries:
         "Registrations by status and hour, tickets by category, and payments.",
         scope=Scope.READ,
         query=(STRONG,),
-        answers={200: Shape(EventSummary, meaning="The totals")},
+        answers={200: BodySchema(EventSummary, meaning="The totals")},
         problems=("unknown_event",),
     )
-    async def summary(self, call: Call) -> Answer:
-        """The totals of an event."""
+    async def summary(self, call: HttpRequest) -> HttpResponse:
         query = call.query("consistency")
-        entry = await owned(self._event_cache, call)
+        cached_event = await load_own_event(self._event_cache, call)
         await wait_for_consistency(self._queries, query)
-        found = await self._people.totals(entry.event.id)
-        counted, categories = found.counted, entry.event.spec.categories
+        totals = await self._people.totals(cached_event.event.id)
+        counted, categories = totals.counted, cached_event.event.spec.categories
         tickets = [
-            TicketTotals(each.key, *(counted[name].get(each.key, 0) for name in _TICKETS))
-            for each in categories
+            TicketTotals(category.key, *(counted[name].get(category.key, 0) for name in _TICKET_COUNTERS))
+            for category in categories
         ]
         payments = None
         if counted["payments"]:
@@ -112,11 +112,11 @@ class Summaries:
                 categories[0].currency, paid, due, refund, counted["payments"], counted["received"], *others
             )
         hours = [
-            HourTotal(time_of(hour * HOUR_MS), count, found.tickets.get(hour, 0))
-            for hour, count in found.hours.items()
+            HourTotal(format_timestamp(hour * HOUR_MS), count, totals.tickets.get(hour, 0))
+            for hour, count in totals.hours.items()
         ]
         summary = EventSummary(
-            entry.event.id, found.complete, counted["registrations"], tickets, payments, hours, found.tags,
-            found.mail_returned, found.twice,
+            cached_event.event.id, totals.complete, counted["registrations"], tickets, payments, hours,
+            totals.tags, totals.mail_returned, totals.twice,
         )  # fmt: skip
-        return json_answer(summary)
+        return json_response(summary)

@@ -1,8 +1,8 @@
-"""Passing a ticket on: its holder makes an offer link, and whoever opens it may accept the ticket.
+"""Ticket transfer by link: the holder creates an offer link, and anyone who opens it may accept the ticket.
 
-An offer is signed and not stored. It ends when it was accepted, when the ticket changed hands otherwise, or
-after `OFFER_DAYS`. Accepting it is a transfer in the name of the giver, whose link then no longer shows the
-ticket.
+An offer is a signed token and is not stored. It ends when it is accepted, when the ticket gets a new holder
+in another way, or after `OFFER_DAYS`. Accepting submits a transfer on behalf of the previous holder, whose
+link then no longer shows the ticket.
 """
 
 from __future__ import annotations
@@ -23,16 +23,16 @@ from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import ACTIVE, Registration, Seat
 from veltrix.ports.access import Scope
 from veltrix.ports.registration import Ports
-from veltrix.registrations.actions import Registrations, Subject, TransferBody
+from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations, TransferBody
 from veltrix.schemas.events import EventOut, event_out
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_requests import SeatNumber
-from veltrix.schemas.registration_responses import Changed, Price, time_of
-from veltrix.web.authorization import Who
+from veltrix.schemas.registration_responses import Changed, Price, format_timestamp
+from veltrix.web.authorization import Audience
 from veltrix.web.links import Links
-from veltrix.web.operations import BY_REF_CHANGING, PUBLIC, Operation, Shape
+from veltrix.web.operations import BY_REF_CHANGING, PUBLIC, BodySchema, Operation
 from veltrix.web.problems import DecisionRef, Problem
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 _HOUR_MS: Final = 3_600_000
 
@@ -52,7 +52,7 @@ class OfferMade(msgspec.Struct):
 
 
 class OfferedSeat(msgspec.Struct):
-    """A ticket or add-on that goes along."""
+    """A ticket or add-on that is part of the offer."""
 
     category: str
     title: str
@@ -68,7 +68,7 @@ class Accepted(msgspec.Struct):
 
 
 class OfferOut(msgspec.Struct):
-    """What is offered, and by whom. `giver` is null if that person was erased."""
+    """What is offered, and by whom. `giver` is the current holder's name; null if that person was erased."""
 
     event: EventOut
     giver: str | None
@@ -76,13 +76,11 @@ class OfferOut(msgspec.Struct):
     expires_at: str
 
 
-_offer = msgspec.json.Decoder(OfferBody)
-_accept = msgspec.json.Decoder(TransferBody)
+_offer_decoder = msgspec.json.Decoder(OfferBody)
+_accept_decoder = msgspec.json.Decoder(TransferBody)
 
 
-class Offers:
-    """Handlers for passing tickets on."""
-
+class TransferOfferOperations:
     def __init__(
         self,
         ports: Ports,
@@ -91,7 +89,7 @@ class Offers:
         event_cache: EventCache,
         submitter: CommandSubmitter,
         reads: ConsistentReads,
-        registrations: Registrations,
+        registrations: RegistrationOperations,
     ) -> None:
         self._ports = ports
         self._settings = settings
@@ -109,9 +107,9 @@ class Offers:
         PUBLIC,
         "Returns a link for the new holder. The ticket stays yours until somebody accepts it.",
         scope=Scope.WRITE,
-        open_to=Who.HOLDER,
-        body=(Shape(OfferBody, example={"seat": 1}),),
-        answers={201: Shape(OfferMade, meaning="The offer")},
+        open_to=Audience.HOLDER,
+        body=(BodySchema(OfferBody, example={"seat": 1}),),
+        answers={201: BodySchema(OfferMade, meaning="The offer")},
         problems=(
             *BY_REF_CHANGING,
             Refusal.UNKNOWN_SEAT,
@@ -120,28 +118,27 @@ class Offers:
             "upgrade_in_progress",
         ),
     )
-    async def make(self, call: Call) -> Answer:
-        """Make an offer."""
-        body = await call.json(_offer, self._settings.current.body_max_bytes)
-        subject = await self._registrations.subject(call)
-        made = await self.offer(subject, body.seat)
-        return json_answer(made, 201, [(b"location", f"/v1/offers/{made.offer}".encode())])
+    async def create(self, call: HttpRequest) -> HttpResponse:
+        body = await call.json(_offer_decoder, self._settings.current.body_max_bytes)
+        subject = await self._registrations.resolve(call)
+        offer = await self.build_offer(subject, body.seat)
+        return json_response(offer, 201, [(b"location", f"/v1/offers/{offer.offer}".encode())])
 
-    async def offer(self, subject: Subject, number: int) -> OfferMade:
-        """An offer of this ticket. Raises `Problem` if it cannot be passed on."""
+    async def build_offer(self, subject: RegistrationAccess, number: int) -> OfferMade:
+        """Sign an offer for the ticket with this number. Raises `Problem` if it cannot be transferred."""
         registration = subject.registration
         await self._submitter.rules.require_ticketing(subject.entry.partition)
         if subject.link is not None and not subject.entry.event.spec.passing_on:
             raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
-        seat = offered_seat(registration, number)
+        seat = transferable_seat(registration, number)
         if subject.seat not in (None, number):
             raise Problem(Refusal.UNKNOWN_SEAT.value)
         until_h = self._ports.clock.now_ms() // _HOUR_MS + limits.OFFER_DAYS * 24 + 1
         by_contact = subject.link is not None and subject.seat is None
-        offer = self._links.signer.offer(
+        token = self._links.signer.offer(
             registration.id, number, (registration.holder, seat.holder), until_h, by_contact=by_contact
         )
-        return OfferMade(offer, self._links.offer_page(offer), time_of(until_h * _HOUR_MS))
+        return OfferMade(token, self._links.offer_page(token), format_timestamp(until_h * _HOUR_MS))
 
     @Operation(
         "GET",
@@ -150,13 +147,12 @@ class Offers:
         "Read what somebody offers you",
         PUBLIC,
         "The ticket, the event, and who gives it.",
-        open_to=Who.RECEIVER,
-        answers={200: Shape(OfferOut, meaning="The offer")},
+        open_to=Audience.RECEIVER,
+        answers={200: BodySchema(OfferOut, meaning="The offer")},
         problems=("offer_over",),
     )
-    async def read(self, call: Call) -> Answer:
-        """What is offered, and by whom."""
-        return json_answer(await self.view(call.params["offer"], call.language))
+    async def read(self, call: HttpRequest) -> HttpResponse:
+        return json_response(await self.describe_offer(call.params["offer"], call.language))
 
     @Operation(
         "POST",
@@ -166,15 +162,15 @@ class Offers:
         PUBLIC,
         "The new holder gets a registration of their own, with a link by mail. The giver's no longer has the"
         " ticket. After 202, repeat the request with its Idempotency-Key.",
-        open_to=Who.RECEIVER,
+        open_to=Audience.RECEIVER,
         keyed=True,
         waits=True,
         body=(
-            Shape(
+            BodySchema(
                 TransferBody, example={"contact": {"name": "Mary Somerville", "email": "mary@example.org"}}
             ),
         ),
-        answers={200: Shape(Accepted, meaning="Accepted")},
+        answers={200: BodySchema(Accepted, meaning="Accepted")},
         problems=(
             "offer_over",
             Refusal.EVENT_CANCELLED,
@@ -186,90 +182,109 @@ class Offers:
             Refusal.ORGANIZER_MUST_CHANGE,
         ),
     )
-    async def accept(self, call: Call) -> Answer:
-        """Take the ticket over."""
-        body = await call.json(_accept, self._settings.current.body_max_bytes)
+    async def accept(self, call: HttpRequest) -> HttpResponse:
+        body = await call.json(_accept_decoder, self._settings.current.body_max_bytes)
         call.key = None
         try:
-            subject, seat = await self.subject(call.params["offer"])
+            subject, seat = await self.resolve_offer(call.params["offer"])
         except Problem:
-            subject, seat = await self._accepted_before(call)
+            subject, seat = await self._resolve_for_retry(call)
         body.seat = seat.number
-        answer = await self._registrations.transfer_to(call, subject, body)
-        if answer.status != HTTPStatus.OK:
-            return answer
-        changed = msgspec.json.decode(answer.body, type=Changed)
-        split = any(each.number == seat.number and each.passed_on for each in changed.registration.seats)
-        link = self.new_link(subject.registration, seat, split=split)
-        return json_answer(Accepted(link, self._links.page(link), changed.decision))
+        response = await self._registrations.transfer_to(call, subject, body)
+        if response.status != HTTPStatus.OK:
+            return response
+        changed = msgspec.json.decode(response.body, type=Changed)
+        split = any(
+            seat_out.number == seat.number and seat_out.passed_on for seat_out in changed.registration.seats
+        )
+        link = self.new_holder_link(subject.registration, seat, split=split)
+        return json_response(Accepted(link, self._links.page(link), changed.decision))
 
-    def new_link(self, registration: Registration, seat: Seat, *, split: bool) -> str:
-        """The new holder's link: to a registration of their own, or to the ticket while its party waits."""
+    def new_holder_link(self, registration: Registration, seat: Seat, *, split: bool) -> str:
+        """The new holder's link: to their own registration if the ticket was split off, otherwise to the
+        single ticket, which stays in the original registration (a waitlisted one, for example)."""
         signer = self._links.signer
         if split:
             return signer.link(received_id(registration.id, seat.number), 1)
         return signer.seat_link(registration.id, seat.number, seat.holder + 1)
 
-    async def view(self, text: str, language: str) -> OfferOut:
-        """What is offered. Raises `Problem` offer_over."""
-        subject, seat = await self.subject(text)
+    async def describe_offer(self, token: str, language: str) -> OfferOut:
+        """The offer as its recipient sees it. Raises `Problem` offer_over."""
+        subject, seat = await self.resolve_offer(token)
         registration, spec = subject.registration, subject.entry.event.spec
-        (opened,) = await decrypt_registrations(self._ports.vault, [registration])
-        theirs = seat.box is None or subject.as_contact
-        giver = opened.person if theirs else opened.seats[seat.number]  # as the mail says
-        going = []
-        for each in registration.active_seats():
-            if each is seat or (each.addon and each.addon.ticket == seat.number):
-                category = spec.category(each.category)
-                title = each.category if category is None else category.title.best(language)
-                going.append(OfferedSeat(each.category, title, Price(each.price_minor, each.currency)))
-        offer = self._links.signer.read_offer(text)
+        (decrypted,) = await decrypt_registrations(self._ports.vault, [registration])
+        offered_by_contact = seat.box is None or subject.as_contact
+        holder = (
+            decrypted.person if offered_by_contact else decrypted.seats[seat.number]
+        )  # the same name as in the mail
+        offered_seats = []
+        for candidate in registration.active_seats():
+            if candidate is seat or (candidate.addon and candidate.addon.ticket == seat.number):
+                category = spec.category(candidate.category)
+                title = candidate.category if category is None else category.title.best(language)
+                offered_seats.append(
+                    OfferedSeat(candidate.category, title, Price(candidate.price_minor, candidate.currency))
+                )
+        offer = self._links.signer.read_offer(token)
         assert offer is not None, "a subject was found for it"
         event = subject.entry.event
         return OfferOut(
             event_out(event, self._links.event_page(event.id)),
-            None if giver is None else giver.name,
-            going,
-            time_of(offer.until_h * _HOUR_MS),
+            None if holder is None else holder.name,
+            offered_seats,
+            format_timestamp(offer.until_h * _HOUR_MS),
         )
 
-    async def _accepted_before(self, call: Call) -> tuple[Subject, Seat]:
-        """The same for a request that accepted the offer, and is sent once more: it gets the same answer.
-        Raises `Problem` offer_over for all others."""
-        subject, seat = await self.subject(call.params["offer"], taken=True)
-        request = self._registrations.request(call, "POST", "transfer", subject)
-        command = self._submitter.command_id(request, subject.entry)
-        if await self._ports.queries.decision(command) is None:
+    async def _resolve_for_retry(self, call: HttpRequest) -> tuple[RegistrationAccess, Seat]:
+        """Resolve an already accepted offer for a retry of the accepting request, which must get the same
+        response. Raises `Problem` offer_over for any other request."""
+        subject, seat = await self.resolve_offer(call.params["offer"], taken=True)
+        request = self._registrations.build_request(call, "POST", "transfer", subject)
+        command_id = self._submitter.command_id(request, subject.entry)
+        if await self._ports.queries.decision(command_id) is None:
             raise Problem("offer_over")
         return subject, seat
 
-    async def subject(self, text: str, *, taken: bool = False) -> tuple[Subject, Seat]:
-        """The registration and ticket of an offer, as its giver. Raises `Problem` offer_over. `taken`: also
-        if somebody has accepted it; then the ticket is as it was before."""
-        offer = self._links.signer.read_offer(text)
+    async def resolve_offer(self, token: str, *, taken: bool = False) -> tuple[RegistrationAccess, Seat]:
+        """The registration and ticket of an offer, with the access rights of the holder who made it. Raises
+        `Problem` offer_over.
+
+        `taken`: also resolve an accepted offer; the ticket then has its holder version from before the
+        transfer.
+        """
+        offer = self._links.signer.read_offer(token)
         if offer is None or self._ports.clock.now_ms() >= offer.until_h * _HOUR_MS:
             raise Problem("offer_over")
-        found = await self._reads.find(lambda: self._ports.queries.registration(offer.registration))
+        registration = await self._reads.find(lambda: self._ports.queries.registration(offer.registration))
         seat = (
-            None if found is None else next((each for each in found.seats if each.number == offer.seat), None)
+            None
+            if registration is None
+            else next((candidate for candidate in registration.seats if candidate.number == offer.seat), None)
         )
-        if found is None or seat is None:
+        if registration is None or seat is None:
             raise Problem("offer_over")
-        if taken and seat.active:  # a ticket of a party that waits stays with it, under its next holder
+        if taken and seat.active:  # not split off: the ticket stayed and has its next holder
             seat = replace(seat, holder=seat.holder - 1)
-        if not self._links.signer.offer_holds(offer, (found.holder, seat.holder)):
+        if not self._links.signer.offer_holds(offer, (registration.holder, seat.holder)):
             raise Problem("offer_over")
-        if not taken and (not seat.active or found.status not in ACTIVE):
+        if not taken and (not seat.active or registration.status not in ACTIVE):
             raise Problem("offer_over")
-        link = self._links.signer.link(found.id, found.holder)
-        entry = await self._event_cache.find(found.event)
-        location = f"/v1/offers/{text}"
-        return Subject(found, entry, found.holder, link, location=location, as_contact=offer.by_contact), seat
+        link = self._links.signer.link(registration.id, registration.holder)
+        cached_event = await self._event_cache.find(registration.event)
+        location = f"/v1/offers/{token}"
+        return RegistrationAccess(
+            registration,
+            cached_event,
+            registration.holder,
+            link,
+            location=location,
+            as_contact=offer.by_contact,
+        ), seat
 
 
-def offered_seat(registration: Registration, number: int) -> Seat:
-    """The ticket with this number. Raises `Problem` if it cannot be passed on."""
-    seat = next((each for each in registration.tickets() if each.number == number), None)
+def transferable_seat(registration: Registration, number: int) -> Seat:
+    """The ticket with this number. Raises `Problem` if it is unknown or checked in."""
+    seat = next((ticket for ticket in registration.tickets() if ticket.number == number), None)
     if seat is None:
         raise Problem(Refusal.UNKNOWN_SEAT.value)
     if seat.checked_in_ms is not None:

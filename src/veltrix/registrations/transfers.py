@@ -1,4 +1,5 @@
-"""Follows tickets that were passed on."""
+"""Follows ticket transfers. A transferred ticket becomes a registration of its own, whose id is derived from
+the original registration's id and the seat number."""
 
 from __future__ import annotations
 
@@ -10,24 +11,27 @@ from veltrix.domain.registration import Registration
 from veltrix.ports.queries import Queries
 
 
-def received_ids(giver: Registration) -> list[str]:
-    """The ids of the registrations that tickets of this one became when they were passed on."""
+def transferred_registration_ids(registration: Registration) -> list[str]:
+    """The ids of the registrations that were created by transferring tickets of this one."""
     return [
-        received_id(giver.id, seat.number)
-        for seat in giver.seats
+        received_id(registration.id, seat.number)
+        for seat in registration.seats
         if seat.passed_on is True and not seat.active and seat.addon is UNSET
     ]
 
 
-async def received_from(queries: Queries, giver: Registration) -> list[Registration]:
-    """The registrations that tickets of this one became when they were passed on, and what those became."""
-    found: list[Registration] = []
-    givers = [giver]
+async def follow_transfers(queries: Queries, registration: Registration) -> list[Registration]:
+    """The registrations that were created by transferring tickets of this one, and by further transfers of
+    those, up to a limited depth."""
+    descendants: list[Registration] = []
+    sources = [registration]
     for _ in range(limits.PASSED_ON_FOLLOWED):
-        ids = [identity for each in givers for identity in received_ids(each)]
-        takers = [await queries.registration(identity) for identity in ids]
-        givers = [taker for taker in takers if taker is not None]
-        if not givers:
+        ids = [
+            registration_id for source in sources for registration_id in transferred_registration_ids(source)
+        ]
+        loaded = [await queries.registration(registration_id) for registration_id in ids]
+        sources = [target for target in loaded if target is not None]
+        if not sources:
             break
-        found += givers
-    return found
+        descendants += sources
+    return descendants

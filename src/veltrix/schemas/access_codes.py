@@ -1,4 +1,6 @@
-"""Access codes as JSON, and their conversion from and to the specification of an event."""
+"""The API bodies of access codes and batches of single-use codes, and their conversion from and to
+`EventSpec`. An access code unlocks categories or gives a discount; only its keyed hash is stored. Parsers
+append validation errors to `faults`."""
 
 from __future__ import annotations
 
@@ -12,9 +14,9 @@ from veltrix.domain import limits
 from veltrix.domain.codes import codes_used
 from veltrix.domain.event import AccessCode, CodeBatch, Discount, DiscountKind, EventSpec, Window
 from veltrix.encoding.encryption import KeyedHashes
-from veltrix.schemas.registration_requests import instant
-from veltrix.schemas.registration_responses import time_of
-from veltrix.web.problems import FaultAt
+from veltrix.schemas.registration_requests import parse_instant
+from veltrix.schemas.registration_responses import format_timestamp
+from veltrix.web.problems import FieldFault
 
 CODE_ID_CHARS: Final = 12
 Key = Annotated[str, Meta(min_length=1, max_length=64)]
@@ -24,7 +26,7 @@ Amount = Annotated[int, Meta(ge=0, le=limits.PRICE_MAX_MINOR)]
 
 
 class DiscountIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
-    """A lower price: give one of the three. `price_minor` is the new price."""
+    """A discount: set exactly one of the three fields. `price_minor` is the new price."""
 
     percent: Annotated[float, Meta(ge=0, le=100)] | None = None
     amount_minor: Amount | None = None
@@ -32,10 +34,10 @@ class DiscountIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True)
 
 
 class AccessCodeIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
-    """A code that people enter. Send `code` for a new one, or `id` to keep an existing one.
+    """An access code. Send `code` for a new one, or `id` to keep an existing one.
 
-    It is valid for `categories`, or for all without any. If it `locks`, these categories can only be had with
-    a code; without categories, the whole event. Codes lock unless they have a `discount`.
+    It is valid for `categories`, or for all if that is empty. If it `locks`, these categories require a code;
+    without categories, the whole event does. By default, codes lock unless they have a `discount`.
     """
 
     code: Annotated[str, Meta(min_length=1, max_length=200)] | None = None
@@ -50,7 +52,8 @@ class AccessCodeIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=Tru
 
 
 class CodeBatchIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
-    """Many codes for one seat each. Read them at `/v1/events/{event}/code-batches/{key}`."""
+    """A batch of single-use codes, each for one seat. Read them at
+    `/v1/events/{event}/code-batches/{key}`."""
 
     key: Key
     count: Annotated[int, Meta(ge=1, le=limits.CODES_PER_BATCH_MAX)]
@@ -63,7 +66,7 @@ class CodeBatchIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True
 
 
 class DiscountOut(msgspec.Struct):
-    """A lower price: one of the three is set."""
+    """A discount: exactly one of the three fields is set."""
 
     percent: float | None
     amount_minor: int | None
@@ -71,7 +74,7 @@ class DiscountOut(msgspec.Struct):
 
 
 class AccessCodeOut(msgspec.Struct):
-    """A code that people enter. Its text is not stored. `used` is null if it is not known yet."""
+    """An access code. Its text is not stored. `used` is null if it is not known yet."""
 
     id: str
     label: str
@@ -85,7 +88,7 @@ class AccessCodeOut(msgspec.Struct):
 
 
 class CodeBatchOut(msgspec.Struct):
-    """Many codes for one seat each. `used` is null if it is not known yet."""
+    """A batch of single-use codes, each for one seat. `used` is null if it is not known yet."""
 
     key: str
     count: int
@@ -98,49 +101,48 @@ class CodeBatchOut(msgspec.Struct):
     used: int | None = None
 
 
-def window_of(
-    pointer: str, opens_at: str | None, closes_at: str | None, faults: list[FaultAt]
+def parse_window(
+    pointer: str, opens_at: str | None, closes_at: str | None, faults: list[FieldFault]
 ) -> Window | None:
-    """The period between two times, either of which may be open."""
+    """The period between two times, either of which may be missing; None if both are."""
     edges: list[int | None] = []
     for name, text in (("opens_at", opens_at), ("closes_at", closes_at)):
-        ms = None if text is None else instant(text)
+        ms = None if text is None else parse_instant(text)
         if text is not None and ms is None:
-            faults.append(FaultAt(f"{pointer}/{name}", "no_time"))
+            faults.append(FieldFault(f"{pointer}/{name}", "no_time"))
         edges.append(ms)
     return None if edges == [None, None] else Window(*edges)
 
 
-def opens(window: Window | None) -> str | None:
-    """When a period begins, as text."""
-    return None if window is None or window.opens_ms is None else time_of(window.opens_ms)
+def format_opens_at(window: Window | None) -> str | None:
+    return None if window is None or window.opens_ms is None else format_timestamp(window.opens_ms)
 
 
-def closes(window: Window | None) -> str | None:
-    """When a period ends, as text."""
-    return None if window is None or window.closes_ms is None else time_of(window.closes_ms)
+def format_closes_at(window: Window | None) -> str | None:
+    return None if window is None or window.closes_ms is None else format_timestamp(window.closes_ms)
 
 
-def access_codes_of(
-    bodies: list[AccessCodeIn], hashes: KeyedHashes, known: Sequence[AccessCode], faults: list[FaultAt]
+def parse_access_codes(
+    bodies: list[AccessCodeIn], hashes: KeyedHashes, existing: Sequence[AccessCode], faults: list[FieldFault]
 ) -> Iterable[AccessCode]:
-    """The codes in a request. `known`: the event's existing ones."""
-    by_id = {code.hash[:CODE_ID_CHARS]: code.hash for code in known}
+    """The codes in a request. `existing` are the event's existing codes, which a body keeps by `id`."""
+    by_id = {code.hash[:CODE_ID_CHARS]: code.hash for code in existing}
     for index, body in enumerate(bodies):
         if body.code is not None and body.code.strip():
             hashed: str | None = hashes.access_code(body.code)
         else:
             hashed = by_id.get(body.id or "")
         if hashed is None:
-            faults.append(FaultAt(f"/access_codes/{index}", "unknown_code"))
+            faults.append(FieldFault(f"/access_codes/{index}", "unknown_code"))
         else:
-            yield _effect(f"/access_codes/{index}", body, hashed, body.uses, faults)
+            yield _parse_code_terms(f"/access_codes/{index}", body, hashed, body.uses, faults)
 
 
-def code_batches_of(bodies: list[CodeBatchIn], faults: list[FaultAt]) -> Iterable[CodeBatch]:
-    """The batches in a request."""
+def parse_code_batches(bodies: list[CodeBatchIn], faults: list[FieldFault]) -> Iterable[CodeBatch]:
     for index, body in enumerate(bodies):
-        yield CodeBatch(body.key, body.count, _effect(f"/code_batches/{index}", body, "", 1, faults))
+        yield CodeBatch(
+            body.key, body.count, _parse_code_terms(f"/code_batches/{index}", body, "", 1, faults)
+        )
 
 
 def access_codes_out(spec: EventSpec, uses: dict[str, int] | None) -> list[AccessCodeOut]:
@@ -154,8 +156,8 @@ def access_codes_out(spec: EventSpec, uses: dict[str, int] | None) -> list[Acces
             list(code.categories),
             _discount_out(code.discount),
             code.locks,
-            opens(code.valid),
-            closes(code.valid),
+            format_opens_at(code.valid),
+            format_closes_at(code.valid),
         )
         for code in spec.access_codes
     ]
@@ -165,24 +167,26 @@ def code_batches_out(spec: EventSpec, uses: dict[str, int] | None) -> list[CodeB
     """The event's batches, for its organizer."""
     return [
         CodeBatchOut(
-            each.batch,
-            each.count,
-            each.effect.label,
-            list(each.effect.categories),
-            _discount_out(each.effect.discount),
-            each.effect.locks,
-            opens(each.effect.valid),
-            closes(each.effect.valid),
-            None if uses is None else codes_used(uses, each.batch),
+            batch.batch,
+            batch.count,
+            batch.effect.label,
+            list(batch.effect.categories),
+            _discount_out(batch.effect.discount),
+            batch.effect.locks,
+            format_opens_at(batch.effect.valid),
+            format_closes_at(batch.effect.valid),
+            None if uses is None else codes_used(uses, batch.batch),
         )
-        for each in spec.code_batches
+        for batch in spec.code_batches
     ]
 
 
-def _effect(
-    pointer: str, body: AccessCodeIn | CodeBatchIn, hashed: str, uses: int | None, faults: list[FaultAt]
+def _parse_code_terms(
+    pointer: str, body: AccessCodeIn | CodeBatchIn, hashed: str, uses: int | None, faults: list[FieldFault]
 ) -> AccessCode:
-    discount = None if body.discount is None else _discount(f"{pointer}/discount", body.discount, faults)
+    discount = (
+        None if body.discount is None else _parse_discount(f"{pointer}/discount", body.discount, faults)
+    )
     return AccessCode(
         hashed,
         body.label,
@@ -190,12 +194,12 @@ def _effect(
         tuple(body.categories),
         discount,
         discount is None if body.locks is None else body.locks,
-        window_of(pointer, body.opens_at, body.closes_at, faults),
+        parse_window(pointer, body.opens_at, body.closes_at, faults),
     )
 
 
-def _discount(pointer: str, body: DiscountIn, faults: list[FaultAt]) -> Discount | None:
-    given = [
+def _parse_discount(pointer: str, body: DiscountIn, faults: list[FieldFault]) -> Discount | None:
+    discounts = [
         Discount(kind, value)
         for kind, value in (
             (DiscountKind.PERCENT, None if body.percent is None else round(body.percent * 100)),
@@ -204,10 +208,10 @@ def _discount(pointer: str, body: DiscountIn, faults: list[FaultAt]) -> Discount
         )
         if value is not None
     ]
-    if len(given) != 1:
-        faults.append(FaultAt(pointer, "one_discount"))
+    if len(discounts) != 1:
+        faults.append(FieldFault(pointer, "one_discount"))
         return None
-    return given[0]
+    return discounts[0]
 
 
 def _discount_out(discount: Discount | None) -> DiscountOut | None:

@@ -1,4 +1,5 @@
-"""Answers as people read them."""
+"""Converts stored answers to form questions (choice keys, country codes, booleans) to translated labels, for
+display and exports."""
 
 from __future__ import annotations
 
@@ -12,20 +13,20 @@ from veltrix.schemas.registration_requests import YES_OR_NO
 from veltrix.texts import texts
 
 
-def answer_words(question: Question, language: str) -> Mapping[str, str]:
-    """The possible answers to a question by what is stored for them, if there is a list of them."""
+def labels_for_answers(question: Question, language: str) -> Mapping[str, str]:
+    """The label of each possible answer by its stored value; empty for questions without fixed answers."""
     if question.kind is QuestionKind.COUNTRY:
         return country_names(language)
     if question.kind in YES_OR_NO:
-        words: Mapping[str, Any] = texts(language, "console")["people"]
-        return {answer: words[answer] for answer in ("true", "false")}
+        labels: Mapping[str, Any] = texts(language, "console")["people"]
+        return {answer: labels[answer] for answer in ("true", "false")}
     return {key: text.best(language) for key, text in question.known_choices.items()}
 
 
-def in_words(answer: Answer | None, words: Mapping[str, str]) -> str | int | float | None:
-    """An answer as it is read. Numbers stay numbers."""
+def format_answer(answer: Answer | None, labels: Mapping[str, str]) -> str | int | float | None:
+    """An answer for display. Numbers stay numbers."""
     if isinstance(answer, bool):
         answer = "true" if answer else "false"
     if isinstance(answer, list):
-        return ", ".join(words.get(each, each) for each in answer)
-    return words.get(answer, answer) if isinstance(answer, str) else answer
+        return ", ".join(labels.get(choice, choice) for choice in answer)
+    return labels.get(answer, answer) if isinstance(answer, str) else answer

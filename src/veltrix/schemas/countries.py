@@ -10,16 +10,16 @@ from typing import Final
 from markupsafe import Markup
 
 from veltrix.domain.countries import COUNTRIES
-from veltrix.formatting.name_matching import folded
+from veltrix.formatting.name_matching import fold_name
 
 
 @cache
 def country_names(language: str) -> dict[str, str]:
-    """The name of each country by its code, in alphabetical order, in which case and accents do not count."""
+    """The name of each country by its code, sorted alphabetically, ignoring case and accents."""
     from babel import Locale  # loading it would delay every start
 
     names = Locale.parse(language, sep="-").territories
-    return {code: names[code] for code in sorted(COUNTRIES, key=lambda code: (folded(names[code]), code))}
+    return {code: names[code] for code in sorted(COUNTRIES, key=lambda code: (fold_name(names[code]), code))}
 
 
 def frozen_country_name(code: str, language: str) -> str:
@@ -38,7 +38,7 @@ def _frozen_names() -> dict[str, dict[str, str]]:
 
 @lru_cache(maxsize=1_024)
 def country_options(language: str, chosen: str) -> Markup:
-    """The options of a list of countries. Cached, because each attendee's question has the whole list."""
+    """The `<option>` elements of all countries. Cached, because a form repeats them for each attendee."""
     return Markup("\n").join(
         Markup('<option value="{}"{}>{}</option>').format(code, _SELECTED if code == chosen else "", name)
         for code, name in country_names(language).items()

@@ -1,7 +1,7 @@
-"""Finds typing errors in the domains of well-known mail providers: `gmial.com` was probably meant to be
-`gmail.com`. The page's script does the same while people type (`assets/address.js`).
+"""Detects typos in the domains of well-known mail providers: `gmial.com` probably means `gmail.com`. The
+page's script does the same in the browser (`assets/address.js`).
 
-This is a question to people and never a rule, because any domain may exist.
+The result is only a suggestion and never a validation error, because any domain may exist.
 """
 
 from __future__ import annotations
@@ -19,26 +19,35 @@ DOMAINS: Final = (
     "outlook.at", "hotmail.be", "hotmail.es", "hotmail.it", "yahoo.be", "yahoo.es", "yahoo.it",
     "yahoo.at",
 )  # fmt: skip
-"""The providers that most people have their address at. The more common one comes first."""
-_SHORT: Final = 7
-"""Domains of up to so many characters are like others that exist: in them only swapped letters are errors."""
+"""The most common providers, the more common first."""
+_SHORT_DOMAIN_CHARS: Final = 7
+"""Domains up to this length resemble other real ones, so only swapped letters count as typos in them."""
 
 
-def meant(email: str) -> str | None:
+def suggest_email_correction(email: str) -> str | None:
     """The address that was probably meant; None if nothing looks wrong."""
     local, _, domain = email.strip().rpartition("@")
     domain = domain.lower()
     if not local or not domain or domain in DOMAINS:
         return None
-    found = next((each for each in DOMAINS if _is_slip(domain, each)), None)
-    return None if found is None else f"{local}@{found}"
+    intended = next((provider for provider in DOMAINS if _is_typo(domain, provider)), None)
+    return None if intended is None else f"{local}@{intended}"
 
 
-def _is_slip(typed: str, known: str) -> bool:
-    """Whether one letter is missing, too many or another one, or two are swapped."""
+def _is_typo(typed: str, known: str) -> bool:
+    """Whether one letter is missing, added or replaced, or two adjacent ones are swapped."""
     shorter, longer = sorted((typed, known), key=len)
-    at = next((place for place, letter in enumerate(shorter) if letter != longer[place]), len(shorter))
+    first_difference = next(
+        (index for index, letter in enumerate(shorter) if letter != longer[index]), len(shorter)
+    )
     if len(typed) == len(known):
-        swapped = typed[at : at + 2] == known[at : at + 2][::-1] and typed[at + 2 :] == known[at + 2 :]
-        return swapped or (len(known) > _SHORT and typed[at + 1 :] == known[at + 1 :])
-    return len(known) > _SHORT and shorter[at:] == longer[at + 1 :]
+        swapped = (
+            typed[first_difference : first_difference + 2]
+            == known[first_difference : first_difference + 2][::-1]
+            and typed[first_difference + 2 :] == known[first_difference + 2 :]
+        )
+        return swapped or (
+            len(known) > _SHORT_DOMAIN_CHARS
+            and typed[first_difference + 1 :] == known[first_difference + 1 :]
+        )
+    return len(known) > _SHORT_DOMAIN_CHARS and shorter[first_difference:] == longer[first_difference + 1 :]

@@ -1,4 +1,5 @@
-"""Ways to pay as JSON, and their conversion from and to the specification of an event."""
+"""The API bodies of an event's payment methods, refund steps and translated texts, and their conversion from
+and to `EventSpec`. Also validates IBANs."""
 
 from __future__ import annotations
 
@@ -10,9 +11,9 @@ from msgspec import Meta
 
 from veltrix.domain import limits
 from veltrix.domain.event import BankTransfer, EventSpec, FullRefund, OnlinePayment, PaymentTerms, Text
-from veltrix.schemas.registration_requests import instant
-from veltrix.schemas.registration_responses import time_of
-from veltrix.web.problems import FaultAt
+from veltrix.schemas.registration_requests import parse_instant
+from veltrix.schemas.registration_responses import format_timestamp
+from veltrix.web.problems import FieldFault
 
 _IBAN: Final = re.compile(r"[A-Z]{2}\d\d[A-Z0-9]{10,30}")
 _SEPA_COUNTRIES: Final = {
@@ -31,13 +32,15 @@ _SEPA_COUNTRIES: Final = {
     28: "AL CY HU PL",
     31: "MT",
 }
-_SEPA: Final = {country: length for length, codes in _SEPA_COUNTRIES.items() for country in codes.split()}
-"""How long IBANs are in the countries where SEPA transfers arrive."""
+_SEPA_IBAN_LENGTHS: Final = {
+    country: length for length, codes in _SEPA_COUNTRIES.items() for country in codes.split()
+}
+"""The IBAN length of each SEPA country."""
 _BIC: Final = re.compile(r"[A-Z]{6}[A-Z0-9]{2}(?:[A-Z0-9]{3})?")
 
 
 class RefundStepBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Whoever gives a ticket back up to `hours` before the start gets `percent` of its price back."""
+    """A ticket that is cancelled up to `hours` before the start is refunded at `percent` of its price."""
 
     hours: Annotated[int, Meta(ge=0, le=limits.RETURNING_UNTIL_MAX_H)]
     percent: Annotated[int, Meta(ge=1, le=100)]
@@ -47,7 +50,7 @@ RefundSteps = Annotated[list[RefundStepBody], Meta(max_length=limits.REFUND_STEP
 
 
 class TextIn(msgspec.Struct, forbid_unknown_fields=True):
-    """One text in several languages, by BCP 47 tag. `default` is for everybody else."""
+    """One text in several languages, by BCP 47 tag. `default` is the tag of the fallback."""
 
     default: Annotated[str, Meta(max_length=35)]
     values: Annotated[dict[str, str], Meta(max_length=limits.LANGUAGES_MAX)]
@@ -60,25 +63,26 @@ class TextOut(msgspec.Struct):
     values: dict[str, str]
 
 
-Words = TextIn | Annotated[str, Meta(max_length=limits.DESCRIPTION_MAX_CHARS)]
+TextOrString = TextIn | Annotated[str, Meta(max_length=limits.DESCRIPTION_MAX_CHARS)]
 
 
 class BankTransferIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
-    """Seats are held for `days` until the money has arrived. People who have not paid are reminded
-    `remind_days` before the end. From `ends_days` before the event on, nobody can choose a transfer."""
+    """Seats are held for `days` until the payment arrives. Buyers who have not paid are reminded
+    `remind_days` before the hold ends. From `ends_days` before the event on, bank transfer is no longer
+    offered."""
 
     account_holder: Annotated[str, Meta(min_length=1, max_length=70, examples=["Example Society"])]
     iban: Annotated[str, Meta(min_length=15, max_length=42, examples=["DE89 3704 0044 0532 0130 00"])]
     days: Annotated[int, Meta(ge=1, le=limits.PAYMENT_DAYS_MAX)] = 14
     remind_days: Annotated[int, Meta(ge=0, le=limits.PAYMENT_DAYS_MAX)] = 3
     bic: Annotated[str, Meta(max_length=11)] = ""
-    instructions: Words | None = None
+    instructions: TextOrString | None = None
     ends_days: Annotated[int, Meta(ge=0, le=limits.PAYMENT_DAYS_MAX)] = 0
 
 
 class OnlinePaymentIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
-    """People pay at the organizer's payment provider. Seats are held for `minutes` until then, and for
-    `waitlist_minutes` if they come from the waitlist."""
+    """Buyers pay through the organizer's payment provider. Until then seats are held for `minutes`, or for
+    `waitlist_minutes` after a promotion from the waitlist."""
 
     minutes: Annotated[int, Meta(ge=limits.ONLINE_HOLD_MINUTES_MIN, le=limits.ONLINE_HOLD_MINUTES_MAX)] = (
         limits.ONLINE_HOLD_MINUTES
@@ -89,8 +93,8 @@ class OnlinePaymentIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=
 
 
 class PaymentIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
-    """The ways to pay, of which people choose one. Free tickets need none. `cash_at_door`: helpers may
-    record cash there, also of people who chose another way."""
+    """The payment methods, of which buyers choose one. Free tickets need none. `cash_at_door`: helpers may
+    record cash at the door, also from buyers who chose another method."""
 
     at_door: bool = False
     transfer: BankTransferIn | None = None
@@ -111,14 +115,14 @@ class BankTransferOut(msgspec.Struct):
 
 
 class OnlinePaymentOut(msgspec.Struct):
-    """How many minutes people have to pay online."""
+    """How many minutes buyers have to pay online."""
 
     minutes: int
     waitlist_minutes: int
 
 
 class PaymentOut(msgspec.Struct):
-    """The ways to pay. `cash_at_door`: helpers may record cash there."""
+    """The payment methods. `cash_at_door`: helpers may record cash at the door."""
 
     at_door: bool
     transfer: BankTransferOut | None
@@ -126,52 +130,57 @@ class PaymentOut(msgspec.Struct):
     cash_at_door: bool
 
 
-def payment_of(
-    body: PaymentIn | None, instructions: Text | None, faults: list[FaultAt]
+def parse_payment_terms(
+    body: PaymentIn | None, instructions: Text | None, faults: list[FieldFault]
 ) -> PaymentTerms | None:
-    """The ways to pay in a request; `instructions` are those of its bank transfer."""
+    """The payment methods in a request; `instructions` are those of its bank transfer."""
     if body is None:
         return None
-    sent, online = body.transfer, None
+    transfer_body, online = body.transfer, None
     if body.online is not None:
         online = OnlinePayment(body.online.minutes, body.online.waitlist_minutes)
-    if sent is None:
+    if transfer_body is None:
         return PaymentTerms(body.at_door, online=online, cash_at_door=body.cash_at_door)
-    iban, bic = "".join(sent.iban.split()).upper(), "".join(sent.bic.split()).upper()
+    iban, bic = "".join(transfer_body.iban.split()).upper(), "".join(transfer_body.bic.split()).upper()
     if not is_iban(iban):
-        faults.append(FaultAt("/payment/transfer/iban", "no_iban"))
+        faults.append(FieldFault("/payment/transfer/iban", "no_iban"))
     if bic and not _BIC.fullmatch(bic):
-        faults.append(FaultAt("/payment/transfer/bic", "no_bic"))
+        faults.append(FieldFault("/payment/transfer/bic", "no_bic"))
     transfer = BankTransfer(
-        sent.account_holder,
+        transfer_body.account_holder,
         iban,
-        sent.days,
-        min(sent.remind_days, sent.days - 1),
+        transfer_body.days,
+        min(transfer_body.remind_days, transfer_body.days - 1),
         bic,
         instructions,
-        sent.ends_days,
+        transfer_body.ends_days,
     )
     return PaymentTerms(body.at_door, transfer, online, body.cash_at_door)
 
 
 def payment_out(terms: PaymentTerms | None) -> PaymentOut | None:
-    """The ways to pay, for everybody."""
     if terms is None:
         return None
-    sent, online = terms.transfer, None
+    bank_transfer, online = terms.transfer, None
     if terms.online is not None:
         online = OnlinePaymentOut(terms.online.minutes, terms.online.waitlist_minutes)
-    if sent is None:
+    if bank_transfer is None:
         return PaymentOut(terms.at_door, None, online, terms.cash_at_door)
-    words = (
+    instructions = (
         None
-        if sent.instructions is None
-        else TextOut(sent.instructions.default, dict(sent.instructions.values))
+        if bank_transfer.instructions is None
+        else TextOut(bank_transfer.instructions.default, dict(bank_transfer.instructions.values))
     )
     return PaymentOut(
         terms.at_door,
         BankTransferOut(
-            sent.account_holder, sent.iban, sent.days, sent.remind_days, sent.bic, words, sent.ends_days
+            bank_transfer.account_holder,
+            bank_transfer.iban,
+            bank_transfer.days,
+            bank_transfer.remind_days,
+            bank_transfer.bic,
+            instructions,
+            bank_transfer.ends_days,
         ),
         online,
         terms.cash_at_door,
@@ -179,24 +188,27 @@ def payment_out(terms: PaymentTerms | None) -> PaymentOut | None:
 
 
 def is_iban(text: str) -> bool:
-    """Whether it is an IBAN with a correct check number (ISO 13616), without spaces."""
+    """Whether the text is an IBAN without spaces and with correct check digits (ISO 13616)."""
     if not _IBAN.fullmatch(text):
         return False
-    return int("".join(str(int(each, 36)) for each in text[4:] + text[:4])) % 97 == 1
+    return int("".join(str(int(char, 36)) for char in text[4:] + text[:4])) % 97 == 1
 
 
-def full_refund_of(text: str | None, before: EventSpec | None, faults: list[FaultAt]) -> FullRefund | None:
-    """The offer of full refunds until this time. While it stays, so do the people whom it is for."""
-    known = None if before is None else before.full_refund
-    if text is None or (known is not None and text == time_of(known.until_ms)):
-        return None if text is None else known
-    until_ms = instant(text)
+def parse_full_refund(
+    text: str | None, current: EventSpec | None, faults: list[FieldFault]
+) -> FullRefund | None:
+    """The offer of a full refund until this time. If the time is unchanged, the existing offer is kept, and
+    with it who is eligible."""
+    existing = None if current is None else current.full_refund
+    if text is None or (existing is not None and text == format_timestamp(existing.until_ms)):
+        return None if text is None else existing
+    until_ms = parse_instant(text)
     if until_ms is None:
-        faults.append(FaultAt("/full_refund_until", "no_time"))
+        faults.append(FieldFault("/full_refund_until", "no_time"))
         return None
     return FullRefund(until_ms)
 
 
 def is_sepa(iban: str) -> bool:
-    """Whether a SEPA transfer can arrive at this IBAN, which has no spaces."""
-    return is_iban(iban) and _SEPA.get(iban[:2]) == len(iban)
+    """Whether this IBAN, without spaces, can receive a SEPA bank transfer."""
+    return is_iban(iban) and _SEPA_IBAN_LENGTHS.get(iban[:2]) == len(iban)

@@ -1,4 +1,5 @@
-"""Decrypts the personal data of registrations, as far as its keys still exist."""
+"""Decrypts the personal data of registrations with keys from the vault. Erasing a person destroys their keys;
+their data then reads as None."""
 
 from __future__ import annotations
 
@@ -6,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from veltrix.domain.registration import EncryptedPayload, Registration
-from veltrix.encoding.encryption import PayloadBroken, Person, decrypt_payload
+from veltrix.encoding.encryption import DecryptionError, Person, decrypt_payload
 from veltrix.observability.logging import get_logger
 from veltrix.ports.vault import Vault
 
@@ -14,27 +15,25 @@ _log = get_logger("registration")
 
 
 @dataclass(slots=True)
-class RegistrationData:
-    """The personal data of a registration; None where it was erased. `seats`: holders of seats that were
-    transferred alone, by seat number."""
+class PersonalData:
+    """The personal data of a registration; None where it was erased. `person` is the contact; `seats` has the
+    holders of seats with a payload of their own, by seat number."""
 
     person: Person | None
     form_version: int
     seats: dict[int, Person | None] = field(default_factory=dict)
 
 
-async def decrypt_registrations(
-    vault: Vault, registrations: Sequence[Registration]
-) -> list[RegistrationData]:
+async def decrypt_registrations(vault: Vault, registrations: Sequence[Registration]) -> list[PersonalData]:
     """The personal data of registrations, in their order, with one read of the key store."""
-    wanted = [box.key_id for registration in registrations for box in _boxes(registration)]
-    keys = await vault.keys(wanted) if wanted else {}
+    key_ids = [box.key_id for registration in registrations for box in _payloads(registration)]
+    keys = await vault.keys(key_ids) if key_ids else {}
     return [
-        RegistrationData(
-            _open(registration.box, registration.event, keys),
+        PersonalData(
+            _decrypt(registration.box, registration.event, keys),
             registration.box.form_version,
             {
-                seat.number: _open(seat.box, registration.event, keys)
+                seat.number: _decrypt(seat.box, registration.event, keys)
                 for seat in registration.seats
                 if seat.box is not None
             },
@@ -47,19 +46,19 @@ async def decrypt_payloads(
     vault: Vault, event: str, boxes: Sequence[EncryptedPayload | None]
 ) -> list[Person | None]:
     """The decrypted content of an event's payloads, in their order; None without a payload or its key."""
-    wanted = [box.key_id for box in boxes if box is not None]
-    keys = await vault.keys(wanted) if wanted else {}
-    return [None if box is None else _open(box, event, keys) for box in boxes]
+    key_ids = [box.key_id for box in boxes if box is not None]
+    keys = await vault.keys(key_ids) if key_ids else {}
+    return [None if box is None else _decrypt(box, event, keys) for box in boxes]
 
 
-def _boxes(registration: Registration) -> list[EncryptedPayload]:
+def _payloads(registration: Registration) -> list[EncryptedPayload]:
     return [registration.box, *(seat.box for seat in registration.seats if seat.box is not None)]
 
 
-def _open(box: EncryptedPayload, event: str, keys: dict[str, bytes]) -> Person | None:
+def _decrypt(box: EncryptedPayload, event: str, keys: dict[str, bytes]) -> Person | None:
     try:
         return decrypt_payload(box, event, keys.get(box.key_id))
-    except PayloadBroken as error:
+    except DecryptionError as error:
         # The caller sees an erased person; the operator has to check the key store.
         _log.error("box_broken", key=box.key_id, error=str(error))
         return None

@@ -1,4 +1,5 @@
-"""Finds likely mistakes in events that the decider would accept."""
+"""Finds likely mistakes in an event that the business rules would accept: an end in the past, a local time
+that daylight saving skips, an unknown currency."""
 
 from __future__ import annotations
 
@@ -8,25 +9,25 @@ from zoneinfo import ZoneInfo
 
 from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.domain.event import EventSpec
-from veltrix.web.problems import FaultAt
+from veltrix.web.problems import FieldFault
 
 
-def check_plausible(spec: EventSpec, now_ms: int, before: EventSpec | None = None) -> list[FaultAt]:
-    """Likely mistakes, such as an event in the past. What was already so `before` may stay.
+def check_plausible(spec: EventSpec, now_ms: int, current: EventSpec | None = None) -> list[FieldFault]:
+    """The likely mistakes of a specification, except those that `current` already had.
 
-    Only checked on requests: the decider accepted such events once, so a replay must accept them too.
+    Only requests are checked: the decider once accepted such events, so a replay must accept them too.
     """
-    known = [] if before is None else list(_implausible(before, now_ms))
-    return [fault for fault in _implausible(spec, now_ms) if fault not in known]
+    existing_faults = [] if current is None else list(_implausible(current, now_ms))
+    return [fault for fault in _implausible(spec, now_ms) if fault not in existing_faults]
 
 
-def _implausible(spec: EventSpec, now_ms: int) -> Iterator[FaultAt]:
+def _implausible(spec: EventSpec, now_ms: int) -> Iterator[FieldFault]:
     for name, local in (("/starts_at", spec.starts_local), ("/ends_at", spec.ends_local)):
         moment = datetime.fromisoformat(local).replace(tzinfo=ZoneInfo(spec.time_zone))
         if moment.timestamp() > moment.replace(fold=1).timestamp():  # true only for skipped times (PEP 495)
-            yield FaultAt(name, "skipped_time")
+            yield FieldFault(name, "skipped_time")
     if spec.ends_ms() <= now_ms:
-        yield FaultAt("/ends_at", "past")
+        yield FieldFault("/ends_at", "past")
     for index, category in enumerate(spec.categories):
         if category.currency not in MINOR_DIGITS:
-            yield FaultAt(f"/categories/{index}/price/currency", "no_currency")
+            yield FieldFault(f"/categories/{index}/price/currency", "no_currency")

@@ -1,4 +1,5 @@
-"""What a ticket costs, and the visits of a card, as JSON."""
+"""The API bodies of a category's price, its tax parts, and the terms of a pass (a ticket for several visits,
+`card` in the API)."""
 
 from __future__ import annotations
 
@@ -9,7 +10,7 @@ from msgspec import Meta
 
 from veltrix.domain import limits
 from veltrix.schemas.access_codes import Key
-from veltrix.schemas.payment_methods import TextOut, Words
+from veltrix.schemas.payment_methods import TextOrString, TextOut
 
 
 class PriceIn(msgspec.Struct, forbid_unknown_fields=True):
@@ -22,14 +23,14 @@ class PriceIn(msgspec.Struct, forbid_unknown_fields=True):
 class TaxPartIn(msgspec.Struct, forbid_unknown_fields=True):
     """A part of the price with a tax of its own, such as the food at a dinner."""
 
-    title: Words
+    title: TextOrString
     amount_minor: Annotated[int, Meta(ge=0, le=limits.PRICE_MAX_MINOR)]
     tax_percent: Annotated[float, Meta(ge=0, le=100)] = 0.0
 
 
 class CardBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Makes a ticket a card: `visits` to dates of the event's series, within `months` after it was bought.
-    Each takes a ticket of the category `ticket` there."""
+    """Makes a ticket a pass for `visits` to occurrences of the event's series, valid for `months` after the
+    purchase. Each visit takes a ticket of the category `ticket`."""
 
     visits: Annotated[int, Meta(ge=1, le=limits.CARD_VISITS_MAX)]
     months: Annotated[int, Meta(ge=1, le=limits.CARD_MONTHS_MAX)]

@@ -1,10 +1,11 @@
-"""Request bodies of registrations, and their validation.
-
-Fields that are `UNSET` by default were added after the first release. Without them a request has the same
-fingerprint as before, so that it can be repeated across an upgrade.
+"""The request bodies of registrations, and their validation. The `check_` functions return or yield faults
+(errors in single fields) and do not raise.
 
 Only malformed or oversized bodies are rejected here, and answers that do not fit the form version they name.
-All other rules are the decider's.
+All business rules are the decider's.
+
+Fields that are `UNSET` by default were added after the first release. Without them a request has the same
+fingerprint as before, so that it can be retried across an upgrade.
 """
 
 from __future__ import annotations
@@ -23,13 +24,18 @@ from veltrix.domain.event import Form, Question, QuestionKind, QuestionScope
 from veltrix.domain.languages import tag_of
 from veltrix.domain.registration import PaymentMethod
 from veltrix.encoding.encryption import Answer, Attendee, Consent, Person
-from veltrix.formatting.email_addresses import InvalidAddress, accepted_email, cleaned_email, spellings
-from veltrix.formatting.sanitizing import is_broken, shows
-from veltrix.schemas.vat_ids import example_for, read_vat_id
-from veltrix.web.problems import FaultAt, Problem
+from veltrix.formatting.email_addresses import (
+    InvalidAddress,
+    accepted_email,
+    cleaned_email,
+    stored_email_forms,
+)
+from veltrix.formatting.sanitizing import has_encoding_error, has_visible_text
+from veltrix.schemas.vat_ids import example_vat_id, parse_vat_id
+from veltrix.web.problems import FieldFault, Problem
 
 UNANSWERED: Final = ("no_answer", "answer_yes")
-"""The faults of answers that are missing."""
+"""The fault codes of missing answers."""
 YES_OR_NO: Final = (QuestionKind.BOOLEAN, QuestionKind.CONSENT, QuestionKind.PERMISSION)
 _NUMBER: Final = re.compile(r"[-+]?\d{1,15}(?:[.,]\d{1,6})?", re.ASCII)
 _PHONE: Final = re.compile(r"\+?[0-9 ()/.-]+", re.ASCII)
@@ -63,7 +69,7 @@ FormVersion = Annotated[int, Meta(ge=1, le=1_000_000_000)]
 
 
 class Contact(msgspec.Struct, forbid_unknown_fields=True):
-    """Who registers, and who gets the notices."""
+    """The person who registers and receives the mails."""
 
     name: Name
     email: Email
@@ -71,15 +77,15 @@ class Contact(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class AttendeeIn(msgspec.Struct, forbid_unknown_fields=True):
-    """Who has the seat, if not the contact. With an `email` they get their own ticket and link."""
+    """The attendee of a seat, if not the contact. With an `email` they get their own ticket and link."""
 
     name: Name
     email: Email | None = None
 
 
 class SeatIn(msgspec.Struct, forbid_unknown_fields=True):
-    """One requested seat, with its add-ons. `price_minor` is what people pay for a ticket whose price they
-    choose; without it, they pay the usual price. `answers_later`: the attendee gives their name and answers
+    """One requested seat, with its add-ons. `price_minor` is the chosen price, if the category lets buyers
+    choose; without it, the usual price applies. `answers_later`: the attendee gives their name and answers
     through the ticket's own link."""
 
     category: Annotated[str, Meta(min_length=1, max_length=64, examples=["std"])]
@@ -99,8 +105,8 @@ class ConsentIn(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class Buyer(msgspec.Struct, forbid_unknown_fields=True):
-    """Who gets the invoice: a company or a person, with their own order number. Without a name, the contact
-    does."""
+    """The recipient of the invoice: a company or a person, with their own order number. Without a name, it is
+    the contact."""
 
     name: Line = ""
     street: Line = ""
@@ -116,8 +122,8 @@ BUYER_FIELDS: Final = Buyer.__struct_fields__
 
 class RegisterBody(msgspec.Struct, forbid_unknown_fields=True):
     """A request to register: a contact and one or more seats. All seats are granted, or none. Add-ons are
-    decided one by one. `payment` chooses one of the event's ways to pay. With `invoice`, an invoice comes
-    with the mail: `{}` is one for the contact."""
+    decided one by one. `payment` chooses one of the event's payment methods. With `invoice`, an invoice is
+    sent with the mail; `{}` addresses it to the contact."""
 
     contact: Contact
     seats: Annotated[list[SeatIn], Meta(min_length=1, max_length=limits.SEATS_PER_REGISTRATION_MAX)]
@@ -130,13 +136,13 @@ class RegisterBody(msgspec.Struct, forbid_unknown_fields=True):
     invoice: Buyer | UnsetType | None = UNSET
 
 
-def check_register(body: RegisterBody, private: Collection[str] = ()) -> tuple[str, list[FaultAt]]:
-    """The canonical e-mail address, and everything that is invalid in the body itself.
+def check_register(body: RegisterBody, private: Collection[str] = ()) -> tuple[str, list[FieldFault]]:
+    """The contact's canonical e-mail address, and all faults that can be found without the event.
 
     `private`: as for `accepted_email`.
     """
     contact = body.contact
-    faults: list[FaultAt] = []
+    faults: list[FieldFault] = []
     if not contact.name.isascii() or not contact.name.isprintable() or not contact.name.strip():
         faults.extend(check_line("/contact/name", contact.name))
     email = ""
@@ -145,7 +151,7 @@ def check_register(body: RegisterBody, private: Collection[str] = ()) -> tuple[s
     except InvalidAddress as invalid:
         faults.append(email_fault("/contact/email", invalid))
     if contact.locale is not None and tag_of(contact.locale) is None:
-        faults.append(FaultAt("/contact/locale", "no_locale"))
+        faults.append(FieldFault("/contact/locale", "no_locale"))
     for index, seat in enumerate(body.seats):
         if seat.attendee is not None:
             faults.extend(check_attendee(f"/seats/{index}/attendee", seat.attendee, private))
@@ -158,101 +164,95 @@ def check_register(body: RegisterBody, private: Collection[str] = ()) -> tuple[s
     if body.consents:
         faults.extend(check_consents("/consents", body.consents))
     if body.invoice:
-        faults.extend(check_lines("/invoice", body.invoice))
+        faults.extend(check_postal_address("/invoice", body.invoice))
     return email, faults
 
 
-def check_contact(pointer: str, contact: Contact, private: Collection[str] = ()) -> Iterator[FaultAt]:
-    """What is invalid in a contact."""
+def check_contact(pointer: str, contact: Contact, private: Collection[str] = ()) -> Iterator[FieldFault]:
     yield from check_email(f"{pointer}/email", contact.email, private)
-    yield from check_named(pointer, contact)
+    yield from check_name_and_locale(pointer, contact)
 
 
-def check_email(pointer: str, text: str, private: Collection[str] = ()) -> Iterator[FaultAt]:
-    """What is invalid in an e-mail address."""
+def check_email(pointer: str, text: str, private: Collection[str] = ()) -> Iterator[FieldFault]:
     try:
         accepted_email(text, private)
     except InvalidAddress as invalid:
         yield email_fault(pointer, invalid)
 
 
-def email_fault(pointer: str, invalid: InvalidAddress) -> FaultAt:
-    """The fault of a field with an invalid address."""
-    return FaultAt(pointer, invalid.code, {"ending": invalid.ending})
+def email_fault(pointer: str, invalid: InvalidAddress) -> FieldFault:
+    return FieldFault(pointer, invalid.code, {"ending": invalid.ending})
 
 
 def email_spellings(field: str, text: str) -> tuple[str, ...]:
-    """Every form under which the address in a search or request may be stored: see `spellings`.
+    """Every form under which this address may be stored: see `stored_email_forms`.
 
     Raises `Problem` for an invalid address.
     """
-    found = spellings(text)
-    if not found:
-        kind = "invalid_query" if field.startswith("query:") else "invalid_body"
-        raise Problem(kind, errors=check_email(field, text))
-    return found
+    forms = stored_email_forms(text)
+    if not forms:
+        code = "invalid_query" if field.startswith("query:") else "invalid_body"
+        raise Problem(code, errors=check_email(field, text))
+    return forms
 
 
-def check_named(pointer: str, contact: Contact) -> Iterator[FaultAt]:
-    """What is invalid in a contact's name and language."""
+def check_name_and_locale(pointer: str, contact: Contact) -> Iterator[FieldFault]:
     yield from check_line(f"{pointer}/name", contact.name)
     if contact.locale is not None and tag_of(contact.locale) is None:
-        yield FaultAt(f"{pointer}/locale", "no_locale")
+        yield FieldFault(f"{pointer}/locale", "no_locale")
 
 
-def check_lines(pointer: str, body: msgspec.Struct) -> Iterator[FaultAt]:
-    """Check the lines of an address. A country is a code, or empty."""
+def check_postal_address(pointer: str, body: msgspec.Struct) -> Iterator[FieldFault]:
+    """Check the fields of a postal address, with its country code and VAT ID. Empty fields are valid."""
     for name in body.__struct_fields__:
         value = getattr(body, name)
         if isinstance(value, str) and value and name not in ("note", "exempt"):
             yield from check_line(f"{pointer}/{name}", value)
     country = getattr(body, "country", "")
     if country and country not in COUNTRIES:
-        yield FaultAt(f"{pointer}/country", "no_choice")
+        yield FieldFault(f"{pointer}/country", "no_choice")
     vat_id = getattr(body, "vat_id", "").strip()
-    if vat_id and read_vat_id(vat_id, country) is None:
-        example = example_for(vat_id, country)
+    if vat_id and parse_vat_id(vat_id, country) is None:
+        example = example_vat_id(vat_id, country)
         code = "no_vat_id_like" if example else "no_vat_id"
-        yield FaultAt(f"{pointer}/vat_id", code, {"example": example})
+        yield FieldFault(f"{pointer}/vat_id", code, {"example": example})
 
 
-def check_line(pointer: str, text: str) -> Iterator[FaultAt]:
-    """What is invalid in a single line of text."""
-    if is_broken(text):
-        yield FaultAt(pointer, "broken_text")
-    elif not shows(text):
-        yield FaultAt(pointer, "blank")
+def check_line(pointer: str, text: str) -> Iterator[FieldFault]:
+    """A single line of text must be neither blank nor wrongly encoded."""
+    if has_encoding_error(text):
+        yield FieldFault(pointer, "broken_text")
+    elif not has_visible_text(text):
+        yield FieldFault(pointer, "blank")
 
 
-def check_attendee(pointer: str, attendee: AttendeeIn, private: Collection[str] = ()) -> Iterator[FaultAt]:
-    """What is invalid in an attendee."""
+def check_attendee(pointer: str, attendee: AttendeeIn, private: Collection[str] = ()) -> Iterator[FieldFault]:
     yield from check_line(f"{pointer}/name", attendee.name)
     if attendee.email is not None:
         yield from check_email(f"{pointer}/email", attendee.email, private)
 
 
-def check_texts(pointer: str, texts: Mapping[str, Answer]) -> Iterator[FaultAt]:
-    """What is invalid in answers or metadata by themselves."""
+def check_texts(pointer: str, texts: Mapping[str, Answer]) -> Iterator[FieldFault]:
+    """Check the encoding of the keys and values of answers or metadata."""
     for key, value in texts.items():
-        if not key or is_broken(key):
-            yield FaultAt(pointer, "no_key")
-        elif any(is_broken(each) for each in _texts_of(value)):
-            yield FaultAt(f"{pointer}/{escaped(key)}", "broken_text")
+        if not key or has_encoding_error(key):
+            yield FieldFault(pointer, "no_key")
+        elif any(has_encoding_error(text) for text in _strings_in(value)):
+            yield FieldFault(f"{pointer}/{escape_pointer(key)}", "broken_text")
 
 
-def _texts_of(value: Answer) -> list[str]:
+def _strings_in(value: Answer) -> list[str]:
     if isinstance(value, list):
         return value
     return [value] if isinstance(value, str) else []
 
 
-def check_consents(pointer: str, consents: Iterable[ConsentIn]) -> Iterator[FaultAt]:
-    """What is invalid in consents."""
+def check_consents(pointer: str, consents: Iterable[ConsentIn]) -> Iterator[FieldFault]:
     for index, consent in enumerate(consents):
         for name, text in (("key", consent.key), ("version", consent.version)):
             yield from check_line(f"{pointer}/{index}/{name}", text)
-        if consent.time is not None and instant(consent.time) is None:
-            yield FaultAt(f"{pointer}/{index}/time", "no_time")
+        if consent.time is not None and parse_instant(consent.time) is None:
+            yield FieldFault(f"{pointer}/{index}/time", "no_time")
 
 
 def check_answers(
@@ -260,45 +260,48 @@ def check_answers(
     answers: Mapping[str, Answer],
     seats: Sequence[Mapping[str, Answer]],
     categories: Sequence[Collection[str]] = (),
-) -> list[FaultAt]:
-    """What does not fit the questions of this form. `categories`: those of each seat and its add-ons."""
-    asked = [question for question in form.questions if question.scope is QuestionScope.REGISTRATION]
-    faults = list(_check_scope("/answers", asked, answers))
-    asked = [question for question in form.questions if question.scope is QuestionScope.SEAT]
-    for index, given in enumerate(seats):
-        theirs = asked
+) -> list[FieldFault]:
+    """Check the registration's answers and those of each seat against the form. `categories`: those of each
+    seat and its add-ons."""
+    questions = [question for question in form.questions if question.scope is QuestionScope.REGISTRATION]
+    faults = list(_check_scope("/answers", questions, answers))
+    questions = [question for question in form.questions if question.scope is QuestionScope.SEAT]
+    for index, seat_answers in enumerate(seats):
+        seat_questions = questions
         if index < len(categories):
-            theirs = [each for each in asked if is_asked(each, categories[index])]
-        faults.extend(_check_scope(f"/seats/{index}/answers", theirs, given))
+            seat_questions = [question for question in questions if is_asked(question, categories[index])]
+        faults.extend(_check_scope(f"/seats/{index}/answers", seat_questions, seat_answers))
     return faults
 
 
 def is_asked(question: Question, categories: Collection[str]) -> bool:
-    """Whether somebody with a seat of these categories, add-ons included, is asked."""
+    """Whether the question applies to a seat with these categories, add-ons included."""
     return not question.asked_with or any(key in categories for key in question.asked_with)
 
 
-def _check_scope(pointer: str, asked: list[Question], given: Mapping[str, Answer]) -> Iterator[FaultAt]:
-    known = {question.key for question in asked}
-    for key in given:
-        if key not in known:
-            yield FaultAt(f"{pointer}/{escaped(key)}", "unknown_question")
-    for question in asked:
-        at = f"{pointer}/{question.key}"
-        answer = given.get(question.key)
+def _check_scope(
+    pointer: str, questions: list[Question], answers: Mapping[str, Answer]
+) -> Iterator[FieldFault]:
+    question_keys = {question.key for question in questions}
+    for key in answers:
+        if key not in question_keys:
+            yield FieldFault(f"{pointer}/{escape_pointer(key)}", "unknown_question")
+    for question in questions:
+        answer_pointer = f"{pointer}/{question.key}"
+        answer = answers.get(question.key)
         if answer is None or (isinstance(answer, str) and not answer.strip()):
             if question.required:
-                yield FaultAt(at, "no_answer")
+                yield FieldFault(answer_pointer, "no_answer")
         else:
-            code = _fault_of(question, answer)
+            code = _answer_fault(question, answer)
             if code == "answer_choice":
-                yield FaultAt(at, code, {"expected": ", ".join(question.choices)})
+                yield FieldFault(answer_pointer, code, {"expected": ", ".join(question.choices)})
             elif code:
-                yield FaultAt(at, code)
+                yield FieldFault(answer_pointer, code)
 
 
-def _fault_of(question: Question, answer: Answer) -> str:
-    """What is wrong with an answer that is not blank; empty if nothing is."""
+def _answer_fault(question: Question, answer: Answer) -> str:
+    """The fault code of an answer that is not blank; empty if it is valid."""
     kind = question.kind
     if kind in YES_OR_NO:
         if not isinstance(answer, bool):
@@ -311,16 +314,16 @@ def _fault_of(question: Question, answer: Answer) -> str:
             return "no_answer"
         return "" if set(answer) <= question.choices.keys() else "answer_choice"
     if kind is QuestionKind.NUMBER:
-        written = isinstance(answer, str) and _NUMBER.fullmatch(answer.strip())
-        return "" if written or type(answer) in (int, float) else "answer_number"
+        is_numeric_text = isinstance(answer, str) and _NUMBER.fullmatch(answer.strip())
+        return "" if is_numeric_text or type(answer) in (int, float) else "answer_number"
     if not isinstance(answer, str):
         return "answer_text"
     if kind is QuestionKind.CHOICE:
         return "" if answer in question.choices else "answer_choice"
-    return _fault_of_text(kind, answer.strip())
+    return _text_answer_fault(kind, answer.strip())
 
 
-def _fault_of_text(kind: QuestionKind, answer: str) -> str:
+def _text_answer_fault(kind: QuestionKind, answer: str) -> str:
     if kind is QuestionKind.DATE:
         try:
             date.fromisoformat(answer)
@@ -330,9 +333,9 @@ def _fault_of_text(kind: QuestionKind, answer: str) -> str:
     if kind is QuestionKind.COUNTRY:
         return "" if answer.upper() in COUNTRIES else "answer_country"
     if kind is QuestionKind.PHONE:
-        digits = sum(each.isdigit() for each in answer)
-        enough = _DIGITS_MIN <= digits <= _DIGITS_MAX
-        return "" if enough and _PHONE.fullmatch(answer) else "answer_phone"
+        digits = sum(char.isdigit() for char in answer)
+        has_valid_length = _DIGITS_MIN <= digits <= _DIGITS_MAX
+        return "" if has_valid_length and _PHONE.fullmatch(answer) else "answer_phone"
     if kind is QuestionKind.EMAIL:
         try:
             accepted_email(answer)
@@ -349,9 +352,9 @@ def person_of(body: RegisterBody, locale: str) -> Person:
     )
     for seat in seats:
         if seat.attendee is not None and not person.attendees:
-            person.attendees = [attendee_of(each.attendee) for each in seats]
+            person.attendees = [attendee_of(requested.attendee) for requested in seats]
         if seat.answers and not person.seat_answers:
-            person.seat_answers = [each.answers or None for each in seats]
+            person.seat_answers = [requested.answers or None for requested in seats]
     person.answers = body.answers
     person.metadata = body.metadata
     if body.consents:
@@ -371,7 +374,7 @@ def consents_of(consents: Iterable[ConsentIn]) -> list[Consent]:
     return [Consent(consent.key, consent.version, consent.time) for consent in consents]
 
 
-def instant(text: str) -> int | None:
+def parse_instant(text: str) -> int | None:
     """An RFC 3339 time with an offset as ms since the epoch; None when it is invalid."""
     if not re.fullmatch(
         r"\d{4}-\d\d-\d\d[Tt ]\d\d:\d\d:\d\d(?:\.\d{1,9})?(?:[Zz]|[+-]\d\d:\d\d)", text, re.ASCII
@@ -386,6 +389,6 @@ def instant(text: str) -> int | None:
     return ms if ms >= 0 else None
 
 
-def escaped(key: str) -> str:
+def escape_pointer(key: str) -> str:
     """A key escaped for a JSON pointer (RFC 6901)."""
     return key.replace("~", "~0").replace("/", "~1")

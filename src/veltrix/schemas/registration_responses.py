@@ -1,4 +1,9 @@
-"""Response bodies of registrations and decisions, and how they are made."""
+"""The response bodies of registrations and decisions, and the functions that build them.
+
+`registration_out` builds a body without personal data. The `add_` functions extend it in place, and the
+`restrict_` and `hide_` functions remove what the caller may not see. Docstrings of the bodies are published
+in the OpenAPI description.
+"""
 
 from __future__ import annotations
 
@@ -20,11 +25,11 @@ from veltrix.domain.passes import cards_of, valid_until_ms, visits_left, visits_
 from veltrix.domain.registration import AddOnStatus, Registration, RegistrationStatus, Seat
 from veltrix.encoding.encryption import Answer, Person
 from veltrix.encoding.wire import rfc3339
-from veltrix.schemas.personal_data import RegistrationData
+from veltrix.schemas.personal_data import PersonalData
 from veltrix.schemas.registration_requests import is_asked
 from veltrix.web.problems import DecisionRef
 
-time_of = lru_cache(maxsize=4_096)(rfc3339)
+format_timestamp = lru_cache(maxsize=4_096)(rfc3339)
 """RFC 3339 text of a time. Cached, because all decisions of a batch have the same time."""
 
 
@@ -36,7 +41,7 @@ class Price(msgspec.Struct):
 
 
 class AttendeeOut(msgspec.Struct):
-    """Who has the seat."""
+    """The attendee of a seat."""
 
     name: str
     email: str | None
@@ -84,7 +89,7 @@ class ContactOut(msgspec.Struct):
 
 
 class ConsentOut(msgspec.Struct):
-    """What the person consented to, and when. `withdrawn_at` is when they took it back."""
+    """What the person consented to, and when. `withdrawn_at` is when the consent was withdrawn."""
 
     key: str
     version: str
@@ -93,9 +98,9 @@ class ConsentOut(msgspec.Struct):
 
 
 class MoneyOut(msgspec.Struct):
-    """What is left of one payment. `reference` is the bank's, or the provider's id of it. `time` is when it
-    was recorded, if that was noted, and `day` when it came, if that was earlier. `give_back_minor` is its
-    part of a refund that is owed. `of_giver`: it came with a ticket that was passed on."""
+    """The unrefunded part of one payment. `reference` is the bank's or the provider's id for it. `time` is
+    when it was recorded, if known, and `day` when it arrived, if that was earlier. `give_back_minor` is its
+    share of the refund due. `of_giver`: a previous holder paid it before transferring the ticket."""
 
     source: str
     amount_minor: int
@@ -107,11 +112,12 @@ class MoneyOut(msgspec.Struct):
 
 
 class BalanceOut(msgspec.Struct):
-    """What the registration costs, and what of it is paid. `due_minor` is negative if a refund is owed.
+    """The registration's total and the amount paid. `due_minor` is negative if a refund is due.
 
-    `reference` is what people write into a bank transfer. `money` says to organizers where it came from, as
-    far as that is known. `returned_minor` was paid too, and given back. `undecided_minor` is what organizers
-    owe for tickets that are gone, and can decide to keep; `promised_minor` of that goes back all the same.
+    `reference` is the payment reference for a bank transfer. `money` shows organizers the individual
+    payments, as far as they are known. `returned_minor` was paid too, and has been refunded.
+    `undecided_minor` is the refund for cancelled tickets that the organizer can still decide to retain as a
+    fee, except for `promised_minor` of it, which is refunded in any case.
     """
 
     method: str
@@ -127,7 +133,7 @@ class BalanceOut(msgspec.Struct):
 
 
 class CardLeft(msgspec.Struct):
-    """The visits that somebody bought with a card, how many are left, and until when they are valid."""
+    """The visits of a pass, how many are left, and until when they are valid."""
 
     visits: int
     left: int
@@ -135,9 +141,10 @@ class CardLeft(msgspec.Struct):
 
 
 class RegistrationOut(msgspec.Struct, kw_only=True):
-    """A registration. `arrival` is its place in the order of arrival: log generation and offset. A search by
-    e-mail address says in `matching_seats` which seats are that person's. `note` and `tags` are the
-    organizer's, in lists. `practice`: the tickets were bought to try out the sale, and open no door."""
+    """A registration. `arrival` is its position in the order of arrival: log generation and offset. In a
+    search by e-mail address, `matching_seats` are that person's seats. `note` and `tags` are the organizer's,
+    and appear in lists. `practice`: the tickets were bought in practice mode and are not valid at the
+    door."""
 
     id: str
     event: str
@@ -201,7 +208,7 @@ class Changed(msgspec.Struct):
 class CheckedIn(msgspec.Struct):
     """A seat after a scan; `attendee` is null if the person was erased.
 
-    `addons` are the categories of the ticket's add-ons that have a place. `payment` is that of the whole
+    `addons` are the categories of the ticket's add-ons that have a seat. `payment` is that of the whole
     registration, if the event has payments. `check_ins` has the check-ins on the event's lists.
     """
 
@@ -217,15 +224,15 @@ class CheckedIn(msgspec.Struct):
 
 
 class KeptInvoice(msgspec.Struct):
-    """An invoice that the law wants to be kept. It is deleted after the day `until`."""
+    """An invoice that must be retained by law. It is deleted after the day `until`."""
 
     number: str
     until: str
 
 
 class NotReturned(msgspec.Struct):
-    """Money for a registration that had not gone back to an erased person. Nobody knows any more whose it
-    is."""
+    """An amount that had not been refunded when its payer was erased. The payer can no longer be
+    identified."""
 
     registration: str
     amount_minor: int
@@ -233,8 +240,9 @@ class NotReturned(msgspec.Struct):
 
 
 class Erased(msgspec.Struct):
-    """The erasure is decided. The keys are destroyed a moment later; then nobody can read the event's data
-    about the person, or about people whom they registered. Only `kept_invoices` stay for their time."""
+    """The erasure is decided. The keys are destroyed a moment later; then the event's data about the person,
+    and about those whom they registered, is unreadable. Only `kept_invoices` remain, for their retention
+    period."""
 
     erased: bool
     event: str
@@ -268,9 +276,8 @@ _ADDON_STATUS: Final = {AddOnStatus.HELD: "held", AddOnStatus.WAITING: "waiting"
 
 
 def decision_ref(decision: Decision) -> DecisionRef:
-    """The position of a decision in the log."""
     return DecisionRef(
-        decision.partition, decision.offset, time_of(decision.log_time_ms), decision.rules_version
+        decision.partition, decision.offset, format_timestamp(decision.log_time_ms), decision.rules_version
     )
 
 
@@ -294,153 +301,159 @@ def registration_out(
         seats=[
             _seat_out(registration.event, seat, signer if confirmed else None) for seat in registration.seats
         ],
-        hold_deadline=None if deadline is None else time_of(deadline),
+        hold_deadline=None if deadline is None else format_timestamp(deadline),
         waitlist_ahead=waitlist_ahead,
         version=registration.version,
-        decided_at=time_of(registration.decided_ms),
-        payment=balance(registration),
+        decided_at=format_timestamp(registration.decided_ms),
+        payment=balance_out(registration),
         practice=registration.is_practice or UNSET,
     )
 
 
 def _seat_out(event: str, seat: Seat, signer: Signer | None) -> SeatOut:
-    made = SeatOut(
+    body = SeatOut(
         seat.number,
         seat.category,
         Price(seat.price_minor, seat.currency),
         _ACTIVE if seat.active else _CANCELLED,
     )
     if seat.passed_on is not UNSET:
-        made.passed_on = True
+        body.passed_on = True
     if seat.addon is not UNSET:
-        made.addon_to = seat.addon.ticket
+        body.addon_to = seat.addon.ticket
         if seat.active:
-            made.status = _ADDON_STATUS.get(seat.addon.status, _ACTIVE)
+            body.status = _ADDON_STATUS.get(seat.addon.status, _ACTIVE)
     elif signer is not None and seat.active and not seat.is_transferred:
-        made.ticket = signer.ticket(event, seat.number, seat.holder)
-    return made
+        body.ticket = signer.ticket(event, seat.number, seat.holder)
+    return body
 
 
 def check_ins_out(seat: Seat) -> list[CheckInsOut] | UnsetType:
     """The check-ins of a ticket on the event's lists; unset if there are none."""
-    made = [CheckInsOut(each.list_key, each.times, time_of(each.at_ms)) for each in seat.visits or ()]
-    return [each for each in made if each.list] or UNSET
+    check_ins = [
+        CheckInsOut(check_in.list_key, check_in.times, format_timestamp(check_in.at_ms))
+        for check_in in seat.visits or ()
+    ]
+    return [check_in for check_in in check_ins if check_in.list] or UNSET
 
 
-def attendee_of(registration: Registration, index: int, opened: RegistrationData) -> AttendeeOut | None:
-    """Who has the seat at this index: its own holder, whom the contact named, or else the contact."""
-    number, person = registration.seats[index].number, opened.person
-    if number in opened.seats:
-        holder = opened.seats[number]
+def attendee_out(registration: Registration, index: int, personal_data: PersonalData) -> AttendeeOut | None:
+    """The attendee of the seat at this index: the seat's own holder, else the person whom the contact named,
+    else the contact. None if erased."""
+    number, person = registration.seats[index].number, personal_data.person
+    if number in personal_data.seats:
+        holder = personal_data.seats[number]
         return None if holder is None else AttendeeOut(holder.name, holder.email)
     if person is None:
         return None
-    named = person.attendees[index] if index < len(person.attendees) else None
-    return AttendeeOut(named.name, named.email) if named else AttendeeOut(person.name, person.email)
+    attendee = person.attendees[index] if index < len(person.attendees) else None
+    return AttendeeOut(attendee.name, attendee.email) if attendee else AttendeeOut(person.name, person.email)
 
 
-def balance(registration: Registration) -> BalanceOut | UnsetType:
-    """What is owed and paid; unset if the event had no payment terms when it was registered."""
+def balance_out(registration: Registration) -> BalanceOut | UnsetType:
+    """The total, the amount paid and the amount due; unset if the event had no payment terms at
+    registration."""
     payment = registration.payment
     if payment is UNSET or not registration.seats:
         return UNSET
-    total_minor, first = registration.total_minor(), registration.seats[0]
+    total_minor, first_seat = registration.total_minor(), registration.seats[0]
     return BalanceOut(
         payment.method.value,
-        first.currency,
+        first_seat.currency,
         total_minor,
         payment.paid_minor,
         total_minor - payment.paid_minor,
         payment_reference(registration),
-        returned_minor=sum(each.amount_minor for each in payment.returned or ()) or UNSET,
+        returned_minor=sum(refund.amount_minor for refund in payment.returned or ()) or UNSET,
     )
 
 
-def add_money(made: RegistrationOut, registration: Registration) -> None:
-    """Add where the money came from, for organizers."""
-    if made.payment is not UNSET and registration.payment is not UNSET:
-        made.payment.undecided_minor = undecided_minor(registration) or UNSET
-        back = {
-            (each.source, each.reference, each.at_ms): each.amount_minor for each in going_back(registration)
+def add_payments(body: RegistrationOut, registration: Registration) -> None:
+    """Add the individual payments with their sources and refunds due, for organizers."""
+    if body.payment is not UNSET and registration.payment is not UNSET:
+        body.payment.undecided_minor = undecided_minor(registration) or UNSET
+        refunds_due = {
+            (money.source, money.reference, money.at_ms): money.amount_minor
+            for money in going_back(registration)
         }
-        made.payment.money = [
+        body.payment.money = [
             MoneyOut(
-                each.source.value,
-                each.amount_minor,
-                each.reference,
-                time_of(each.at_ms) if each.at_ms else UNSET,
-                each.day,
-                back.pop((each.source, each.reference, each.at_ms), UNSET),
-                each.of_giver,
+                money.source.value,
+                money.amount_minor,
+                money.reference,
+                format_timestamp(money.at_ms) if money.at_ms else UNSET,
+                money.day,
+                refunds_due.pop((money.source, money.reference, money.at_ms), UNSET),
+                money.of_giver,
             )
-            for each in registration.payment.money or ()
+            for money in registration.payment.money or ()
         ]
 
 
-def add_places(made: RegistrationOut, addons_ahead: Mapping[int, int]) -> None:
-    """Add how many wait before each waiting add-on, by seat number."""
-    for seat in made.seats if addons_ahead else ():
+def add_addon_positions(body: RegistrationOut, addons_ahead: Mapping[int, int]) -> None:
+    """Add the waitlist position of each waiting add-on; `addons_ahead` is by seat number."""
+    for seat in body.seats if addons_ahead else ():
         seat.waitlist_ahead = addons_ahead.get(seat.number, UNSET)
 
 
 def add_details(
-    made: RegistrationOut, registration: Registration, spec: EventSpec | None = None
+    body: RegistrationOut, registration: Registration, spec: EventSpec | None = None
 ) -> RegistrationOut:
-    """Add what a full view shows in addition to the decision.
+    """Add the fields that a full view has and the response to a registration lacks.
 
-    `spec` is the event's present one: a hold ends with the event, and the end may have moved.
+    `spec` is the event's current one: a hold ends with the event, and the end may have moved.
     """
     if spec is not None and registration.hold_deadline_ms is not None:
-        made.hold_deadline = time_of(min(registration.hold_deadline_ms, spec.ends_ms()))
+        body.hold_deadline = format_timestamp(min(registration.hold_deadline_ms, spec.ends_ms()))
     if spec is not None and cards_of(spec, registration):
-        until = time_of(valid_until_ms(spec, registration))
-        made.card = CardLeft(visits_of(spec, registration), visits_left(spec, registration), until)
-    if spec is not None and made.payment is not UNSET:
-        made.payment.promised_minor = sure_minor(spec, registration) or UNSET
+        until = format_timestamp(valid_until_ms(spec, registration))
+        body.card = CardLeft(visits_of(spec, registration), visits_left(spec, registration), until)
+    if spec is not None and body.payment is not UNSET:
+        body.payment.promised_minor = sure_minor(spec, registration) or UNSET
     if registration.visit is not UNSET:
-        made.booked_with = registration.visit.card
-    made.changed_at = time_of(registration.changed_ms)
-    made.source = registration.source.value
-    made.external_ref = registration.external_ref
-    for shown, seat in zip(made.seats, registration.seats, strict=True):
-        shown.checked_in_at = None if seat.checked_in_ms is None else time_of(seat.checked_in_ms)
-        shown.check_ins = check_ins_out(seat)
-    return made
+        body.booked_with = registration.visit.card
+    body.changed_at = format_timestamp(registration.changed_ms)
+    body.source = registration.source.value
+    body.external_ref = registration.external_ref
+    for seat_body, seat in zip(body.seats, registration.seats, strict=True):
+        seat_body.checked_in_at = None if seat.checked_in_ms is None else format_timestamp(seat.checked_in_ms)
+        seat_body.check_ins = check_ins_out(seat)
+    return body
 
 
-def add_seats(made: RegistrationOut, opened: RegistrationData) -> None:
+def add_attendees(body: RegistrationOut, personal_data: PersonalData) -> None:
     """Add attendees and their answers."""
-    person = opened.person
+    person = personal_data.person
     attendees: dict[int, AttendeeOut | None] = {}
-    for index, shown in enumerate(made.seats):
-        if shown.addon_to is not UNSET:
-            shown.attendee, shown.answers = attendees.get(shown.addon_to), {}
+    for index, seat_body in enumerate(body.seats):
+        if seat_body.addon_to is not UNSET:
+            seat_body.attendee, seat_body.answers = attendees.get(seat_body.addon_to), {}
             continue
-        if shown.number in opened.seats:
-            holder = opened.seats[shown.number]
-            shown.attendee = None if holder is None else AttendeeOut(holder.name, holder.email)
-            shown.answers = {} if holder is None else holder.answers
-            attendees[shown.number] = shown.attendee
+        if seat_body.number in personal_data.seats:
+            holder = personal_data.seats[seat_body.number]
+            seat_body.attendee = None if holder is None else AttendeeOut(holder.name, holder.email)
+            seat_body.answers = {} if holder is None else holder.answers
+            attendees[seat_body.number] = seat_body.attendee
             continue
         attendee = person.attendees[index] if person is not None and index < len(person.attendees) else None
-        shown.attendee = None if attendee is None else AttendeeOut(attendee.name, attendee.email)
-        given = person.seat_answers if person is not None else []
-        shown.answers = (given[index] if index < len(given) else None) or {}
-        attendees[shown.number] = shown.attendee
+        seat_body.attendee = None if attendee is None else AttendeeOut(attendee.name, attendee.email)
+        seat_answers = person.seat_answers if person is not None else []
+        seat_body.answers = (seat_answers[index] if index < len(seat_answers) else None) or {}
+        attendees[seat_body.number] = seat_body.attendee
 
 
-def show_ticket_only(made: RegistrationOut, number: int) -> None:
+def restrict_to_ticket(body: RegistrationOut, number: int) -> None:
     """Leave only this ticket and its add-ons. Payments are between the contact and the organizer."""
-    made.seats = [seat for seat in made.seats if number in (seat.number, seat.addon_to)]
-    made.payment = UNSET
-    if made.external_ref is not UNSET:
-        made.external_ref = None
+    body.seats = [seat for seat in body.seats if number in (seat.number, seat.addon_to)]
+    body.payment = UNSET
+    if body.external_ref is not UNSET:
+        body.external_ref = None
 
 
-def show_seat_only(view: RegistrationView, number: int, opened: RegistrationData) -> None:
+def restrict_view_to_ticket(view: RegistrationView, number: int, personal_data: PersonalData) -> None:
     """For the link of a single ticket: show only this ticket, its add-ons and its attendee's data."""
-    show_ticket_only(view.registration, number)
-    holder = opened.seats.get(number)
+    restrict_to_ticket(view.registration, number)
+    holder = personal_data.seats.get(number)
     view.contact = contact_out(holder)
     view.erased = holder is None
     view.answers = {} if holder is None else holder.answers
@@ -448,38 +461,43 @@ def show_seat_only(view: RegistrationView, number: int, opened: RegistrationData
     view.consents = []
 
 
-def unknown_friends(registration: Registration, person: Person, spec: EventSpec) -> tuple[int, ...]:
-    """The numbers of the tickets for which `is_unknown` holds."""
+def seats_missing_details(registration: Registration, person: Person, spec: EventSpec) -> tuple[int, ...]:
+    """The numbers of the tickets for which `is_missing_details` holds."""
     seats = enumerate(registration.seats)
-    return tuple(seat.number for index, seat in seats if is_unknown(registration, index, person, spec))
-
-
-def is_unknown(registration: Registration, index: int, person: Person, spec: EventSpec) -> bool:
-    """Whether a friend's name or answers are missing that the organizer needs."""
-    seat, tickets = registration.seats[index], registration.tickets()
-    if seat.box is not None or not seat.active or seat.addon is not UNSET or seat is registration.seats[0]:
-        return False
-    named = index < len(person.attendees) and person.attendees[index] is not None
-    if spec.attendee_names and not named and len(tickets) > 1:
-        return True
-    given = (person.seat_answers[index] if index < len(person.seat_answers) else None) or {}
-    categories = registration.categories_of(seat.number)
-    return any(
-        each.required and each.key not in given and each.scope is QuestionScope.SEAT
-        for each in spec.form.questions
-        if is_asked(each, categories)
+    return tuple(
+        seat.number for index, seat in seats if is_missing_details(registration, index, person, spec)
     )
 
 
-def hide_others(made: RegistrationOut, opened: RegistrationData, registration: Registration) -> None:
-    """For requests by the contact's link. Of attendees with an own address it shows name and address, which
-    the contact entered; of somebody who got a single seat later, only the name."""
+def is_missing_details(registration: Registration, index: int, person: Person, spec: EventSpec) -> bool:
+    """Whether a further ticket of the registration lacks an attendee name or an answer that the organizer
+    requires."""
+    seat, tickets = registration.seats[index], registration.tickets()
+    if seat.box is not None or not seat.active or seat.addon is not UNSET or seat is registration.seats[0]:
+        return False
+    has_name = index < len(person.attendees) and person.attendees[index] is not None
+    if spec.attendee_names and not has_name and len(tickets) > 1:
+        return True
+    answers = (person.seat_answers[index] if index < len(person.seat_answers) else None) or {}
+    categories = registration.categories_of(seat.number)
+    return any(
+        question.required and question.key not in answers and question.scope is QuestionScope.SEAT
+        for question in spec.form.questions
+        if is_asked(question, categories)
+    )
+
+
+def hide_other_attendees(
+    body: RegistrationOut, personal_data: PersonalData, registration: Registration
+) -> None:
+    """For requests with the contact's link: hide the answers of attendees who have their own link, and also
+    the e-mail address of the new holder of a transferred seat."""
     transferred = {seat.number for seat in registration.seats if seat.is_transferred}
-    for shown in made.seats:
-        if shown.number in opened.seats:
-            shown.answers = {}
-            if isinstance(shown.attendee, AttendeeOut) and shown.number in transferred:
-                shown.attendee.email = None
+    for seat_body in body.seats:
+        if seat_body.number in personal_data.seats:
+            seat_body.answers = {}
+            if isinstance(seat_body.attendee, AttendeeOut) and seat_body.number in transferred:
+                seat_body.attendee.email = None
 
 
 def contact_out(person: Person | None) -> ContactOut | None:
@@ -489,36 +507,36 @@ def contact_out(person: Person | None) -> ContactOut | None:
 
 def consents_out(person: Person | None, decided_at: str) -> list[ConsentOut]:
     """The person's consents. One without a time has the time of the decision."""
-    given = () if person is None else person.consents
+    consents = () if person is None else person.consents
     return [
         ConsentOut(consent.key, consent.version, consent.time or decided_at, consent.withdrawn or UNSET)
-        for consent in given
+        for consent in consents
     ]
 
 
-def view_out(made: RegistrationOut, opened: RegistrationData) -> RegistrationView:
+def view_out(body: RegistrationOut, personal_data: PersonalData) -> RegistrationView:
     """A registration and its personal data, for a single registration."""
-    add_seats(made, opened)
-    person = opened.person
+    add_attendees(body, personal_data)
+    person = personal_data.person
     return RegistrationView(
-        made,
+        body,
         contact_out(person),
         person is None,
-        opened.form_version,
+        personal_data.form_version,
         {} if person is None else person.answers,
         {} if person is None else person.metadata,
-        consents_out(person, made.decided_at),
+        consents_out(person, body.decided_at),
     )
 
 
-def row_out(made: RegistrationOut, opened: RegistrationData) -> RegistrationOut:
+def row_out(body: RegistrationOut, personal_data: PersonalData) -> RegistrationOut:
     """A registration that contains its personal data, for lists and exports."""
-    add_seats(made, opened)
-    person = opened.person
-    made.erased = person is None
-    made.contact = contact_out(person)
-    made.form_version = opened.form_version
-    made.answers = {} if person is None else person.answers
-    made.metadata = {} if person is None else person.metadata
-    made.consents = consents_out(person, made.decided_at)
-    return made
+    add_attendees(body, personal_data)
+    person = personal_data.person
+    body.erased = person is None
+    body.contact = contact_out(person)
+    body.form_version = personal_data.form_version
+    body.answers = {} if person is None else person.answers
+    body.metadata = {} if person is None else person.metadata
+    body.consents = consents_out(person, body.decided_at)
+    return body

@@ -1,4 +1,5 @@
-"""Which rules version an event needs, because older processes cannot read all of it."""
+"""Determines which rules version an event's specification needs. During a rolling upgrade older processes
+cannot decode newer fields, so a command with them must wait until its partition has adopted that version."""
 
 from __future__ import annotations
 
@@ -10,22 +11,27 @@ _FIRST_KINDS: Final = (QuestionKind.TEXT, QuestionKind.CHOICE, QuestionKind.BOOL
 
 
 def needs_ticketing(spec: EventSpec) -> bool:
-    """Whether it has anything that older processes cannot read."""
+    """Whether the event uses features of the ticketing rules: payments, add-ons, discounts, newer question
+    kinds."""
     return (
         spec.payment is not None
         or bool(spec.code_batches)
         or not (spec.passing_on and spec.returning)
         or any(code.discount or code.valid or not code.locks for code in spec.access_codes)
-        or any(each.kind not in _FIRST_KINDS or each.asked_with for each in spec.form.questions)
+        or any(question.kind not in _FIRST_KINDS or question.asked_with for question in spec.form.questions)
         or any(
-            each.addon_to is not None or each.summary or each.hidden or each.after or each.tax_bp
-            for each in spec.categories
+            category.addon_to is not None
+            or category.summary
+            or category.hidden
+            or category.after
+            or category.tax_bp
+            for category in spec.categories
         )
     )
 
 
 def needs_version_7(spec: EventSpec) -> bool:
-    """Whether it has a field or a value that older rules do not know."""
+    """Whether the event uses a field or value that rules before version 7 do not know."""
     payment = spec.payment
     return (
         bool(spec.programme or spec.metadata)
@@ -35,12 +41,12 @@ def needs_version_7(spec: EventSpec) -> bool:
         or spec.full_refund is not None
         or spec.series is not None
         or any(
-            each.minimum_minor is not None
-            or each.needs_code
-            or each.tax_parts
-            or each.worth_minor is not None
-            or each.card is not None
-            for each in spec.categories
+            category.minimum_minor is not None
+            or category.needs_code
+            or category.tax_parts
+            or category.worth_minor is not None
+            or category.card is not None
+            for category in spec.categories
         )
         or (
             payment is not None

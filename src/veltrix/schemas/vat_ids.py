@@ -1,6 +1,7 @@
-"""VAT IDs as people type them: with spaces, dots and small letters, and sometimes without their country.
+"""Validates and normalizes entered VAT IDs, which may have spaces, dots, lower case or no country prefix.
 
-Nobody is asked whether an ID is in use. One of a country whose IDs are not known here counts as typed.
+Only format and check digits are validated; no registry is queried. IDs of countries with unknown formats are
+accepted as entered.
 """
 
 from __future__ import annotations
@@ -18,16 +19,16 @@ from stdnum.no import orgnr as norwegian
 from veltrix.domain.countries import COUNTRIES
 
 _SEPARATORS: Final = re.compile(r"[\s./\-\u2010-\u2015]+")
-_EUROPEAN: Final = frozenset(each.upper() for each in european.MEMBER_STATES) | {"EL", "EU"}
+_EUROPEAN: Final = frozenset(country.upper() for country in european.MEMBER_STATES) | {"EL", "EU"}
 _GREECE, _BRITISH = "GR", "GB"
-_OTHERS: Final[dict[str, tuple[str, Callable[[str], str]]]] = {
+_NON_EU_VALIDATORS: Final[dict[str, tuple[str, Callable[[str], str]]]] = {
     "CH": ("(MWST|TVA|IVA|VAT)$", swiss.validate),
     "NO": ("^NO|MVA$", norwegian.validate),
 }
-"""What does not belong to the number, and what checks it."""
+"""By country: the pattern of affixes to remove, and the validator of the remaining number."""
 EXAMPLES: Final = {
-    each[:2]: each
-    for each in (
+    vat_id[:2]: vat_id
+    for vat_id in (
         "ATU12345675", "BE0123456749", "BG123456786", "CY10345678D", "CZ12345679",
         "DE123456788", "DK12345674", "EE103456784", "EL123456783", "ESB12345674",
         "FI12345671", "FR11123456782", "HR12345678903", "HU12345676", "IE1234567T",
@@ -36,43 +37,44 @@ EXAMPLES: Final = {
         "SI12345679", "SK2023456710", "GB123456727", "CHE-123.456.788", "NO123456785MVA",
     )
 }  # fmt: skip
-"""Made-up IDs with the right check digits, by what they begin with."""
+"""Fictitious IDs with correct check digits, by prefix."""
 
 
-def example_for(text: str, country: str) -> str:
-    """How the VAT ID looks that somebody tried to type, with an address in `country`; empty if unknown."""
-    typed = text.strip()[:2].upper() if any(each.isdigit() for each in text) else ""
-    return EXAMPLES.get(typed) or EXAMPLES.get(_prefix_of(country), "")
+def example_vat_id(text: str, country: str) -> str:
+    """An example for an error message, by the entered prefix or else the address's `country`; empty if there
+    is none."""
+    typed_prefix = text.strip()[:2].upper() if any(char.isdigit() for char in text) else ""
+    return EXAMPLES.get(typed_prefix) or EXAMPLES.get(_prefix_of(country), "")
 
 
 def _prefix_of(country: str) -> str:
     return "EL" if country == _GREECE else country
 
 
-def read_vat_id(text: str, country: str) -> str | None:
-    """The VAT ID that somebody typed, as it is written on invoices; None if it is none. `country` is that of
-    the address."""
+def parse_vat_id(text: str, country: str) -> str | None:
+    """The entered VAT ID as it is printed on invoices; None if it is invalid. `country` is that of the
+    address."""
     number = _SEPARATORS.sub("", text).upper()
-    if not any(each.isdigit() for each in number):
+    if not any(char.isdigit() for char in number):
         return None
-    home = _prefix_of(country)
+    country_prefix = _prefix_of(country)
     prefix = number[:2]
-    known = {*_EUROPEAN, *_OTHERS, _BRITISH}
-    if prefix in known:
-        return _checked(number, prefix, text)
-    if prefix in COUNTRIES or home not in known:
+    known_prefixes = {*_EUROPEAN, *_NON_EU_VALIDATORS, _BRITISH}
+    if prefix in known_prefixes:
+        return _validate(number, prefix, text)
+    if prefix in COUNTRIES or country_prefix not in known_prefixes:
         return text.strip()
-    return _checked(home + number, home, text)
+    return _validate(country_prefix + number, country_prefix, text)
 
 
-def _checked(number: str, country: str, text: str) -> str | None:
+def _validate(number: str, country: str, text: str) -> str | None:
     try:
         if country in _EUROPEAN:
             return european.validate(number)
         if country == _BRITISH:
             return country + british.validate(number)
-        rest, validate = _OTHERS[country]
-        validate(re.sub(rest, "", number))
+        affixes, validate = _NON_EU_VALIDATORS[country]
+        validate(re.sub(affixes, "", number))
     except ValidationError:
         return None
     return text.strip().upper()

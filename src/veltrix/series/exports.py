@@ -1,4 +1,4 @@
-"""The people of all dates of a series in one workbook."""
+"""Exports the registrations of all occurrences of a series as one Excel workbook."""
 
 from __future__ import annotations
 
@@ -13,29 +13,27 @@ from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
 from veltrix.ports.queries import EventView, Filter, Queries
 from veltrix.registrations.export_rows import ReadableRows
-from veltrix.registrations.exports import Exports
-from veltrix.schemas.registration_responses import time_of
+from veltrix.registrations.exports import RegistrationExports
+from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.series.records import SeriesStore
 from veltrix.spreadsheets import xlsx_export
-from veltrix.spreadsheets.xlsx_writer import Column, Kind
+from veltrix.spreadsheets.xlsx_writer import Column, ColumnType
 from veltrix.texts import texts
-from veltrix.web.disconnects import unless_gone
-from veltrix.web.operations import EVENTS, Operation, Param, Shape
+from veltrix.web.disconnects import cancel_on_disconnect
+from veltrix.web.operations import EVENTS, BodySchema, Operation, QueryParam
 from veltrix.web.problems import Problem, invalid_query
-from veltrix.web.requests import Call, StreamedAnswer
+from veltrix.web.requests import HttpRequest, StreamingResponse
 
-_BY: Final = ("registration", "seat")
+_ROW_KINDS: Final = ("registration", "seat")
 
 
-class SeriesExports:
-    """The handler of this workbook."""
-
+class SeriesExportOperations:
     def __init__(
         self,
         queries: Queries,
         event_cache: EventCache,
         store: SeriesStore,
-        exports: Exports,
+        exports: RegistrationExports,
         isolation: Isolation,
     ) -> None:
         self._queries = queries
@@ -55,58 +53,58 @@ class SeriesExports:
         scope=Scope.READ,
         by_event=True,
         query=(
-            Param(
+            QueryParam(
                 "by",
                 "One row per registration, or one per ticket.",
-                {"type": "string", "enum": [*_BY], "default": "registration"},
+                {"type": "string", "enum": [*_ROW_KINDS], "default": "registration"},
             ),
         ),
-        answers={200: Shape(None, xlsx_export.XLSX, "The workbook")},
+        answers={200: BodySchema(None, xlsx_export.XLSX, "The workbook")},
         problems=("unknown_series",),
     )
-    async def export(self, call: Call) -> StreamedAnswer:
-        """Stream the workbook, with one page of people in memory at a time."""
+    async def export(self, call: HttpRequest) -> StreamingResponse:
+        """Stream the workbook, with one page of registrations in memory at a time."""
         key, by = call.organizer_key, call.query("by").get("by", "registration")
-        if by not in _BY:
-            raise invalid_query("by", "wrong_value", expected=", ".join(_BY))
+        if by not in _ROW_KINDS:
+            raise invalid_query("by", "wrong_value", expected=", ".join(_ROW_KINDS))
         series = (await self._store.find(key.organizer, call.params["series"])).value
-        found = [
-            await self._queries.event(each.event)
-            for each in sorted(series.dates, key=lambda each: each.starts)
-            if each.event and key.sees(each.event)
+        loaded = [
+            await self._queries.event(occurrence.event)
+            for occurrence in sorted(series.dates, key=lambda occurrence: occurrence.starts)
+            if occurrence.event and key.sees(occurrence.event)
         ]
-        views = [each for each in found if each is not None]
+        views = [view for view in loaded if view is not None]
         if not views:
             raise Problem("unknown_series")
-        whole = _united([each.event.spec for each in views])
-        readable = ReadableRows(whole, by, (), language_of(call.language))
-        date = Column("date", Kind.TIME, texts(call.language, "console")["series"]["date"])
-        readable.order.columns.insert(0, date)
-        sheet = xlsx_export.Sheet(readable.order, self._rows(views, readable))
-        written = await unless_gone(call, xlsx_export.write_workbook(self._isolation, sheet))
-        name = f'attachment; filename="{views[0].event.spec.slug}.xlsx"'
-        return StreamedAnswer(
-            lambda: xlsx_export.chunks(written),
+        merged_spec = _merge_specs([view.event.spec for view in views])
+        readable = ReadableRows(merged_spec, by, (), language_of(call.language))
+        start_column = Column("date", ColumnType.TIME, texts(call.language, "console")["series"]["date"])
+        readable.sheet_spec.columns.insert(0, start_column)
+        sheet = xlsx_export.Sheet(readable.sheet_spec, self._rows(views, readable))
+        workbook = await cancel_on_disconnect(call, xlsx_export.write_workbook(self._isolation, sheet))
+        disposition = f'attachment; filename="{views[0].event.spec.slug}.xlsx"'
+        return StreamingResponse(
+            lambda: xlsx_export.chunks(workbook),
             xlsx_export.XLSX.encode(),
-            [(b"content-disposition", name.encode())],
-            closed=written.close,
+            [(b"content-disposition", disposition.encode())],
+            closed=workbook.close,
         )
 
     async def _rows(
         self, views: Sequence[EventView], readable: ReadableRows
     ) -> AsyncIterator[list[list[Any]]]:
         for view in views:
-            starts = time_of(view.event.spec.starts_ms())
+            starts = format_timestamp(view.event.spec.starts_ms())
             entry = await self._event_cache.latest(view.event.id)
             pages = self._exports.pages(Filter(view.event.id))
-            async for rows in self._exports.readable(entry, pages, readable):
+            async for rows in self._exports.readable_pages(entry, pages, readable):
                 yield [[starts, *row] for row in rows]
 
 
-def _united(specs: Sequence[EventSpec]) -> EventSpec:
-    """One event with the tickets and questions of all dates, as the last date words them."""
-    categories = {each.key: each for spec in specs for each in spec.categories}
-    questions = {each.key: each for spec in specs for each in spec.form.questions}
+def _merge_specs(specs: Sequence[EventSpec]) -> EventSpec:
+    """A spec with the categories and questions of all occurrences. The latest occurrence's wording wins."""
+    categories = {category.key: category for spec in specs for category in spec.categories}
+    questions = {question.key: question for spec in specs for question in spec.form.questions}
     last = specs[-1]
     form = replace(last.form, questions=tuple(questions.values()))
     return replace(last, categories=tuple(categories.values()), form=form)

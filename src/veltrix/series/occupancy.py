@@ -1,4 +1,5 @@
-"""How many places a date has, and whether too few are booked."""
+"""Counts the seats of an occurrence of a series, and decides whether too few are booked for it to take
+place."""
 
 from __future__ import annotations
 
@@ -10,36 +11,36 @@ from veltrix.domain.ticket_pools import counted_pools
 from veltrix.ports.queries import EventView
 from veltrix.series.records import Series
 
-_OPEN: Final = frozenset({EventStatus.OPEN, EventStatus.CLOSED})
+_PUBLISHED: Final = frozenset({EventStatus.OPEN, EventStatus.CLOSED})
 
 
-class Places(NamedTuple):
-    """The places for tickets of an event."""
-
+class Occupancy(NamedTuple):
     capacity: int
     taken: int
     free: int
 
 
-def places_of(view: EventView) -> Places:
-    """The places for tickets. Pools that limit only some of them are not counted again, nor are extras."""
-    tickets = [each.pools for each in view.event.spec.categories if each.addon_to is None]
-    wanted = set(counted_pools(tickets))
-    counted = [each for each in view.pools if each.key in wanted]
-    return Places(*(sum(getattr(each, name) for each in counted) for name in Places._fields))
+def occupancy_of(view: EventView) -> Occupancy:
+    """Count an event's ticket seats, without add-ons. Pools that only limit a part of the seats are not
+    counted again."""
+    ticket_pools = [category.pools for category in view.event.spec.categories if category.addon_to is None]
+    pool_keys = set(counted_pools(ticket_pools))
+    pools = [pool for pool in view.pools if pool.key in pool_keys]
+    return Occupancy(*(sum(getattr(pool, name) for pool in pools) for name in Occupancy._fields))
 
 
-def free_for(view: EventView, ticket: str) -> int:
-    """How many places are free for one kind of ticket; 0 if there is none."""
+def free_seats_for(view: EventView, ticket: str) -> int:
+    """The number of free seats in a ticket category; 0 if the category does not exist."""
     category = view.event.spec.category(ticket)
-    free = {each.key: each.free for each in view.pools}
-    return 0 if category is None else min((free.get(each, 0) for each in category.pools), default=0)
+    free = {pool.key: pool.free for pool in view.pools}
+    return 0 if category is None else min((free.get(key, 0) for key in category.pools), default=0)
 
 
-def too_few(series: Series, view: EventView, now_ms: int) -> bool:
-    """Whether so few have a place that somebody should decide whether the date takes place."""
+def is_underbooked(series: Series, view: EventView, now_ms: int) -> bool:
+    """Whether an upcoming occurrence is within the series' warning period and has fewer attendees than the
+    minimum."""
     warn, spec = series.warn, view.event.spec
-    if warn is None or view.event.status not in _OPEN or spec.starts_ms() <= now_ms:
+    if warn is None or view.event.status not in _PUBLISHED or spec.starts_ms() <= now_ms:
         return False
     late = now_ms >= spec.starts_ms() - warn.days * limits.DAY_MS
-    return late and places_of(view).taken < warn.people
+    return late and occupancy_of(view).taken < warn.people

@@ -1,8 +1,8 @@
-"""Makes the events of a series' dates, in a background job.
+"""Plans the occurrences of each series and creates their events in a background job.
 
-A date is first planned, with a number of its own, and its event is made by a request whose Idempotency-Key
-has that number. So whoever repeats the work after a crash gets the same event. A series that needs something
-is due: every registration process looks for such series.
+An occurrence is first stored with a unique number. Its event is then created by a request whose
+Idempotency-Key contains that number, so a retry after a crash yields the same event. Every registration
+process polls for series that are due.
 """
 
 from __future__ import annotations
@@ -18,9 +18,9 @@ import msgspec
 
 from veltrix.domain import limits
 from veltrix.domain.event import Event, EventStatus, OfSeries, Text, instant_ms
-from veltrix.events.copies import moved_event, mover, planned_messages
-from veltrix.jobs.api_requests import JobRequests
-from veltrix.jobs.runner import JobContext, JobKind, Jobs
+from veltrix.events.copies import copy_scheduled_messages, instant_shifter, shift_event
+from veltrix.jobs.api_requests import JobApiClient
+from veltrix.jobs.runner import JobContext, JobKind, JobRunner
 from veltrix.observability.logging import get_logger
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.errors import PortError
@@ -28,15 +28,15 @@ from veltrix.ports.queries import EventView, Filter
 from veltrix.ports.registration import NotificationPorts, Ports
 from veltrix.records.brandings import BrandingStore, StoredBranding
 from veltrix.records.store import Record
-from veltrix.series.occupancy import too_few
-from veltrix.series.records import KIND, Series, SeriesDate, SeriesStore, mark_of
-from veltrix.series.recurrence import LOCAL, dates_of, ends, later
+from veltrix.series.occupancy import is_underbooked
+from veltrix.series.records import KIND, Occurrence, Series, SeriesStore, spec_fingerprint
+from veltrix.series.recurrence import LOCAL_TIME_FORMAT, expand_recurrence, is_finite, shift_local_time
 from veltrix.web.problems import Problem
 
 _log = get_logger("registration")
-_READ: Final = 20
-_SLUGS_TRIED: Final = 20
-_TAKEN: Final = ("slug_taken", "key_reused")
+_DUE_BATCH: Final = 20
+_SLUG_ATTEMPTS: Final = 20
+_SLUG_CONFLICTS: Final = ("slug_taken", "key_reused")
 
 
 class GenerationParams(msgspec.Struct):
@@ -55,46 +55,57 @@ class GenerationProgress(msgspec.Struct, omit_defaults=True):
 _Context = JobContext[GenerationParams, GenerationProgress]
 
 
-def key_of(organizer: str, series: str) -> ApiKey:
-    """The key with which a series calls operations. It is always the same, whoever made the series."""
+def series_api_key(organizer: str, series: str) -> ApiKey:
+    """The API key under which the jobs of a series call operations. It does not depend on who created the
+    series."""
     return ApiKey(series, organizer, frozenset({Scope.WRITE}), "", 0)
 
 
-def now_there(series: Series, now_ms: int) -> datetime:
-    """The local time where a series takes place."""
+def series_local_now(series: Series, now_ms: int) -> datetime:
+    """The current local time in the series' time zone."""
     return datetime.fromtimestamp(now_ms / 1000, ZoneInfo(series.zone)).replace(tzinfo=None)
 
 
-def planned(series: Series, now_ms: int) -> Series:
-    """The series with all dates that it must have by now."""
-    known = {each.at for each in series.dates}
-    wanted = dates_of(series.calendar, series.zone, now_there(series, now_ms), limits.SERIES_AHEAD_DAYS)
-    new = [at for each in wanted[: limits.SERIES_DATES_MAX] if (at := f"{each:{LOCAL}}") not in known]
-    if not new:
+def with_planned_occurrences(series: Series, now_ms: int) -> Series:
+    """The series with all occurrences added that its recurrence requires within the planning horizon."""
+    known_starts = {occurrence.at for occurrence in series.dates}
+    starts = expand_recurrence(
+        series.calendar, series.zone, series_local_now(series, now_ms), limits.SERIES_AHEAD_DAYS
+    )
+    new_starts = [
+        at
+        for start in starts[: limits.SERIES_DATES_MAX]
+        if (at := f"{start:{LOCAL_TIME_FORMAT}}") not in known_starts
+    ]
+    if not new_starts:
         return series
     added = [
-        SeriesDate(number, at).beginning(later(at, series.moved_by))
-        for number, at in enumerate(new, series.next_number)
+        Occurrence(number, at).with_start(shift_local_time(at, series.moved_by))
+        for number, at in enumerate(new_starts, series.next_number)
     ]
-    # Those that are long over are forgotten here, and their events stay.
-    dates = sorted([*series.dates, *added], key=lambda each: each.at)[-2 * limits.SERIES_DATES_MAX :]
-    return msgspec.structs.replace(series, dates=dates, next_number=series.next_number + len(new))
+    # The oldest occurrences are dropped from the list; their events remain.
+    occurrences = sorted([*series.dates, *added], key=lambda occurrence: occurrence.at)[
+        -2 * limits.SERIES_DATES_MAX :
+    ]
+    return msgspec.structs.replace(
+        series, dates=occurrences, next_number=series.next_number + len(new_starts)
+    )
 
 
-def body_at(series: Series, at: str) -> dict[str, Any]:
-    """The request for the event at a time of the calendar."""
-    by = datetime.fromisoformat(at) - datetime.fromisoformat(series.model)
+def occurrence_body(series: Series, at: str) -> dict[str, Any]:
+    """The request body that creates the event for the occurrence at this local time."""
+    offset = datetime.fromisoformat(at) - datetime.fromisoformat(series.model)
     slug, day = series.template["slug"], at[:10]
-    if sum(each.at[:10] == day for each in series.dates) > 1:
+    if sum(occurrence.at[:10] == day for occurrence in series.dates) > 1:
         day = f"{day}-{at[11:].replace(':', '')}"
-    begin = slug[: limits.SLUG_MAX_CHARS - len(day) - len("-00-")]
-    return moved_event(series.template, by) | {"slug": f"{begin}-{day}"}
+    prefix = slug[: limits.SLUG_MAX_CHARS - len(day) - len("-00-")]
+    return shift_event(series.template, offset) | {"slug": f"{prefix}-{day}"}
 
 
 class PassSync(Protocol):
     """Implemented by `series.passes.sync`."""
 
-    async def follow(self, record: Record[Series]) -> None:
+    async def sync_if_changed(self, record: Record[Series]) -> None:
         """Update the event that sells a series' passes, if its occurrences have changed."""
 
 
@@ -105,17 +116,15 @@ class LowBookingAlerts(Protocol):
         """Warn the organizer that too few people have booked these occurrences. Idempotent."""
 
 
-class SeriesMaker:
-    """Plans and makes dates."""
-
+class OccurrenceGenerator:
     def __init__(
         self,
         ports: Ports,
         brandings: BrandingStore,
         notification: NotificationPorts | None,
-        jobs: Jobs,
+        jobs: JobRunner,
         store: SeriesStore,
-        requests: JobRequests,
+        requests: JobApiClient,
         pass_sync: PassSync,
         alerts: LowBookingAlerts | None,
     ) -> None:
@@ -130,87 +139,100 @@ class SeriesMaker:
         self.job_kind = JobKind(KIND, GenerationParams, GenerationProgress, self.step)
 
     async def run(self) -> None:
-        """Look for series that need something, until cancelled."""
+        """Poll for due series until cancelled."""
         while True:
             try:
-                await self.look()
+                await self.process_due()
             except PortError as error:
                 _log.warning("series_not_read", error=str(error))
             await asyncio.sleep(limits.SERIES_LOOK_S)
 
-    async def look(self) -> None:
-        """Plan the dates of all series that are due."""
-        while found := await self._store.records.due(self._ports.clock.now_ms(), _READ):
-            for record in found:
-                await self.tend(record)
+    async def process_due(self) -> None:
+        """Reconcile every series that is due."""
+        while due := await self._store.records.due(self._ports.clock.now_ms(), _DUE_BATCH):
+            for record in due:
+                await self.reconcile(record)
 
-    async def tend(self, record: Record[Series], *, tidy: bool = False) -> None:
-        """Plan a series' dates, and have those made that have no event yet. `tidy`: its calendar has changed,
-        so events that it does not have any more are removed, if nobody has registered.
-        """
+    async def reconcile(self, record: Record[Series], *, prune: bool = False) -> None:
+        """Plan a series' occurrences, and start a job for those without an event. Set `prune` after the
+        recurrence has changed: the job then also prunes the occurrences that are no longer part of it."""
         now_ms, organizer = self._ports.clock.now_ms(), record.document.organizer
-        series = planned(record.value, now_ms)
-        left = unmade(series, now_ms)
-        waits = any(not each.problem for each in left)
-        if not waits:  # one mail is for all
-            series = await self._warned(organizer, record.id, series, now_ms)
-        due_ms = now_ms + limits.SERIES_AGAIN_MS if waits else self._next_ms(series, now_ms)
+        series = with_planned_occurrences(record.value, now_ms)
+        pending = pending_occurrences(series, now_ms)
+        awaits_events = any(not occurrence.problem for occurrence in pending)
+        if not awaits_events:  # wait until all events exist, so that one mail covers them
+            series = await self._warn_of_low_occupancy(organizer, record.id, series, now_ms)
+        due_ms = now_ms + limits.SERIES_AGAIN_MS if awaits_events else self._next_due_ms(series, now_ms)
         changed = await self._store.records.change(record, series, due_ms=due_ms)
-        if changed is None and tidy:  # whoever was faster does not tidy
-            await self.tend(await self._store.find(organizer, record.id), tidy=True)
-        elif changed is not None and (left or tidy):
-            params = GenerationParams(record.id, prune=tidy)
+        if changed is None and prune:  # the concurrent writer does not prune
+            await self.reconcile(await self._store.find(organizer, record.id), prune=True)
+        elif changed is not None and (pending or prune):
+            params = GenerationParams(record.id, prune=prune)
             once = f"{record.id} {changed.document.version}"
-            await self._jobs.start(key_of(organizer, record.id), self.job_kind, params, once=once)
+            await self._jobs.start(series_api_key(organizer, record.id), self.job_kind, params, once=once)
         if changed is not None:
-            await self.dates_changed(changed)
+            await self.sync_passes(changed)
 
-    async def dates_changed(self, record: Record[Series]) -> None:
-        """Let the cards of a series have what is new about its dates."""
-        await self._pass_sync.follow(record)
+    async def sync_passes(self, record: Record[Series]) -> None:
+        """Update the event that sells passes after the occurrences have changed."""
+        await self._pass_sync.sync_if_changed(record)
 
-    async def _warned(self, organizer: str, series_id: str, series: Series, now_ms: int) -> Series:
-        """Warn the organizer of dates that too few have booked, once of each."""
-        few = dict[int, EventView]()
+    async def _warn_of_low_occupancy(
+        self, organizer: str, series_id: str, series: Series, now_ms: int
+    ) -> Series:
+        """Warn the organizer of occurrences with too few attendees, once each. Returns the series with these
+        marked."""
+        underbooked = dict[int, EventView]()
         if series.warn is None or self._alerts is None:
             return series
-        last = f"{now_there(series, now_ms) + timedelta(days=series.warn.days + 1):{LOCAL}}"
-        for each in coming(series, now_ms):
-            if each.event and each.starts <= last and each.number not in series.warned:
-                view = await self._ports.queries.event(each.event)
-                if view is not None and too_few(series, view, now_ms):
-                    few[each.number] = view
-        if not few:
+        horizon = (
+            f"{series_local_now(series, now_ms) + timedelta(days=series.warn.days + 1):{LOCAL_TIME_FORMAT}}"
+        )
+        for occurrence in upcoming_occurrences(series, now_ms):
+            if occurrence.event and occurrence.starts <= horizon and occurrence.number not in series.warned:
+                view = await self._ports.queries.event(occurrence.event)
+                if view is not None and is_underbooked(series, view, now_ms):
+                    underbooked[occurrence.number] = view
+        if not underbooked:
             return series
-        await self._alerts.warn(organizer, series_id, Text(**title_of(series.template)), list(few.values()))
-        return msgspec.structs.replace(series, warned=[*series.warned, *few][-limits.SERIES_DATES_MAX :])
+        await self._alerts.warn(
+            organizer, series_id, Text(**template_title(series.template)), list(underbooked.values())
+        )
+        return msgspec.structs.replace(
+            series, warned=[*series.warned, *underbooked][-limits.SERIES_DATES_MAX :]
+        )
 
     async def date_changed(self, event: Event) -> None:
-        """Remember when a date begins that somebody moved, or that it is cancelled. Cards follow, also when
-        it was opened."""
+        """Store an occurrence's new start or its cancellation in the series. Then sync the pass sale, which
+        is also needed after the occurrence was opened."""
         series = event.spec.series
-        found = None if series is None else await self._store.records.get(event.organizer, series.id)
-        date = None if found is None else found.value.of_event(event.id)
-        if found is None or date is None:
+        record = None if series is None else await self._store.records.get(event.organizer, series.id)
+        occurrence = None if record is None else record.value.occurrence_of(event.id)
+        if record is None or occurrence is None:
             return
-        if date.like(event) != date:
-            await self.change_date(event.organizer, found.id, date.number, lambda each: each.like(event))
-            found = await self._store.find(event.organizer, found.id)
-        await self.dates_changed(found)
+        if occurrence.synced_with(event) != occurrence:
+            await self.update_occurrence(
+                event.organizer, record.id, occurrence.number, lambda stored: stored.synced_with(event)
+            )
+            record = await self._store.find(event.organizer, record.id)
+        await self.sync_passes(record)
 
-    async def change_date(
-        self, organizer: str, series_id: str, number: int, change: Callable[[SeriesDate], SeriesDate]
+    async def update_occurrence(
+        self, organizer: str, series_id: str, number: int, change: Callable[[Occurrence], Occurrence]
     ) -> None:
-        """Change what a series knows of a date. It is looked at soon, because a warning may be due now."""
+        """Update a stored occurrence. The series becomes due, because a warning may be needed now."""
 
-        def changed(now: Series) -> Series:
-            dates = [change(each) if each.number == number else each for each in now.dates]
-            return msgspec.structs.replace(now, dates=dates)
+        def changed(series: Series) -> Series:
+            occurrences = [
+                change(occurrence) if occurrence.number == number else occurrence
+                for occurrence in series.dates
+            ]
+            return msgspec.structs.replace(series, dates=occurrences)
 
-        await self._store.change(organizer, series_id, changed, self._ports.clock.now_ms())
+        await self._store.update(organizer, series_id, changed, self._ports.clock.now_ms())
 
     async def step(self, context: _Context) -> int | None:
-        """Make the next dates, and save them."""
+        """Create and save the events of the next batch of occurrences; finally prune, if requested."""
         series_id, job = context.params.series, context.job
         try:
             series = (await self._store.find(context.organizer, series_id)).value
@@ -218,70 +240,81 @@ class SeriesMaker:
             return None
         tried = set(context.progress.tried)
         now_ms = self._ports.clock.now_ms()
-        left = [each for each in unmade(series, now_ms) if each.number not in tried]
-        job.total = job.done + len(left)
+        pending = [
+            occurrence for occurrence in pending_occurrences(series, now_ms) if occurrence.number not in tried
+        ]
+        job.total = job.done + len(pending)
         await context.give_way()
-        some = left[: min(limits.SERIES_CHUNK, self._jobs.requests_at_once)]
-        made = await asyncio.gather(*(self._make(context, series_id, series, each) for each in some))
-        for each in made:
-            context.count("refused" if each.problem else "done")
-        if made:
-            await self._save(context.organizer, series_id, made, last=len(made) == len(left))
-            context.progress.tried = sorted(tried | {each.number for each in made})
+        batch = pending[: min(limits.SERIES_CHUNK, self._jobs.max_concurrent_requests)]
+        created = await asyncio.gather(
+            *(self._materialize(context, series_id, series, occurrence) for occurrence in batch)
+        )
+        for occurrence in created:
+            context.count("refused" if occurrence.problem else "done")
+        if created:
+            await self._save_occurrences(
+                context.organizer, series_id, created, last=len(created) == len(pending)
+            )
+            context.progress.tried = sorted(tried | {occurrence.number for occurrence in created})
             return 0
         if context.params.prune:
-            await self._tidy(context, series_id, series)
+            await self._prune(context, series_id, series)
         return None
 
-    async def _tidy(self, context: _Context, series_id: str, series: Series) -> None:
-        """Remove the dates that are in the calendar no more. Those that somebody has registered for are only
-        closed, until they are in it again."""
-        now_ms, gone = self._ports.clock.now_ms(), set[int]()
-        left_out = {each.number for each in extra(series, now_ms)}
-        for each in coming(series, now_ms):
-            if each.number in left_out:
+    async def _prune(self, context: _Context, series_id: str, series: Series) -> None:
+        """Delete the occurrences that are no longer in the recurrence. Those with registrations are only
+        closed, and are restored if the recurrence includes them again."""
+        now_ms, deleted = self._ports.clock.now_ms(), set[int]()
+        unscheduled = {occurrence.number for occurrence in unscheduled_occurrences(series, now_ms)}
+        for occurrence in upcoming_occurrences(series, now_ms):
+            if occurrence.number in unscheduled:
                 await context.give_way()
-                if not each.event or await self._removed(context, each.event):
-                    gone.add(each.number)
+                if not occurrence.event or await self._delete_if_unused(context, occurrence.event):
+                    deleted.add(occurrence.number)
                 else:
-                    await self._leave_out(context, series_id, each)
-            elif each.left_out:
-                await self._take_back(context, series_id, each)
+                    await self._suspend(context, series_id, occurrence)
+            elif occurrence.left_out:
+                await self._restore(context, series_id, occurrence)
 
-        def change(now: Series) -> Series:
-            return msgspec.structs.replace(now, dates=[each for each in now.dates if each.number not in gone])
+        def change(current: Series) -> Series:
+            return msgspec.structs.replace(
+                current,
+                dates=[occurrence for occurrence in current.dates if occurrence.number not in deleted],
+            )
 
-        if gone:
-            await self._store.change(context.organizer, series_id, change)
+        if deleted:
+            await self._store.update(context.organizer, series_id, change)
 
-    async def _leave_out(self, context: _Context, series_id: str, date: SeriesDate) -> None:
-        """Stop selling a date. Its status is saved first, so that a crash does not lose it."""
-        view = await self._ports.queries.event(date.event)
+    async def _suspend(self, context: _Context, series_id: str, occurrence: Occurrence) -> None:
+        """Stop selling an occurrence. Its status is saved first, so that a crash does not lose it."""
+        view = await self._ports.queries.event(occurrence.event)
         if view is None:
             return
-        if not date.left_out:
+        if not occurrence.left_out:
             marked = partial(msgspec.structs.replace, left_out=view.event.status.value)
-            await self.change_date(context.organizer, series_id, date.number, marked)
+            await self.update_occurrence(context.organizer, series_id, occurrence.number, marked)
         if view.event.status is EventStatus.OPEN:
-            await self._done(context, "close", date.event)
+            await self._open_or_close(context, "close", occurrence.event)
 
-    async def _take_back(self, context: _Context, series_id: str, date: SeriesDate) -> None:
-        """Sell a date again, if it was sold before."""
-        if date.left_out == EventStatus.OPEN:
-            await self._done(context, "open", date.event)
+    async def _restore(self, context: _Context, series_id: str, occurrence: Occurrence) -> None:
+        """Undo a suspension, and reopen the event if it was open before."""
+        if occurrence.left_out == EventStatus.OPEN:
+            await self._open_or_close(context, "open", occurrence.event)
         unmarked = partial(msgspec.structs.replace, left_out="")
-        await self.change_date(context.organizer, series_id, date.number, unmarked)
+        await self.update_occurrence(context.organizer, series_id, occurrence.number, unmarked)
 
-    async def _done(self, context: _Context, action: str, event: str) -> None:
-        """Open or close an event, unless that is refused, as when it was cancelled meanwhile."""
+    async def _open_or_close(self, context: _Context, action: str, event: str) -> None:
+        """Open or close an event. A refusal is ignored, for example if the event was cancelled meanwhile."""
         try:
-            await self._requests.ask(context, "POST", f"/v1/events/{event}/{action}", key=f"{action}-{event}")
+            await self._requests.send(
+                context, "POST", f"/v1/events/{event}/{action}", key=f"{action}-{event}"
+            )
         except Problem as problem:
-            if problem.may_pass:
+            if problem.is_retryable:
                 raise
 
-    async def _removed(self, context: _Context, event: str) -> bool:
-        """Whether an event is gone. One that somebody has registered for stays."""
+    async def _delete_if_unused(self, context: _Context, event: str) -> bool:
+        """Delete an event unless it has registrations. Returns whether it is gone."""
         queries, path = self._ports.queries, f"/v1/events/{event}"
         view = await queries.event(event)
         if view is None:
@@ -290,145 +323,187 @@ class SeriesMaker:
             return False
         try:
             if view.event.status in (EventStatus.OPEN, EventStatus.CLOSED):
-                await self._requests.ask(context, "POST", f"{path}/cancel", key=f"cancel-{event}")
-            await self._requests.ask(context, "DELETE", path, key=f"delete-{event}")
+                await self._requests.send(context, "POST", f"{path}/cancel", key=f"cancel-{event}")
+            await self._requests.send(context, "DELETE", path, key=f"delete-{event}")
         except Problem as problem:
-            if problem.may_pass:
+            if problem.is_retryable:
                 raise
             return False  # somebody registered just now
         return True
 
-    async def _save(self, organizer: str, series: str, made: Sequence[SeriesDate], *, last: bool) -> None:
-        """Store what was made. If a series was left without its date meanwhile, the event stays. After the
-        `last` ones it is looked at soon, because warnings have waited for them."""
-        by_number = {each.number: each for each in made}
+    async def _save_occurrences(
+        self, organizer: str, series_id: str, created: Sequence[Occurrence], *, last: bool
+    ) -> None:
+        """Store occurrences with their new events. If one was removed from the series meanwhile, its event
+        remains. After the `last` batch the series becomes due, because warnings wait until all events
+        exist."""
+        by_number = {occurrence.number: occurrence for occurrence in created}
 
-        def change(now: Series) -> Series:
-            dates = [by_number.get(each.number, each) for each in now.dates]
-            return msgspec.structs.replace(now, dates=dates)
+        def change(current: Series) -> Series:
+            occurrences = [by_number.get(occurrence.number, occurrence) for occurrence in current.dates]
+            return msgspec.structs.replace(current, dates=occurrences)
 
-        is_whole = last and not any(each.problem for each in made)
-        due_ms = self._ports.clock.now_ms() if is_whole else None
-        await self._store.change(organizer, series, change, due_ms)
+        is_complete = last and not any(occurrence.problem for occurrence in created)
+        due_ms = self._ports.clock.now_ms() if is_complete else None
+        await self._store.update(organizer, series_id, change, due_ms)
 
-    async def _make(self, context: _Context, series_id: str, series: Series, date: SeriesDate) -> SeriesDate:
-        """The date with its event."""
+    async def _materialize(
+        self, context: _Context, series_id: str, series: Series, occurrence: Occurrence
+    ) -> Occurrence:
+        """Create or adopt the occurrence's event. Returns the occurrence with that event, or with the
+        problem."""
         try:
-            event = date.event or await self._created(context, series_id, series, date)
-            if date.event:
-                await self._join(context, series_id, date)
+            event = occurrence.event or await self._create_event(context, series_id, series, occurrence)
+            if occurrence.event:
+                await self._adopt_event(context, series_id, occurrence)
             view = await self._ports.queries.event(event)
             if view is None:
-                return SeriesDate(date.number, date.at, event, "-", moved=date.moved)
+                return Occurrence(occurrence.number, occurrence.at, event, "-", moved=occurrence.moved)
             spec = view.event.spec
-            return SeriesDate(date.number, date.at, event, mark_of(spec)).beginning(spec.starts_local)
+            return Occurrence(occurrence.number, occurrence.at, event, spec_fingerprint(spec)).with_start(
+                spec.starts_local
+            )
         except Problem as problem:
-            if problem.may_pass:
-                raise  # the step is repeated
-            return msgspec.structs.replace(date, problem=problem.code)
+            if problem.is_retryable:
+                raise  # the step is retried
+            return msgspec.structs.replace(occurrence, problem=problem.code)
 
-    async def _join(self, context: _Context, series_id: str, date: SeriesDate) -> None:
-        """Let an event that was there before belong to the series."""
-        path, once = f"/v1/events/{date.event}", f"{series_id}-{date.number}-join"
-        await self._requests.ask(context, "PATCH", path, {}, once=once, series=OfSeries(series_id))
+    async def _adopt_event(self, context: _Context, series_id: str, occurrence: Occurrence) -> None:
+        """Attach an existing event to the series."""
+        path, once = f"/v1/events/{occurrence.event}", f"{series_id}-{occurrence.number}-join"
+        await self._requests.send(context, "PATCH", path, {}, once=once, series=OfSeries(series_id))
 
-    async def _created(self, context: _Context, series_id: str, series: Series, date: SeriesDate) -> str:
-        """A new event. Its address has the day, and a number if that is taken."""
-        body, name = body_at(series, date.at), f"{series_id}-{date.number}"
+    async def _create_event(
+        self, context: _Context, series_id: str, series: Series, occurrence: Occurrence
+    ) -> str:
+        """Create the event and return its id. Its slug ends with the day, plus a number if that slug is
+        taken."""
+        body, key_prefix = occurrence_body(series, occurrence.at), f"{series_id}-{occurrence.number}"
         slug = body["slug"]
-        for turn in range(_SLUGS_TRIED):
-            wanted = slug if not turn else f"{slug}-{turn + 1}"
+        for attempt in range(_SLUG_ATTEMPTS):
+            candidate = slug if not attempt else f"{slug}-{attempt + 1}"
             try:
-                made = await self._requests.ask(
-                    context, "POST", "/v1/events", body | {"slug": wanted}, once=f"{name}-{turn}",
+                response = await self._requests.send(
+                    context, "POST", "/v1/events", body | {"slug": candidate}, once=f"{key_prefix}-{attempt}",
                     series=OfSeries(series_id),
                 )  # fmt: skip
-                event: str = made["id"]
+                event: str = response["id"]
             except Problem as problem:
-                if problem.code not in _TAKEN:
+                if problem.code not in _SLUG_CONFLICTS:
                     raise
-                found = await self._made_before(context.organizer, wanted, series_id, series)
-                if found is None:
+                unsaved = await self._find_unsaved_event(context.organizer, candidate, series_id, series)
+                if unsaved is None:
                     continue
-                event = found
-            look = StoredBranding(same_as=series_id)
-            await self._brandings.save(context.organizer, event, look)
-            await self._copy_messages(context, series, date, event)
+                event = unsaved
+            branding = StoredBranding(same_as=series_id)
+            await self._brandings.save(context.organizer, event, branding)
+            await self._copy_messages(context, series, occurrence, event)
             if series.open:
-                await self._requests.ask(context, "POST", f"/v1/events/{event}/open", once=f"{name}-open")
+                await self._requests.send(
+                    context, "POST", f"/v1/events/{event}/open", once=f"{key_prefix}-open"
+                )
             return event
         raise Problem("slug_taken")
 
-    async def _copy_messages(self, context: _Context, series: Series, date: SeriesDate, event: str) -> None:
-        """Plan the messages of the date before for this one too."""
-        earlier = [each for each in series.dates if each.event and each.at != date.at]
-        if self._notification is None or not earlier:
+    async def _copy_messages(
+        self, context: _Context, series: Series, occurrence: Occurrence, event: str
+    ) -> None:
+        """Copy the scheduled messages of the previous occurrence to the new event."""
+        others = [other for other in series.dates if other.event and other.at != occurrence.at]
+        if self._notification is None or not others:
             return
-        like = max(earlier, key=lambda each: (each.at < date.at, each.at))
-        listed = await self._requests.ask(context, "GET", f"/v1/events/{like.event}/messages")
-        move = mover(series.zone, datetime.fromisoformat(date.at) - datetime.fromisoformat(like.at))
-        for number, message in enumerate(planned_messages(listed["items"], move)):
+        previous = max(others, key=lambda other: (other.at < occurrence.at, other.at))
+        response = await self._requests.send(context, "GET", f"/v1/events/{previous.event}/messages")
+        move = instant_shifter(
+            series.zone, datetime.fromisoformat(occurrence.at) - datetime.fromisoformat(previous.at)
+        )
+        for number, message in enumerate(copy_scheduled_messages(response["items"], move)):
             path, once = f"/v1/events/{event}/messages", f"{event}-message-{number}"
-            await self._requests.ask(context, "POST", path, message, once=once)
+            await self._requests.send(context, "POST", path, message, once=once)
 
-    async def _made_before(self, organizer: str, slug: str, series_id: str, series: Series) -> str | None:
-        """The event with this address, if a process made it for this date, and died before it was saved."""
+    async def _find_unsaved_event(
+        self, organizer: str, slug: str, series_id: str, series: Series
+    ) -> str | None:
+        """The id of the event with this slug, if a process created it for the series and died before saving
+        that."""
         view = await self._ports.queries.event_by_slug(organizer, slug)
         if view is None or view.event.spec.series is None or view.event.spec.series.id != series_id:
             return None
-        return None if series.of_event(view.event.id) else view.event.id
+        return None if series.occurrence_of(view.event.id) else view.event.id
 
-    def _next_ms(self, series: Series, now_ms: int) -> int:
-        """When to look at the series next: some times a day, until its last date is over. Also when a
-        warning is due, and often from then on, because people may cancel."""
-        last = max((each.starts for each in series.dates), default="")
-        over = ends(series.calendar, series.zone) and last < f"{now_there(series, now_ms) - _DAY:{LOCAL}}"
+    def _next_due_ms(self, series: Series, now_ms: int) -> int:
+        """When to reconcile the series next; 0 once its last occurrence is over. Normally a few times a day,
+        but frequently within a warning period, because attendees may cancel."""
+        last = max((occurrence.starts for occurrence in series.dates), default="")
+        over = (
+            is_finite(series.calendar, series.zone)
+            and last < f"{series_local_now(series, now_ms) - _DAY:{LOCAL_TIME_FORMAT}}"
+        )
         if over:
             return 0
-        usual_ms = now_ms + limits.SERIES_TEND_MS
-        watched = next((each for each in going_on(series, now_ms) if each.number not in series.warned), None)
-        if series.warn is None or watched is None:
-            return usual_ms
-        warn_ms = instant_ms(watched.starts, series.zone) - series.warn.days * limits.DAY_MS
-        return min(usual_ms, warn_ms) if warn_ms > now_ms else now_ms + limits.SERIES_AGAIN_MS
+        regular_ms = now_ms + limits.SERIES_TEND_MS
+        next_unwarned = next(
+            (
+                occurrence
+                for occurrence in active_occurrences(series, now_ms)
+                if occurrence.number not in series.warned
+            ),
+            None,
+        )
+        if series.warn is None or next_unwarned is None:
+            return regular_ms
+        warn_ms = instant_ms(next_unwarned.starts, series.zone) - series.warn.days * limits.DAY_MS
+        return min(regular_ms, warn_ms) if warn_ms > now_ms else now_ms + limits.SERIES_AGAIN_MS
 
 
 _DAY: Final = timedelta(days=1)
 
 
-def unmade(series: Series, now_ms: int) -> list[SeriesDate]:
-    """The dates to come for which something is still to be done."""
-    return [each for each in coming(series, now_ms) if not each.made]
+def pending_occurrences(series: Series, now_ms: int) -> list[Occurrence]:
+    """The upcoming occurrences whose event still has to be created or adopted."""
+    return [occurrence for occurrence in upcoming_occurrences(series, now_ms) if not occurrence.made]
 
 
-def extra(series: Series, now_ms: int) -> list[SeriesDate]:
-    """The dates to come that the calendar does not have any more."""
-    # `coming` has those of this minute, too.
-    there = now_there(series, now_ms).replace(second=0, microsecond=0) - timedelta(seconds=1)
-    wanted = {
-        f"{at:{LOCAL}}" for at in dates_of(series.calendar, series.zone, there, limits.SERIES_AHEAD_DAYS)
+def unscheduled_occurrences(series: Series, now_ms: int) -> list[Occurrence]:
+    """The upcoming occurrences that are no longer in the recurrence."""
+    # Upcoming occurrences include those that start in the current minute.
+    after = series_local_now(series, now_ms).replace(second=0, microsecond=0) - timedelta(seconds=1)
+    scheduled = {
+        f"{at:{LOCAL_TIME_FORMAT}}"
+        for at in expand_recurrence(series.calendar, series.zone, after, limits.SERIES_AHEAD_DAYS)
     }
-    now = f"{now_there(series, now_ms):{LOCAL}}"
-    return [each for each in coming(series, now_ms) if each.at not in wanted and each.at >= now]
+    now = f"{series_local_now(series, now_ms):{LOCAL_TIME_FORMAT}}"
+    return [
+        occurrence
+        for occurrence in upcoming_occurrences(series, now_ms)
+        if occurrence.at not in scheduled and occurrence.at >= now
+    ]
 
 
-def title_of(template: Mapping[str, Any]) -> Any:
-    """The title of a template, as the API shows texts."""
+def template_title(template: Mapping[str, Any]) -> Any:
+    """The title of a template, in the API's format for translated texts."""
     title = template["title"]
     return title if isinstance(title, dict) else {"default": "en", "values": {"en": title}}
 
 
-def coming(series: Series, now_ms: int) -> list[SeriesDate]:
-    """The dates that have not begun yet, the earliest first. One that was moved counts where it is now."""
-    now = f"{now_there(series, now_ms):{LOCAL}}"
-    return sorted((each for each in series.dates if each.starts >= now), key=lambda each: each.starts)
+def upcoming_occurrences(series: Series, now_ms: int) -> list[Occurrence]:
+    """The occurrences that have not started yet, ordered by their actual start."""
+    now = f"{series_local_now(series, now_ms):{LOCAL_TIME_FORMAT}}"
+    return sorted(
+        (occurrence for occurrence in series.dates if occurrence.starts >= now),
+        key=lambda occurrence: occurrence.starts,
+    )
 
 
-def going_on(series: Series, now_ms: int) -> list[SeriesDate]:
-    """The dates to come that are not cancelled."""
-    return [each for each in coming(series, now_ms) if not each.cancelled]
+def active_occurrences(series: Series, now_ms: int) -> list[Occurrence]:
+    """The upcoming occurrences that are not cancelled."""
+    return [occurrence for occurrence in upcoming_occurrences(series, now_ms) if not occurrence.cancelled]
 
 
-def public_dates(series: Series, now_ms: int) -> list[SeriesDate]:
-    """The dates to come that visitors may be shown: they have an event, and are in the calendar."""
-    return [each for each in coming(series, now_ms) if each.event and not each.left_out]
+def public_occurrences(series: Series, now_ms: int) -> list[Occurrence]:
+    """The upcoming occurrences that visitors may see: they have an event and are in the recurrence."""
+    return [
+        occurrence
+        for occurrence in upcoming_occurrences(series, now_ms)
+        if occurrence.event and not occurrence.left_out
+    ]

@@ -1,4 +1,5 @@
-"""Operations on series: make, list, change and end them, and list their dates."""
+"""API operations on series (recurring events): create, list, read, update and dissolve them, and list their
+occurrences. The events of the occurrences are created in the background by `occurrence_generator`."""
 
 from __future__ import annotations
 
@@ -15,7 +16,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import CloseEvent
 from veltrix.domain.event import EventStatus
 from veltrix.domain.identifiers import EVENT, SERIES, command_id, is_id
-from veltrix.events.copies import body_of
+from veltrix.events.copies import copy_request_body
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import EventView
@@ -23,29 +24,35 @@ from veltrix.ports.registration import Ports
 from veltrix.records.brandings import BrandingStore
 from veltrix.records.store import Record
 from veltrix.schemas.events import event_out
-from veltrix.series.occurrence_generator import SeriesMaker, extra
-from veltrix.series.records import Series, SeriesDate
-from veltrix.series.recurrence import Calendar, ends, faults_of
+from veltrix.series.occurrence_generator import OccurrenceGenerator, unscheduled_occurrences
+from veltrix.series.records import Occurrence, Series
+from veltrix.series.recurrence import Recurrence, is_finite, validate_recurrence
 from veltrix.series.schemas import (
     SeriesDatePage,
     SeriesIn,
     SeriesOut,
     SeriesPage,
     SeriesSettings,
-    calendar_of,
-    date_out,
+    occurrence_out,
+    recurrence_from_body,
     series_out,
     settings_of,
 )
-from veltrix.web.cursors import page_size, read_cursor, write_cursor
+from veltrix.web.cursors import encode_cursor, page_size, parse_cursor
 from veltrix.web.form_merging import merge_patch
-from veltrix.web.operations import CURSOR, EVENTS, LIMIT, Operation, Param, Shape
-from veltrix.web.problems import FaultAt, Problem, invalid_body, invalid_query
-from veltrix.web.requests import Answer, Call, fault_of, json_answer, whole_to_int
+from veltrix.web.operations import CURSOR, EVENTS, LIMIT, BodySchema, Operation, QueryParam
+from veltrix.web.problems import FieldFault, Problem, invalid_body, invalid_query
+from veltrix.web.requests import (
+    HttpRequest,
+    HttpResponse,
+    json_response,
+    parse_msgspec_error,
+    whole_floats_to_int,
+)
 
 _decoder = msgspec.json.Decoder(SeriesIn)
 _patch_decoder = msgspec.json.Decoder(dict[str, Any])
-_SHOWN: Final = Shape(SeriesOut, meaning="The series")
+_SERIES_RESPONSE: Final = BodySchema(SeriesOut, meaning="The series")
 _EXAMPLE: Final = {
     "event": "evt_" + "0" * 32,
     "rule": "FREQ=WEEKLY;BYDAY=TU;UNTIL=20310630",
@@ -54,22 +61,20 @@ _EXAMPLE: Final = {
     "warn": {"people": 5, "days": 3},
 }
 _PATCH: Final = {"without": ["2031-04-15", "2031-04-22"]}
-_FROM: Final = Param(
+_FROM: Final = QueryParam(
     "from", "Only dates from this day on, such as `2031-03-01`.", {"type": "string", "format": "date"}
 )
-_TO: Final = Param("to", "Only dates up to this day.", {"type": "string", "format": "date"})
+_TO: Final = QueryParam("to", "Only dates up to this day.", {"type": "string", "format": "date"})
 
 
 class SeriesMembers(Protocol):
     """Implemented by `console.common.sessions.SignIns`."""
 
-    async def hand_over_dates(self, organizer: str, series: str, events: Sequence[str]) -> None:
+    async def grant_occurrence_access(self, organizer: str, series: str, events: Sequence[str]) -> None:
         """Give the members who may work on a series access to these events instead."""
 
 
 class SeriesOperations:
-    """Handlers of series."""
-
     def __init__(
         self,
         ports: Ports,
@@ -78,7 +83,7 @@ class SeriesOperations:
         submitter: CommandSubmitter,
         system_commands: SystemCommands,
         brandings: BrandingStore,
-        maker: SeriesMaker,
+        generator: OccurrenceGenerator,
         members: SeriesMembers | None,
     ) -> None:
         self._members = members
@@ -88,8 +93,8 @@ class SeriesOperations:
         self._submitter = submitter
         self._system_commands = system_commands
         self._brandings = brandings
-        self._store = maker.store
-        self._maker = maker
+        self._store = generator.store
+        self._generator = generator
 
     @Operation(
         "POST",
@@ -100,12 +105,13 @@ class SeriesOperations:
         "Each date becomes an event like yours, in the background. `listSeriesDates` shows them.",
         scope=Scope.WRITE,
         keyed=True,
-        body=(Shape(SeriesIn, example=_EXAMPLE),),
-        answers={201: _SHOWN},
+        body=(BodySchema(SeriesIn, example=_EXAMPLE),),
+        answers={201: _SERIES_RESPONSE},
         problems=("unknown_event",),
     )
-    async def create(self, call: Call) -> Answer:
-        """Store a series, whose dates are then made."""
+    async def create(self, call: HttpRequest) -> HttpResponse:
+        """Store a series. Its id is derived from the request, so that a repeated request finds the same
+        one."""
         call.query()
         body = await call.json(_decoder, self._settings.current.body_max_bytes)
         organizer, request = call.organizer_key.organizer, self._submitter.request(call, "POST /v1/series")
@@ -114,7 +120,7 @@ class SeriesOperations:
         if await self._store.records.get(organizer, series_id) is None:
             await self._add(organizer, series_id, body)
         record = await self._store.find(organizer, series_id)
-        return self._answer(record, 201)
+        return self._response(record, 201)
 
     async def _add(self, organizer: str, series_id: str, body: SeriesIn) -> None:
         view = await self._ports.queries.event(body.event) if is_id(EVENT, body.event) else None
@@ -122,18 +128,18 @@ class SeriesOperations:
             raise Problem("unknown_event")
         event, spec = view.event, view.event.spec
         if spec.series is not None and await self._store.records.get(organizer, spec.series.id) is not None:
-            raise invalid_body(FaultAt("/event", "in_series"))
-        if len(await self._store.all(organizer)) >= limits.SERIES_PER_ORGANIZER_MAX:
-            raise invalid_body(FaultAt("/event", "many_series", {"most": limits.SERIES_PER_ORGANIZER_MAX}))
-        calendar = self._checked(
-            calendar_of(spec.starts_local[: len("2031-03-18T19:00")], body), spec.time_zone
+            raise invalid_body(FieldFault("/event", "in_series"))
+        if len(await self._store.list_all(organizer)) >= limits.SERIES_PER_ORGANIZER_MAX:
+            raise invalid_body(FieldFault("/event", "many_series", {"most": limits.SERIES_PER_ORGANIZER_MAX}))
+        calendar = self._validate(
+            recurrence_from_body(spec.starts_local[: len("2031-03-18T19:00")], body), spec.time_zone
         )
-        _check_together(calendar, spec.time_zone, only_together=body.only_together)
+        _validate_course(calendar, spec.time_zone, only_together=body.only_together)
         series = Series(
-            template=body_of(msgspec.to_builtins(event_out(event, "", full=True)), body.codes),
+            template=copy_request_body(msgspec.to_builtins(event_out(event, "", full=True)), body.codes),
             model=calendar.starts,
             calendar=calendar,
-            dates=[SeriesDate(0, calendar.starts, event.id)],
+            dates=[Occurrence(0, calendar.starts, event.id)],
             next_number=1,
             open=event.status is EventStatus.OPEN if body.open is None else body.open,
             changeable_until=body.changeable_until,
@@ -145,11 +151,11 @@ class SeriesOperations:
         record = self._store.records.new(organizer, series_id, series, now_ms, due_ms=now_ms)
         (added,) = await self._store.records.add(record)
         if added:
-            await self._maker.tend(record)
+            await self._generator.reconcile(record)
 
     @staticmethod
-    def _checked(calendar: Calendar, zone: str) -> Calendar:
-        if faults := list(faults_of(calendar, zone)):
+    def _validate(calendar: Recurrence, zone: str) -> Recurrence:
+        if faults := list(validate_recurrence(calendar, zone)):
             raise invalid_body(*faults)
         return calendar
 
@@ -161,14 +167,13 @@ class SeriesOperations:
         EVENTS,
         scope=Scope.READ,
         by_event=True,
-        answers={200: Shape(SeriesPage, meaning="All series")},
+        answers={200: BodySchema(SeriesPage, meaning="All series")},
     )
-    async def listed(self, call: Call) -> Answer:
-        """The organizer's series that the caller sees."""
+    async def list_series(self, call: HttpRequest) -> HttpResponse:
         call.query()
         key = call.organizer_key
-        found = [each for each in await self._store.all(key.organizer) if key.sees(each.id)]
-        return json_answer(SeriesPage([self._out(each) for each in found]))
+        records = [record for record in await self._store.list_all(key.organizer) if key.sees(record.id)]
+        return json_response(SeriesPage([self._out(record) for record in records]))
 
     @Operation(
         "GET",
@@ -178,13 +183,12 @@ class SeriesOperations:
         EVENTS,
         scope=Scope.READ,
         by_event=True,
-        answers={200: _SHOWN},
+        answers={200: _SERIES_RESPONSE},
         problems=("unknown_series",),
     )
-    async def read(self, call: Call) -> Answer:
-        """One series."""
+    async def read(self, call: HttpRequest) -> HttpResponse:
         call.query()
-        return self._answer(await self._store.find(call.organizer_key.organizer, call.params["series"]))
+        return self._response(await self._store.find(call.organizer_key.organizer, call.params["series"]))
 
     @Operation(
         "PATCH",
@@ -197,25 +201,24 @@ class SeriesOperations:
         scope=Scope.WRITE,
         by_event=True,
         body=(
-            Shape(dict[str, Any], "application/merge-patch+json", "The changes", SeriesSettings, _PATCH),
-            Shape(dict[str, Any], "application/json", "The changes", SeriesSettings, _PATCH),
+            BodySchema(dict[str, Any], "application/merge-patch+json", "The changes", SeriesSettings, _PATCH),
+            BodySchema(dict[str, Any], "application/json", "The changes", SeriesSettings, _PATCH),
         ),
-        answers={200: _SHOWN},
+        answers={200: _SERIES_RESPONSE},
         problems=("unknown_series",),
     )
-    async def change(self, call: Call) -> Answer:
-        """Change the settings by a merge patch."""
+    async def change(self, call: HttpRequest) -> HttpResponse:
         call.query()
-        patch = whole_to_int(await call.json(_patch_decoder, self._settings.current.body_max_bytes))
+        patch = whole_floats_to_int(await call.json(_patch_decoder, self._settings.current.body_max_bytes))
         organizer, series_id = call.organizer_key.organizer, call.params["series"]
 
         def changed(series: Series) -> Series:
             try:
                 body = msgspec.convert(merge_patch(settings_of(series), patch), SeriesSettings)
             except msgspec.ValidationError as error:
-                raise invalid_body(fault_of(str(error))) from None
-            calendar = self._checked(calendar_of(series.calendar.starts, body), series.zone)
-            _check_together(calendar, series.zone, only_together=body.only_together)
+                raise invalid_body(parse_msgspec_error(str(error))) from None
+            calendar = self._validate(recurrence_from_body(series.calendar.starts, body), series.zone)
+            _validate_course(calendar, series.zone, only_together=body.only_together)
             return msgspec.structs.replace(
                 series,
                 calendar=calendar,
@@ -225,9 +228,9 @@ class SeriesOperations:
                 only_together=body.only_together,
             )
 
-        record = await self._store.change(organizer, series_id, changed)
-        await self._maker.tend(record, tidy=True)
-        return self._answer(await self._store.find(organizer, series_id))
+        record = await self._store.update(organizer, series_id, changed)
+        await self._generator.reconcile(record, prune=True)
+        return self._response(await self._store.find(organizer, series_id))
 
     @Operation(
         "DELETE",
@@ -241,25 +244,26 @@ class SeriesOperations:
         answers={204: None},
         problems=("unknown_series",),
     )
-    async def delete(self, call: Call) -> Answer:
-        """Forget a series."""
+    async def delete(self, call: HttpRequest) -> HttpResponse:
         call.query()
-        organizer, series = call.organizer_key.organizer, call.params["series"]
-        found = (await self._store.find(organizer, series)).value
-        await self._stop_selling(found.card)
+        organizer, series_id = call.organizer_key.organizer, call.params["series"]
+        series = (await self._store.find(organizer, series_id)).value
+        await self._close_pass_sale(series.card)
         if self._members is not None:
-            events = [*(each.event for each in found.dates), found.card]
-            await self._members.hand_over_dates(organizer, series, [each for each in events if each])
-        await self._store.remove(organizer, series)
-        return Answer(204)
+            events = [*(occurrence.event for occurrence in series.dates), series.card]
+            await self._members.grant_occurrence_access(
+                organizer, series_id, [event for event in events if event]
+            )
+        await self._store.delete(organizer, series_id)
+        return HttpResponse(204)
 
-    async def _stop_selling(self, sale: str) -> None:
-        """Close the event that sells cards, if there is one. Raises `Problem`."""
+    async def _close_pass_sale(self, sale: str) -> None:
+        """Close the event that sells passes, if there is one. Raises `Problem`."""
         view = await self._ports.queries.event(sale) if sale else None
         if view is None or view.event.status is not EventStatus.OPEN:
             return
         entry, once = await self._event_cache.latest(sale), f"dissolve/{view.event.version}"
-        if await self._system_commands.settled(entry, CloseEvent(), "series", once) is None:
+        if await self._system_commands.submit_named(entry, CloseEvent(), "series", once) is None:
             raise Problem("overloaded").retry_after(5)
 
     @Operation(
@@ -272,11 +276,10 @@ class SeriesOperations:
         scope=Scope.READ,
         by_event=True,
         query=(_FROM, _TO, CURSOR, LIMIT),
-        answers={200: Shape(SeriesDatePage, meaning="A page")},
+        answers={200: BodySchema(SeriesDatePage, meaning="A page")},
         problems=("unknown_series", "bad_cursor"),
     )
-    async def dates(self, call: Call) -> Answer:
-        """A page of dates."""
+    async def list_occurrences(self, call: HttpRequest) -> HttpResponse:
         query = call.query("from", "to", "cursor", "limit")
         limit, organizer = page_size(query), call.organizer_key.organizer
         record = await self._store.find(organizer, call.params["series"])
@@ -284,30 +287,37 @@ class SeriesOperations:
         for name in ("from", "to"):
             if name in query and not _is_day(query[name]):
                 raise invalid_query(name, "no_day")
-        after = read_cursor(query, "series-dates", record.id, str) or ""
+        after = parse_cursor(query, "series-dates", record.id, str) or ""
         first, last = query.get("from", ""), query.get("to", "9999") + "T99"
-        found = sorted(
-            (place, each)
-            for each in series.dates
-            if first <= each.starts < last and (place := f"{each.starts} {each.number:09}") > after
+        matching = sorted(
+            (position, occurrence)
+            for occurrence in series.dates
+            if first <= occurrence.starts < last
+            and (position := f"{occurrence.starts} {occurrence.number:09}") > after
         )
-        shown = found[:limit]
-        following = write_cursor("series-dates", record.id, shown[-1][0]) if len(found) > limit else None
-        left = {each.number for each in extra(series, now_ms)}
+        page = matching[:limit]
+        next_cursor = encode_cursor("series-dates", record.id, page[-1][0]) if len(matching) > limit else None
+        unscheduled = {occurrence.number for occurrence in unscheduled_occurrences(series, now_ms)}
         items = [
-            date_out(series, each, await self._view(each), now_ms, extra=each.number in left)
-            for _, each in shown
+            occurrence_out(
+                series,
+                occurrence,
+                await self._view(occurrence),
+                now_ms,
+                extra=occurrence.number in unscheduled,
+            )
+            for _, occurrence in page
         ]
-        return json_answer(SeriesDatePage(items, following))
+        return json_response(SeriesDatePage(items, next_cursor))
 
-    async def _view(self, date: SeriesDate) -> EventView | None:
-        return await self._ports.queries.event(date.event) if date.event else None
+    async def _view(self, occurrence: Occurrence) -> EventView | None:
+        return await self._ports.queries.event(occurrence.event) if occurrence.event else None
 
     def _out(self, record: Record[Series]) -> SeriesOut:
         return series_out(record, self._settings.current.base_url, self._ports.clock.now_ms())
 
-    def _answer(self, record: Record[Series], status: int = 200) -> Answer:
-        return json_answer(self._out(record), status)
+    def _response(self, record: Record[Series], status: int = 200) -> HttpResponse:
+        return json_response(self._out(record), status)
 
 
 def _is_day(text: str) -> bool:
@@ -317,7 +327,7 @@ def _is_day(text: str) -> bool:
         return False
 
 
-def _check_together(calendar: Calendar, zone: str, *, only_together: bool) -> None:
-    """Raise `Problem` if nobody could book all dates at once."""
-    if only_together and not ends(calendar, zone):
-        raise invalid_body(FaultAt("/only_together", "endless_together"))
+def _validate_course(calendar: Recurrence, zone: str, *, only_together: bool) -> None:
+    """Raise `Problem` if a course has no end, because nobody could book all its occurrences."""
+    if only_together and not is_finite(calendar, zone):
+        raise invalid_body(FieldFault("/only_together", "endless_together"))

@@ -1,8 +1,8 @@
-"""People take another date of a series: they are registered there, and then give up the first date.
+"""Rebooking: moves a registration to another occurrence of its series.
 
-It is a background job, so that nobody ends up with two dates or none if a process dies. The new date is held
-until what was paid has gone along. Money that a payment provider took stays a part of that payment, so that
-it can still go back to the card.
+A background job holds seats at the new occurrence, moves the payments there, confirms the hold, and cancels
+the old registration, so that a crash leaves nobody with both or neither. Money paid online stays linked to
+the provider's payment, so that it can still be refunded to the card.
 """
 
 from __future__ import annotations
@@ -16,8 +16,8 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from veltrix.commands.event_cache import EventCache
-from veltrix.commands.gateway import Settled
-from veltrix.commands.submitter import CommandSubmitter, Request
+from veltrix.commands.gateway import DecidedCommand
+from veltrix.commands.submitter import CommandSubmitter, RequestIdentity
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Cancel, Command, ConfirmHold, IssueInvoice, RecordPayment, Register
 from veltrix.domain.credentials import Signer
@@ -40,38 +40,38 @@ from veltrix.domain.rules.version_10 import VERSION_10
 from veltrix.encoding.encryption import DateBefore, EntryBefore, Person
 from veltrix.formatting.email_addresses import canonical_email
 from veltrix.formatting.formats import local_day
-from veltrix.jobs.runner import Job, JobContext, JobKind, Jobs, JobStatus
+from veltrix.jobs.runner import Job, JobContext, JobKind, JobRunner, JobStatus
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.ports.queries import EventView, Filter
 from veltrix.ports.registration import Ports
 from veltrix.records.bookings import (
     BOOKING,
-    BookedDate,
     Booking,
+    BookingEntry,
     BookingStage,
-    TakenDate,
+    RebookingRecord,
     booking_records,
-    taken_dates,
+    rebooking_records,
 )
-from veltrix.records.refund_accounts import RefundAccounts
+from veltrix.records.refund_accounts import RefundAccountStore
 from veltrix.records.store import Record
 from veltrix.registrations.register import RegisterHandler
-from veltrix.schemas.personal_data import RegistrationData, decrypt_registrations
+from veltrix.schemas.personal_data import PersonalData, decrypt_registrations
 from veltrix.schemas.registration_requests import Buyer, RegisterBody
-from veltrix.series.occupancy import places_of
-from veltrix.series.occurrence_generator import SeriesMaker, coming, key_of
+from veltrix.series.occupancy import occupancy_of
+from veltrix.series.occurrence_generator import OccurrenceGenerator, series_api_key, upcoming_occurrences
 from veltrix.series.records import Series
 from veltrix.web.problems import Problem
 
-_LOOKED_AT: Final = 60
-_OFFERED: Final = 20
-_TRIED: Final = 20
-"""How often somebody can choose the same date."""
-_ALL: Final = 100
+_CANDIDATES_MAX: Final = 60
+_OFFERS_MAX: Final = 20
+_ATTEMPTS_MAX: Final = 20
+"""How often a holder can try to rebook to the same occurrence."""
+_FULL_REFUND_PERCENT: Final = 100
 _ROUTE: Final = "another date"
 
 FindBuyer = Callable[[Registration], Awaitable[Buyer | None]]
-"""Finds whom the invoice of a registration names, if it has one or was asked for one."""
+"""Finds the buyer on a registration's invoice, if an invoice was issued or requested."""
 
 
 class RebookingParams(msgspec.Struct):
@@ -96,8 +96,8 @@ class RebookingProgress(msgspec.Struct, omit_defaults=True):
 _Context = JobContext[RebookingParams, RebookingProgress]
 
 
-class DateChanges:
-    """Offers other dates, and moves people there."""
+class Rebookings:
+    """Offers alternative occurrences, and runs the rebooking job."""
 
     def __init__(
         self,
@@ -106,9 +106,9 @@ class DateChanges:
         event_cache: EventCache,
         submitter: CommandSubmitter,
         system_commands: SystemCommands,
-        refund_accounts: RefundAccounts,
-        jobs: Jobs,
-        maker: SeriesMaker,
+        refund_accounts: RefundAccountStore,
+        jobs: JobRunner,
+        generator: OccurrenceGenerator,
         register: RegisterHandler,
         buyer: FindBuyer,
     ) -> None:
@@ -117,343 +117,392 @@ class DateChanges:
         self._submitter = submitter
         self._refund_accounts = refund_accounts
         self._jobs = jobs
-        self._store = maker.store
+        self._store = generator.store
         self._register = register
-        self._buyer = buyer
+        self._find_buyer = buyer
         self._commands = system_commands
-        self._taken = taken_dates(ports.documents, signer, ports.entropy)
-        """Nobody takes two dates instead of one."""
+        self._claims = rebooking_records(ports.documents, signer, ports.entropy)
+        """One record for each rebooked registration, so that it cannot be rebooked to two occurrences."""
         self._bookings = booking_records(ports.documents, signer, ports.entropy)
         self.job_kind = JobKind("series-date", RebookingParams, RebookingProgress, self.step)
 
-    async def allowed(self, found: Registration, event: Event) -> Series | None:
-        """The series, if people with such a registration can change to other dates now. Those of a course
-        can only take a date that replaces a cancelled one."""
-        if event.spec.series is None or found.status not in ACTIVE:
+    async def series_if_allowed(self, registration: Registration, event: Event) -> Series | None:
+        """The series, if this registration may be rebooked now. In a course, only a cancelled occurrence can
+        be replaced."""
+        if event.spec.series is None or registration.status not in ACTIVE:
             return None
-        series = await self._store.recent(event.organizer, event.spec.series.id)
-        if series is None or series.of_event(event.id) is None:
+        series = await self._store.get_cached(event.organizer, event.spec.series.id)
+        if series is None or series.occurrence_of(event.id) is None:
             return None
         if series.only_together and event.status is not EventStatus.CANCELLED:
             return None
-        return series if _may_change(series, found, event, self._ports.clock.now_ms()) else None
+        return series if _may_rebook(series, registration, event, self._ports.clock.now_ms()) else None
 
-    async def offered(self, found: Registration, event: Event) -> list[EventView] | None:
-        """The next dates with room for a registration; None if it cannot change to any."""
-        now_ms, series = self._ports.clock.now_ms(), await self.allowed(found, event)
-        if series is None or found.is_practice or found.visit is not UNSET:
+    async def alternatives(self, registration: Registration, event: Event) -> list[EventView] | None:
+        """The next occurrences with room for the registration; None if it cannot be rebooked at all."""
+        now_ms, series = self._ports.clock.now_ms(), await self.series_if_allowed(registration, event)
+        if series is None or registration.is_practice or registration.visit is not UNSET:
             return None
-        if await self._taken.get(event.organizer, found.id) is not None:
+        if await self._claims.get(event.organizer, registration.id) is not None:
             return None
-        (opened,) = await decrypt_registrations(self._ports.vault, [found])
-        email = "" if opened.person is None else canonical_email(opened.person.email) or ""
-        dates = list[EventView]()
-        for each in [each for each in coming(series, now_ms) if each.event and each.event != event.id][
-            :_LOOKED_AT
-        ]:
-            view = await self._ports.queries.event(each.event)
-            if view is not None and _fits(view, found, now_ms) and not await self._comes(each.event, email):
-                dates.append(view)
-            if len(dates) == _OFFERED:
+        (decrypted,) = await decrypt_registrations(self._ports.vault, [registration])
+        email = "" if decrypted.person is None else canonical_email(decrypted.person.email) or ""
+        views = list[EventView]()
+        for occurrence in [
+            occurrence
+            for occurrence in upcoming_occurrences(series, now_ms)
+            if occurrence.event and occurrence.event != event.id
+        ][:_CANDIDATES_MAX]:
+            view = await self._ports.queries.event(occurrence.event)
+            if (
+                view is not None
+                and _can_take(view, registration, now_ms)
+                and not await self._is_registered(occurrence.event, email)
+            ):
+                views.append(view)
+            if len(views) == _OFFERS_MAX:
                 break
-        return dates if dates or not series.only_together else None
+        return views if views or not series.only_together else None
 
-    async def instead(self, organizer: str, found: Registration) -> Registration | None:
-        """The registration that somebody has taken instead of this one."""
-        taken = await self._taken.get(organizer, found.id)
-        if taken is None or not taken.value.registration:
+    async def find_replacement(self, organizer: str, registration: Registration) -> Registration | None:
+        """The registration that replaced this one by rebooking."""
+        claim = await self._claims.get(organizer, registration.id)
+        if claim is None or not claim.value.registration:
             return None
-        return await self._ports.queries.registration(taken.value.registration)
+        return await self._ports.queries.registration(claim.value.registration)
 
-    async def refunds_from_ms(self, found: Registration, event: Event) -> int | None:
-        """From when the times for refunds go on counting if somebody takes a later date, so that it does not
-        bring back what they could not have any more. None if they have lost nothing yet. For a course, they
-        always count from its first date."""
-        if found.payment is UNSET or event.spec.series is None or due_again_minor(found):
+    async def refunds_from_ms(self, registration: Registration, event: Event) -> int | None:
+        """The start time from which refund deadlines still count after rebooking, so that a later occurrence
+        does not restore a refund that has lapsed. None if nothing has lapsed. In a course, they always count
+        from the first occurrence."""
+        if registration.payment is UNSET or event.spec.series is None or due_again_minor(registration):
             return None
-        from_ms = event.spec.starts_ms() - (found.payment.lead_ms or 0)
-        series = await self._store.recent(event.organizer, event.spec.series.id)
+        from_ms = event.spec.starts_ms() - (registration.payment.lead_ms or 0)
+        series = await self._store.get_cached(event.organizer, event.spec.series.id)
         if series is not None and series.only_together:
             return from_ms
-        if not found.payment.paid_minor or event.status is EventStatus.CANCELLED:
+        if not registration.payment.paid_minor or event.status is EventStatus.CANCELLED:
             return None
-        percent = percent_back(event.spec, found, self._ports.clock.now_ms())
-        return None if percent in (None, _ALL) else from_ms
+        percent = percent_back(event.spec, registration, self._ports.clock.now_ms())
+        return None if percent in (None, _FULL_REFUND_PERCENT) else from_ms
 
-    async def _comes(self, event: str, email: str) -> bool:
-        """Whether the same person has a ticket for a date already."""
+    async def _is_registered(self, event: str, email: str) -> bool:
+        """Whether this address already has an active registration for the event."""
         entry = await self._event_cache.find(event)
-        wanted = Filter(event, ACTIVE, entry.hashes.person(email))
-        return bool(await self._ports.queries.registrations(wanted, -1, 1))
+        query = Filter(event, ACTIVE, entry.hashes.person(email))
+        return bool(await self._ports.queries.registrations(query, -1, 1))
 
-    async def change(self, found: Registration, event: Event, to: str) -> str:
-        """Move a registration to another date's event; the id of the new registration. Raises `Problem`."""
-        offered = await self.offered(found, event)
-        if offered is None or to not in [each.event.id for each in offered]:
+    async def rebook(self, registration: Registration, event: Event, to: str) -> str:
+        """Rebook a registration to the event `to`, and return the new registration's id. Raises `Problem`."""
+        offered = await self.alternatives(registration, event)
+        if offered is None or to not in [view.event.id for view in offered]:
             raise Problem("date_taken")
         assert event.spec.series is not None, "dates were offered"
-        series, params = event.spec.series.id, RebookingParams(found.id, to)
-        key, once = key_of(event.organizer, series), f"{found.id} {to}"
+        series, params = event.spec.series.id, RebookingParams(registration.id, to)
+        key, once = series_api_key(event.organizer, series), f"{registration.id} {to}"
         job = await self._jobs.start(key, self.job_kind, params, event=event.id, once=once)
-        for turn in range(1, _TRIED):
+        for attempt in range(1, _ATTEMPTS_MAX):
             if job.value.status is not JobStatus.FAILED:
-                break  # else there was no room, and now there is
-            job = await self._jobs.start(key, self.job_kind, params, event=event.id, once=f"{once} {turn}")
-        job = await self._jobs.rested(job, limits.WAIT_MAX_S)
-        return _made(job)
+                break  # a failed attempt found no room, but now there is some
+            job = await self._jobs.start(key, self.job_kind, params, event=event.id, once=f"{once} {attempt}")
+        job = await self._jobs.wait_for(job, limits.WAIT_MAX_S)
+        return _new_registration_id(job)
 
     async def step(self, context: _Context) -> int | None:
-        """Take the new date, and then give up the old one. Each part is saved, and safe to repeat."""
+        """Register at the new occurrence, note the payments, then move them and cancel the old registration.
+        Each of these three steps is saved and idempotent."""
         params, progress = context.params, context.progress
-        found = await self._ports.queries.registration(params.registration)
-        if found is None:
+        registration = await self._ports.queries.registration(params.registration)
+        if registration is None:
             raise Problem("unknown_registration")
         if not progress.new_registration:
-            progress.confirmed = found.status is RegistrationStatus.CONFIRMED and not due_again_minor(found)
-            progress.new_registration = await self._taken_once(context, found)
+            progress.confirmed = registration.status is RegistrationStatus.CONFIRMED and not due_again_minor(
+                registration
+            )
+            progress.new_registration = await self._claim_and_register(context, registration)
             return 0
         if progress.payments is UNSET:
-            progress.payments = [(each.source, each.amount_minor, each.reference) for each in money_of(found)]
-            progress.of_previous_holder = await self._of_giver(found, params.to)
-            progress.days = await self._days(found, params.to)
+            progress.payments = [
+                (payment.source, payment.amount_minor, payment.reference)
+                for payment in payments_to_move(registration)
+            ]
+            progress.of_previous_holder = await self._previous_holder_payments(registration, params.to)
+            progress.days = await self._payment_days(registration, params.to)
             return 0
-        await self._carry(context, found, progress.payments)
-        new = await self._new(context)
-        await self._refund_accounts.carry(context.organizer, found, new, self._ports.clock.now_ms())
+        await self._move_payments(context, registration, progress.payments)
+        new = await self._load_new_registration(context)
+        await self._refund_accounts.copy_to_rebooking(
+            context.organizer, registration, new, self._ports.clock.now_ms()
+        )
         if progress.confirmed and new.status is RegistrationStatus.HELD:
-            await self._tell(context, new, ConfirmHold(new.id), "confirm")
-        if (wish := new.invoice_wish) is not UNSET and wish.together:
-            await self._tell(
-                context, new, IssueInvoice(new.id, wish.prefix, wish.language, wish.box), "invoice"
+            await self._submit(context, new, ConfirmHold(new.id), "confirm")
+        if (invoice_request := new.invoice_wish) is not UNSET and invoice_request.together:
+            await self._submit(
+                context,
+                new,
+                IssueInvoice(new.id, invoice_request.prefix, invoice_request.language, invoice_request.box),
+                "invoice",
             )
         event = await self._event_cache.latest(context.event)
-        if event.event.status is not EventStatus.CANCELLED and found.status in ACTIVE:
-            await self._tell(context, found, Cancel(found.id, moved=True), "cancel")
+        if event.event.status is not EventStatus.CANCELLED and registration.status in ACTIVE:
+            await self._submit(context, registration, Cancel(registration.id, moved=True), "cancel")
         return None
 
-    async def _taken_once(self, context: _Context, found: Registration) -> str:
-        """The same as `_take`, unless they take yet another date. Raises `Problem`."""
-        order, now_ms = context.params.to, self._ports.clock.now_ms()
-        record = self._taken.new(context.organizer, found.id, TakenDate(order), now_ms, event=found.event)
-        (added,) = await self._taken.add(record)
+    async def _claim_and_register(self, context: _Context, registration: Registration) -> str:
+        """Register at the new occurrence, unless the registration is being rebooked to another one. Returns
+        the new registration's id. Raises `Problem`."""
+        target_event, now_ms = context.params.to, self._ports.clock.now_ms()
+        record = self._claims.new(
+            context.organizer,
+            registration.id,
+            RebookingRecord(target_event),
+            now_ms,
+            event=registration.event,
+        )
+        (added,) = await self._claims.add(record)
         if not added:
-            record = await self._taken.get(context.organizer, found.id) or record
-            if record.value.to != order:
+            record = await self._claims.get(context.organizer, registration.id) or record
+            if record.value.to != target_event:
                 raise Problem("date_taken")
         try:
-            made = await self._take(context, found)
+            new_id = await self._register_at_target(context, registration)
         except Problem as problem:
-            if problem.status < HTTPStatus.INTERNAL_SERVER_ERROR:  # else the step is repeated
-                await self._taken.remove(context.organizer, found.id)
+            if problem.status < HTTPStatus.INTERNAL_SERVER_ERROR:  # otherwise the step is retried
+                await self._claims.remove(context.organizer, registration.id)
             raise
-        await self._taken.change(record, TakenDate(order, made))
-        if found.booking is not UNSET and context.progress.confirmed:
-            before = await self._bookings.get(context.organizer, found.booking)
-            root = found.booking if before is None else before.value.instead_of or found.booking
-            value = Booking([BookedDate(order, "", made)], BookingStage.CONFIRMED, root)
-            await self._bookings.add(
-                self._bookings.new(context.organizer, booking_of(context.id), value, now_ms)
+        await self._claims.change(record, RebookingRecord(target_event, new_id))
+        if registration.booking is not UNSET and context.progress.confirmed:
+            old_booking = await self._bookings.get(context.organizer, registration.booking)
+            root = (
+                registration.booking
+                if old_booking is None
+                else old_booking.value.instead_of or registration.booking
             )
-        return made
+            booking = Booking([BookingEntry(target_event, "", new_id)], BookingStage.CONFIRMED, root)
+            await self._bookings.add(
+                self._bookings.new(context.organizer, rebooking_booking_id(context.id), booking, now_ms)
+            )
+        return new_id
 
-    async def _take(self, context: _Context, found: Registration) -> str:
-        """Hold the same tickets there for the same people; the id of the registration. Whoever has not paid
-        yet learns how to. Raises `Problem`."""
+    async def _register_at_target(self, context: _Context, registration: Registration) -> str:
+        """Register the same attendees with the same tickets at the new occurrence, and return the
+        registration's id. A holder who has not paid yet gets payment instructions. Raises `Problem`."""
         cache = self._event_cache
-        (opened,) = await decrypt_registrations(self._ports.vault, [found])
-        if opened.person is None:
+        (decrypted,) = await decrypt_registrations(self._ports.vault, [registration])
+        if decrypted.person is None:
             raise Problem("person_erased")
         entry = await cache.find(context.params.to)
-        before = (await cache.latest(context.event)).event
-        body = body_of(found, opened, opened.person, before.spec)
-        if (buyer := await self._buyer(found)) is not None:
+        old_event = (await cache.latest(context.event)).event
+        body = build_rebooking_body(registration, decrypted, decrypted.person, old_event.spec)
+        if (buyer := await self._find_buyer(registration)) is not None:
             body["invoice"] = msgspec.to_builtins(buyer)
-        booked = opened.person.booked_with_others(found)
-        request = Request(
-            _ROUTE, context.job.by, f"{context.id}-register", made_key=False, actor=Actor.ORGANIZER
+        booked = decrypted.person.booked_with_others(registration)
+        request = RequestIdentity(
+            _ROUTE, context.job.by, f"{context.id}-register", generated_key=False, actor=Actor.ORGANIZER
         )
-        envelope = await self._register.envelope(
-            request, entry, msgspec.convert(body, RegisterBody), Source.ORGANIZER, opened.person.locale,
-            instead_of=DateBefore(before.spec.starts_local, booked),
-            entry_before=await self._entry(found, opened.person),
+        envelope = await self._register.build_envelope(
+            request, entry, msgspec.convert(body, RegisterBody), Source.ORGANIZER, decrypted.person.locale,
+            instead_of=DateBefore(old_event.spec.starts_local, booked),
+            entry_before=await self._calendar_entry(registration, decrypted.person),
         )  # fmt: skip
         assert isinstance(envelope.body, Register)
         await self._submitter.rules.require(entry.partition, BOOKINGS)
-        from_ms, starts_ms = await self.refunds_from_ms(found, before), entry.event.spec.starts_ms()
+        from_ms, starts_ms = await self.refunds_from_ms(registration, old_event), entry.event.spec.starts_ms()
         if from_ms is not None and from_ms < starts_ms:
             await self._submitter.rules.require(entry.partition, VERSION_8)
             envelope.body.lead_ms = starts_ms - from_ms
         if context.progress.confirmed:
-            envelope.body.booking = booking_of(context.id)
-            _invoice_after_money(envelope.body, found)
+            envelope.body.booking = rebooking_booking_id(context.id)
+            _defer_invoice(envelope.body, registration)
         outcome = await self._submitter.gateway.append_and_wait(
             envelope, entry.partition, limits.WAIT_DEFAULT_S, ""
         )
-        if not isinstance(outcome, Settled):
+        if not isinstance(outcome, DecidedCommand):
             raise Problem("overloaded")
-        after = None if outcome.own is None else outcome.own.fact.registration
-        if after is None or outcome.decision.outcome is not Outcome.ACCEPTED:
+        new_registration = None if outcome.own is None else outcome.own.fact.registration
+        if new_registration is None or outcome.decision.outcome is not Outcome.ACCEPTED:
             raise Problem("date_taken")
-        if after.status is RegistrationStatus.WAITLISTED:
-            await self._tell(context, after, Cancel(after.id), "leave")
+        if new_registration.status is RegistrationStatus.WAITLISTED:
+            await self._submit(context, new_registration, Cancel(new_registration.id), "leave")
             raise Problem("date_taken")
-        return after.id
+        return new_registration.id
 
-    async def _entry(self, found: Registration, person: Person) -> EntryBefore | None:
-        """What is in somebody's calendar for a date; None if its cancellation took it away."""
-        entry = await self._event_cache.latest(found.event)
+    async def _calendar_entry(self, registration: Registration, person: Person) -> EntryBefore | None:
+        """The holder's calendar entry for the old occurrence; None if the event's cancellation has removed
+        it."""
+        entry = await self._event_cache.latest(registration.event)
         head = await self._ports.queries.head(entry.partition)
         if entry.event.status is EventStatus.CANCELLED or head is None:
             return None
-        return EntryBefore(*person.entry_of(found.id, head.next_seq))
+        return EntryBefore(*person.calendar_uid_and_sequence(registration.id, head.next_seq))
 
-    async def _days(self, found: Registration, to: str) -> list[str]:
-        """The days on which the money came, which it keeps at the new date. Empty for today, and if it is not
-        known or the rules there have no days yet."""
+    async def _payment_days(self, registration: Registration, to: str) -> list[str]:
+        """The day on which each payment arrived, to be kept when it is moved. A day is empty if it is today
+        or unknown; the list is empty if the target's rules version has no payment days."""
         entry = await self._event_cache.find(to)
         if not await self._submitter.rules.adopted(entry.partition, VERSION_8):
             return []
         zone, now_ms = entry.event.spec.time_zone, self._ports.clock.now_ms()
         today = local_day(now_ms, zone).isoformat()
-        days = [each.day or local_day(each.at_ms or now_ms, zone).isoformat() for each in money_of(found)]
-        return ["" if each == today else each for each in days]
+        days = [
+            payment.day or local_day(payment.at_ms or now_ms, zone).isoformat()
+            for payment in payments_to_move(registration)
+        ]
+        return ["" if day == today else day for day in days]
 
-    async def _of_giver(self, found: Registration, to: str) -> list[int]:
-        """Which payments are those of somebody who passed the ticket on, if the rules there can be told."""
+    async def _previous_holder_payments(self, registration: Registration, to: str) -> list[int]:
+        """The indexes of the payments that a previous holder made; empty if the target's rules version cannot
+        record that."""
         entry = await self._event_cache.find(to)
         if not await self._submitter.rules.adopted(entry.partition, VERSION_10):
             return []
-        return [number for number, each in enumerate(money_of(found)) if each.of_giver]
+        return [number for number, payment in enumerate(payments_to_move(registration)) if payment.of_giver]
 
-    async def _carry(
-        self, context: _Context, found: Registration, money: Sequence[tuple[MoneySource, int, str]]
+    async def _move_payments(
+        self, context: _Context, registration: Registration, payments: Sequence[tuple[MoneySource, int, str]]
     ) -> None:
-        """Let what was paid belong to the new date. What goes back at this moment does not come along."""
-        new, days = await self._new(context), context.progress.days or [""] * len(money)
-        for number, (source, amount_minor, reference) in enumerate(money):
-            given = RecordPayment(found.id, found.person, -amount_minor, reference, source, moved=True)
-            taken = replace(given, registration=new.id, person=new.person, amount_minor=amount_minor)
+        """Move the payments to the new registration. A payment that is being refunded right now is not
+        moved."""
+        new, days = await self._load_new_registration(context), context.progress.days or [""] * len(payments)
+        for number, (source, amount_minor, reference) in enumerate(payments):
+            debit = RecordPayment(
+                registration.id, registration.person, -amount_minor, reference, source, moved=True
+            )
+            credit = replace(debit, registration=new.id, person=new.person, amount_minor=amount_minor)
             of_giver = number in (context.progress.of_previous_holder or ())
-            taken = replace(taken, day=days[number] or UNSET, of_giver=of_giver or UNSET)
-            if await self._tell(context, found, given, f"money-{number}"):
-                await self._tell(context, new, taken, f"money-{number}")
+            credit = replace(credit, day=days[number] or UNSET, of_giver=of_giver or UNSET)
+            if await self._submit(context, registration, debit, f"money-{number}"):
+                await self._submit(context, new, credit, f"money-{number}")
 
-    async def _new(self, context: _Context) -> Registration:
-        """The registration of the new date. Raises `Problem` if this process does not see it yet."""
-        found = await self._ports.queries.registration(context.progress.new_registration)
-        if found is None:
+    async def _load_new_registration(self, context: _Context) -> Registration:
+        """Raises `Problem` if this process does not see the new registration yet."""
+        registration = await self._ports.queries.registration(context.progress.new_registration)
+        if registration is None:
             raise Problem("overloaded")
-        return found
+        return registration
 
-    async def _tell(self, context: _Context, about: Registration, command: Command, name: str) -> bool:
-        """Send a command of the platform; whether it was accepted. Raises `Problem` if that is not decided
-        yet, after which the step is repeated."""
-        entry = await self._event_cache.latest(about.event)
-        settled = await self._commands.settled(entry, command, "another date", f"{context.id}/{name}")
+    async def _submit(
+        self, context: _Context, registration: Registration, command: Command, name: str
+    ) -> bool:
+        """Submit a system command, and return whether it was accepted. Raises `Problem` if it is not decided
+        yet, so that the step is retried."""
+        entry = await self._event_cache.latest(registration.event)
+        settled = await self._commands.submit_named(entry, command, "another date", f"{context.id}/{name}")
         if settled is None:
             raise Problem("overloaded")
         return settled.decision.outcome is Outcome.ACCEPTED
 
 
-def booking_of(job: str) -> str:
-    """The booking that a new date belongs to, while it is held until what was paid has gone along."""
+def rebooking_booking_id(job: str) -> str:
+    """The id of the booking that keeps the new registration on hold until the payments have been moved."""
     return BOOKING + job.partition("_")[2]
 
 
-def due_again_minor(found: Registration) -> int:
-    """What is to be paid for another date, if the money for this one has gone back, as it does when the date
-    is cancelled."""
-    if found.payment is UNSET or not found.payment.returned:
+def due_again_minor(registration: Registration) -> int:
+    """The amount due at another occurrence if this one was already refunded, as after its cancellation."""
+    if registration.payment is UNSET or not registration.payment.returned:
         return 0
-    return max(0, sum(each.price_minor for each in found.active_seats()) - found.payment.paid_minor)
+    return max(
+        0, sum(seat.price_minor for seat in registration.active_seats()) - registration.payment.paid_minor
+    )
 
 
-def _invoice_after_money(made: Register, found: Registration) -> None:
-    """Let the invoice wait until what was paid has gone along. For a transfer, it would be written while the
-    new date is held, and ask for that money again."""
-    wish, costs = made.invoice, any(seat.price_minor for seat in found.active_seats())
-    if wish is not UNSET and not wish.receipt and made.payment is PaymentMethod.TRANSFER and costs:
-        made.invoice = replace(wish, together=True)
+def _defer_invoice(command: Register, registration: Registration) -> None:
+    """Defer the invoice until the payments have been moved. For a bank transfer it would otherwise be issued
+    during the hold, and demand the money again."""
+    invoice_request, has_price = (
+        command.invoice,
+        any(seat.price_minor for seat in registration.active_seats()),
+    )
+    if (
+        invoice_request is not UNSET
+        and not invoice_request.receipt
+        and command.payment is PaymentMethod.TRANSFER
+        and has_price
+    ):
+        command.invoice = replace(invoice_request, together=True)
 
 
-def money_of(found: Registration) -> Iterator[Money]:
-    """What was paid for a registration, by where it came from. What was recorded by old rules has no
-    source."""
-    if found.payment is UNSET:
+def payments_to_move(registration: Registration) -> Iterator[Money]:
+    """A registration's payments by source. An amount that older rules recorded without a source counts as
+    manual."""
+    if registration.payment is UNSET:
         return
-    money = found.payment.money or ()
-    yield from money
-    if rest_minor := found.payment.paid_minor - sum(each.amount_minor for each in money):
+    payments = registration.payment.money or ()
+    yield from payments
+    if rest_minor := registration.payment.paid_minor - sum(payment.amount_minor for payment in payments):
         yield Money(MoneySource.BY_HAND, rest_minor)
 
 
-def body_of(found: Registration, opened: RegistrationData, person: Person, spec: EventSpec) -> dict[str, Any]:
-    """The request that registers the same people with the same tickets."""
+def build_rebooking_body(
+    registration: Registration, decrypted: PersonalData, person: Person, spec: EventSpec
+) -> dict[str, Any]:
+    """Build the request body that registers the same attendees with the same tickets."""
     seats = []
-    for index, seat in enumerate(found.seats):
+    for index, seat in enumerate(registration.seats):
         if not seat.active or seat.addon is not UNSET:
             continue
-        guest = opened.seats.get(seat.number)
+        guest = decrypted.seats.get(seat.number)
         attendee = person.attendees[index] if index < len(person.attendees) else None
         answers = person.seat_answers[index] if index < len(person.seat_answers) else None
-        body: dict[str, Any] = {"category": seat.category}
+        seat_body: dict[str, Any] = {"category": seat.category}
         if guest is not None:
-            body |= {"attendee": {"name": guest.name, "email": guest.email}, "answers": guest.answers}
+            seat_body |= {"attendee": {"name": guest.name, "email": guest.email}, "answers": guest.answers}
         else:
             if attendee is not None:
-                body["attendee"] = {"name": attendee.name} | (
+                seat_body["attendee"] = {"name": attendee.name} | (
                     {"email": attendee.email} if attendee.email else {}
                 )
             if answers:
-                body["answers"] = answers
-        if addons := [each.category for each in _addons(found, seat)]:
-            body["addons"] = addons
-        seats.append(body)
-    made = {
+                seat_body["answers"] = answers
+        if addons := [addon.category for addon in _addons(registration, seat)]:
+            seat_body["addons"] = addons
+        seats.append(seat_body)
+    request_body = {
         "contact": {"name": person.name, "email": person.email, "locale": person.locale},
         "seats": seats,
         "answers": person.answers,
         "metadata": person.metadata,
         "consents": [
-            {"key": each.key, "version": each.version} | ({"time": each.time} if each.time else {})
-            for each in person.consents
-            if each.withdrawn is None
+            {"key": consent.key, "version": consent.version}
+            | ({"time": consent.time} if consent.time else {})
+            for consent in person.consents
+            if consent.withdrawn is None
         ],
     }
-    if found.payment is not UNSET and spec.payment is not None:
-        made["payment"] = found.payment.method
-    return made
+    if registration.payment is not UNSET and spec.payment is not None:
+        request_body["payment"] = registration.payment.method
+    return request_body
 
 
-def _addons(found: Registration, ticket: Seat) -> list[Seat]:
+def _addons(registration: Registration, ticket: Seat) -> list[Seat]:
     return [
-        each
-        for each in found.seats
-        if each.addon is not UNSET and each.addon.ticket == ticket.number and each.active
+        seat
+        for seat in registration.seats
+        if seat.addon is not UNSET and seat.addon.ticket == ticket.number and seat.active
     ]
 
 
-def _may_change(series: Series, found: Registration, event: Event, now_ms: int) -> bool:
-    """Whether the organizer lets people change, and it is early enough; always if the date was cancelled or
-    moved.
-    """
-    if is_incomplete(found):  # it is paid with the dates that it was booked with
+def _may_rebook(series: Series, registration: Registration, event: Event, now_ms: int) -> bool:
+    """Whether the series allows rebooking and its deadline has not passed. Neither matters if the occurrence
+    was cancelled or moved. Tickets that were checked in or transferred are never rebooked."""
+    if is_incomplete(registration):  # it is paid together with the rest of its booking
         return False
-    if any(seat.checked_in_ms is not None or seat.passed_on is not UNSET for seat in found.seats):
+    if any(seat.checked_in_ms is not None or seat.passed_on is not UNSET for seat in registration.seats):
         return False
-    if event.status is EventStatus.CANCELLED or may_return_moved(event.spec, found, now_ms):
+    if event.status is EventStatus.CANCELLED or may_return_moved(event.spec, registration, now_ms):
         return True
     if event.status is EventStatus.ENDED or series.changeable_until is None:
         return False
     return now_ms < event.spec.starts_ms() - series.changeable_until * 3_600_000
 
 
-def _fits(view: EventView, found: Registration, now_ms: int) -> bool:
-    """Whether a date takes registrations, has room for all tickets, and costs the same."""
-    spec, seats = view.event.spec, [seat for seat in found.seats if seat.active]
+def _can_take(view: EventView, registration: Registration, now_ms: int) -> bool:
+    """Whether an occurrence takes registrations, has room for all seats, and has the same prices."""
+    spec, seats = view.event.spec, [seat for seat in registration.seats if seat.active]
     if view.event.status is not EventStatus.OPEN or spec.starts_ms() <= now_ms or view.waiting:
         return False
-    if spec.windows and not any(each.contains(now_ms) for each in spec.windows):
+    if spec.windows and not any(window.contains(now_ms) for window in spec.windows):
         return False
     free = {pool.key: pool.free for pool in view.pools}
     for seat in seats:
@@ -462,11 +511,11 @@ def _fits(view: EventView, found: Registration, now_ms: int) -> bool:
             return False
         for pool in category.pools:
             free[pool] = free.get(pool, 0) - 1
-    return bool(seats) and min(free.values(), default=0) >= 0 and places_of(view).free > 0
+    return bool(seats) and min(free.values(), default=0) >= 0 and occupancy_of(view).free > 0
 
 
-def _made(job: Record[Job]) -> str:
-    """The new registration of a job that has ended. Raises `Problem`."""
+def _new_registration_id(job: Record[Job]) -> str:
+    """The result of a rebooking job. Raises `Problem` if the job failed or has not finished."""
     value = job.value
     if value.status is JobStatus.DONE:
         return msgspec.convert(value.state, RebookingProgress).new_registration

@@ -1,4 +1,5 @@
-"""Operations with which people take another date of a series."""
+"""API operations for rebooking: list the occurrences that a registration can move to, and move it. The API
+calls them "other dates"."""
 
 from __future__ import annotations
 
@@ -13,14 +14,14 @@ from veltrix.domain.identifiers import EVENT
 from veltrix.domain.registration import Registration
 from veltrix.ports.access import Scope
 from veltrix.ports.registration import Ports
-from veltrix.registrations.actions import Registrations, Subject
-from veltrix.series.occupancy import places_of
-from veltrix.series.rebooking import DateChanges
-from veltrix.web.authorization import Who
+from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.series.occupancy import occupancy_of
+from veltrix.series.rebooking import Rebookings
+from veltrix.web.authorization import Audience
 from veltrix.web.links import Links
-from veltrix.web.operations import BY_REF, PUBLIC, Operation, Shape
+from veltrix.web.operations import BY_REF, PUBLIC, BodySchema, Operation
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 
 class OtherDateIn(msgspec.Struct, forbid_unknown_fields=True):
@@ -56,17 +57,20 @@ class OtherDatesOut(msgspec.Struct):
 _decoder = msgspec.json.Decoder(OtherDateIn)
 
 
-class OtherDateOperations:
-    """Handlers of other dates."""
-
+class RebookingOperations:
     def __init__(
-        self, ports: Ports, settings: LiveSettings, links: Links, single: Registrations, changes: DateChanges
+        self,
+        ports: Ports,
+        settings: LiveSettings,
+        links: Links,
+        registrations: RegistrationOperations,
+        rebookings: Rebookings,
     ) -> None:
         self._ports = ports
         self._settings = settings
         self._links = links
-        self._single = single
-        self._changes = changes
+        self._registrations = registrations
+        self._rebookings = rebookings
 
     @Operation(
         "GET",
@@ -75,23 +79,26 @@ class OtherDateOperations:
         "List the dates that can be taken instead",
         PUBLIC,
         scope=Scope.READ,
-        open_to=Who.CONTACT,
-        answers={200: Shape(OtherDatesOut, meaning="The dates, the earliest first")},
+        open_to=Audience.CONTACT,
+        answers={200: BodySchema(OtherDatesOut, meaning="The dates, the earliest first")},
         problems=BY_REF,
     )
-    async def listed(self, call: Call) -> Answer:
-        """What the page of the registration offers."""
+    async def list_alternatives(self, call: HttpRequest) -> HttpResponse:
         call.query()
-        subject = await self._single.subject(call)
-        found, event = subject.registration, subject.entry.event
+        subject = await self._registrations.resolve(call)
+        registration, event = subject.registration, subject.entry.event
         items = [
-            OtherDateOut(each.event.id, each.event.spec.starts_local, places_of(each).free)
-            for each in await self._changes.offered(found, event) or ()
-            if _sees(call, each.event.id)
+            OtherDateOut(view.event.id, view.event.spec.starts_local, occupancy_of(view).free)
+            for view in await self._rebookings.alternatives(registration, event) or ()
+            if _caller_sees(call, view.event.id)
         ]
-        new = await self._changes.instead(event.organizer, found)
-        instead = await self._out(subject, new) if new is not None and _sees(call, new.event) else None
-        return json_answer(OtherDatesOut(items, instead))
+        replacement = await self._rebookings.find_replacement(event.organizer, registration)
+        instead = (
+            await self._out(subject, replacement)
+            if replacement is not None and _caller_sees(call, replacement.event)
+            else None
+        )
+        return json_response(OtherDatesOut(items, instead))
 
     @Operation(
         "POST",
@@ -101,34 +108,33 @@ class OtherDateOperations:
         PUBLIC,
         "The date is a new registration, and what was paid goes along. A repetition gives the same one.",
         scope=Scope.WRITE,
-        open_to=Who.CONTACT,
-        body=(Shape(OtherDateIn, example={"event": EVENT + "1" * 32}),),
-        answers={200: Shape(NewDateOut, meaning="The new registration")},
+        open_to=Audience.CONTACT,
+        body=(BodySchema(OtherDateIn, example={"event": EVENT + "1" * 32}),),
+        answers={200: BodySchema(NewDateOut, meaning="The new registration")},
         problems=(*BY_REF, "date_taken", "person_erased", "overloaded"),
     )
-    async def take(self, call: Call) -> Answer:
-        """Move a registration to one of these dates."""
+    async def rebook(self, call: HttpRequest) -> HttpResponse:
         call.query()
         body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        subject = await self._single.subject(call)
-        found, event = subject.registration, subject.entry.event
-        if not _sees(call, body.event):
+        subject = await self._registrations.resolve(call)
+        registration, event = subject.registration, subject.entry.event
+        if not _caller_sees(call, body.event):
             raise Problem("date_taken")
-        new = await self._changes.instead(event.organizer, found)
-        if new is None or new.event != body.event:
-            made = await self._changes.change(found, event, body.event)
-            new = await self._ports.queries.registration(made)
-        if new is None:
+        replacement = await self._rebookings.find_replacement(event.organizer, registration)
+        if replacement is None or replacement.event != body.event:
+            new_id = await self._rebookings.rebook(registration, event, body.event)
+            replacement = await self._ports.queries.registration(new_id)
+        if replacement is None:
             raise Problem("overloaded").retry_after(1)
-        return json_answer(await self._out(subject, new))
+        return json_response(await self._out(subject, replacement))
 
-    async def _out(self, subject: Subject, new: Registration) -> NewDateOut:
-        if not await is_same_person(self._ports.vault, subject.registration, new):
-            return NewDateOut(new.id, new.event, None, None)
-        link = self._links.signer.link(new.id, new.holder)
-        return NewDateOut(new.id, new.event, link, self._links.page(link))
+    async def _out(self, subject: RegistrationAccess, replacement: Registration) -> NewDateOut:
+        if not await is_same_person(self._ports.vault, subject.registration, replacement):
+            return NewDateOut(replacement.id, replacement.event, None, None)
+        link = self._links.signer.link(replacement.id, replacement.holder)
+        return NewDateOut(replacement.id, replacement.event, link, self._links.page(link))
 
 
-def _sees(call: Call, event: str) -> bool:
-    """Whether a date is there for the caller: a member may have only some."""
+def _caller_sees(call: HttpRequest, event: str) -> bool:
+    """Whether the caller may see an event: a member's access can be limited to some events."""
     return call.key is None or call.key.sees(event)

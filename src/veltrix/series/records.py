@@ -1,5 +1,7 @@
-"""Series as they are stored: a template, a calendar, and their dates, each with the event that was made for
-it.
+"""The stored form of a series (a recurring event), and its store.
+
+A series consists of a template for new events, a recurrence, and a list of occurrences. Each occurrence is an
+ordinary event, which `occurrence_generator` creates from the template.
 """
 
 from __future__ import annotations
@@ -19,23 +21,24 @@ from veltrix.domain.event import Event, EventSpec, EventStatus, Text, instant_ms
 from veltrix.domain.identifiers import SERIES, is_id
 from veltrix.encoding.wire import encode_spec
 from veltrix.ports.registration import Ports
-from veltrix.records.cache import RecentRecords
-from veltrix.records.store import Record, Records
-from veltrix.series.recurrence import Calendar
+from veltrix.records.cache import RecordCache
+from veltrix.records.store import Record, RecordStore
+from veltrix.series.recurrence import Recurrence
 from veltrix.web.problems import Problem
 
 KIND: Final = "series"
 
 
-class SeriesDate(msgspec.Struct, array_like=True):
-    """A date of a series: `at` is its local time by the calendar. Its `number` is never used again, so that
-    nothing makes its event twice.
+class Occurrence(msgspec.Struct, array_like=True):
+    """One occurrence of a series. `at` is its local start time according to the recurrence. Its `number` is
+    never reused, so that no event is created twice.
 
-    `made` is what the series has made of the event, see `mark_of`: if it is another one now, somebody changed
-    the date by hand. `problem` is the code of the problem why there is no event yet. `moved` is the local
-    time when the event begins, if that is another one.
+    `made` is the fingerprint of the event's spec as the series last wrote it; a different fingerprint means
+    that the organizer edited the event manually. `problem` is the code of the problem that prevented creating
+    the event. `moved` is the event's local start time if that differs from `at`.
 
-    `left_out` is the status that its event had when the date left the calendar, and stayed for its people.
+    `left_out` is set if the occurrence was removed from the recurrence but kept because it has registrations.
+    It holds the status that the event had then.
     """
 
     number: int
@@ -49,18 +52,18 @@ class SeriesDate(msgspec.Struct, array_like=True):
 
     @property
     def starts(self) -> str:
-        """The local time when it begins."""
+        """The actual local start time."""
         return self.moved or self.at
 
-    def beginning(self, starts_local: str) -> SeriesDate:
-        """The same date, with the local time when its event begins."""
+    def with_start(self, starts_local: str) -> Occurrence:
+        """A copy with this actual local start time."""
         starts = starts_local[: len(self.at)]
         return msgspec.structs.replace(self, moved="" if starts == self.at else starts)
 
-    def like(self, event: Event) -> SeriesDate:
-        """The same date, with when its event begins and whether it is cancelled."""
+    def synced_with(self, event: Event) -> Occurrence:
+        """A copy with the event's current start time and cancellation state."""
         cancelled = self.cancelled or event.status is EventStatus.CANCELLED
-        return msgspec.structs.replace(self.beginning(event.spec.starts_local), cancelled=cancelled)
+        return msgspec.structs.replace(self.with_start(event.spec.starts_local), cancelled=cancelled)
 
 
 class Warn(msgspec.Struct, forbid_unknown_fields=True):
@@ -70,9 +73,10 @@ class Warn(msgspec.Struct, forbid_unknown_fields=True):
     days: Annotated[int, Meta(ge=1, le=limits.SERIES_WARN_DAYS_MAX)]
 
 
-class CardModel(msgspec.Struct):
-    """What the event that sells cards takes from the dates: some `fields` of its request, the price and VAT
-    of the `tickets` by their keys, when the `last` date begins, if there is one, and whether any is open."""
+class PassSaleSettings(msgspec.Struct):
+    """What the event that sells passes inherits from the occurrences: some `fields` of its request body, the
+    price and VAT of the `tickets` by category key, the start of the `last` occurrence (empty for an endless
+    series), and whether any occurrence is `on_sale`."""
 
     fields: dict[str, Any]
     tickets: dict[str, dict[str, Any]]
@@ -81,19 +85,20 @@ class CardModel(msgspec.Struct):
 
 
 class Series(msgspec.Struct):
-    """A series. New dates are made as `template` says, the request for an event at the time `model` of the
-    calendar. The branding of its id is that of all its dates.
+    """A stored series. `template` is the request body that creates the occurrence at the local time `model`;
+    other occurrences are shifted copies. The branding stored under the series' id applies to all occurrences.
 
-    `open`: new dates take registrations at once. `changeable_until`: so many hours before the start, people
-    can change to another date; None is never. `warned` are the numbers of dates that nobody is warned of
-    again. `card` is the event that sells cards for the dates; it was made like `card_model`, which has
-    changed `card_changes` times. `only_together`: the public books all dates, or none.
+    `open`: new occurrences open for registration immediately. `changeable_until`: rebooking is allowed until
+    this many hours before the start; None means never. `warned` has the numbers of the occurrences whose
+    low-occupancy warning was sent. `card` is the event that sells passes; it was last synced with
+    `card_model`, and `card_changes` counts the syncs. `only_together`: the series is a course, which the
+    public books only as a whole.
     """
 
     template: dict[str, Any]
     model: str
-    calendar: Calendar
-    dates: list[SeriesDate] = []
+    calendar: Recurrence
+    dates: list[Occurrence] = []
     next_number: int = 1
     open: bool = False
     changeable_until: int | None = None
@@ -101,127 +106,133 @@ class Series(msgspec.Struct):
     warned: list[int] = []
     card: str = ""
     only_together: bool = False
-    card_model: CardModel | None = None
+    card_model: PassSaleSettings | None = None
     card_changes: int = 0
 
     @property
     def zone(self) -> str:
-        """The time zone of its calendar."""
         return str(self.template["time_zone"])
 
     @property
     def moved_by(self) -> timedelta:
-        """How much later than the calendar says new dates begin, since all later ones were moved."""
+        """How much later new occurrences start than the recurrence says, after "this and all later ones" were
+        moved."""
         return datetime.fromisoformat(self.template["starts_at"]) - datetime.fromisoformat(self.model)
 
     def ticket_name(self, key: str) -> Text | None:
-        """The name of a kind of ticket; None if there is only one, so that nobody needs it."""
+        """The title of a ticket category; None if it is unknown, or the only one and thus needs no name."""
         tickets = {
-            each["key"]: each["title"] for each in self.template["categories"] if each.get("addon_to") is None
+            category["key"]: category["title"]
+            for category in self.template["categories"]
+            if category.get("addon_to") is None
         }
         title = tickets.get(key)
         return None if title is None or len(tickets) == 1 else Text(title["default"], title["values"])
 
-    def of_event(self, event: str) -> SeriesDate | None:
-        """The date that an event is."""
-        return next((each for each in self.dates if each.event == event), None)
+    def occurrence_of(self, event: str) -> Occurrence | None:
+        return next((occurrence for occurrence in self.dates if occurrence.event == event), None)
 
 
-_NONE: Final = Series({"time_zone": "UTC"}, "", Calendar(""))
+_NO_SERIES: Final = Series({"time_zone": "UTC"}, "", Recurrence(""))
 
 
-def mark_of(spec: EventSpec) -> str:
-    """A mark of an event's content. It stays the same over releases, as its stored bytes do."""
+def spec_fingerprint(spec: EventSpec) -> str:
+    """A hash of an event's spec, for detecting manual edits. It is stable across releases, like the encoded
+    spec."""
     return blake2b(encode_spec(replace(spec, series=None, metadata=())), digest_size=6).hexdigest()
 
 
 class SeriesStore:
-    """The series of all organizers."""
-
     def __init__(self, ports: Ports, signer: Signer) -> None:
-        self.records: Records[Series] = Records(ports.documents, signer, ports.entropy, KIND, Series)
-        self._recent = RecentRecords(self.records, ports.clock, _NONE)
+        self.records: RecordStore[Series] = RecordStore(ports.documents, signer, ports.entropy, KIND, Series)
+        self._cache = RecordCache(self.records, ports.clock, _NO_SERIES)
         self._ports = ports
 
-    async def find(self, organizer: str, series: str) -> Record[Series]:
+    async def find(self, organizer: str, series_id: str) -> Record[Series]:
         """An organizer's series. Raises `Problem` unknown_series."""
-        found = await self.records.get(organizer, series) if is_id(SERIES, series) else None
-        if found is None:
+        record = await self.records.get(organizer, series_id) if is_id(SERIES, series_id) else None
+        if record is None:
             raise Problem("unknown_series")
-        return found
+        return record
 
-    async def recent(self, organizer: str, series: str) -> Series | None:
-        """The same for pages that many people open, some seconds old at most; None if there is none."""
-        found = await self._recent.get(organizer, series)
-        return found if found.model else None
+    async def get_cached(self, organizer: str, series_id: str) -> Series | None:
+        """A series from the cache, a few seconds old at most, for busy public pages. None if it does not
+        exist."""
+        cached = await self._cache.get(organizer, series_id)
+        return cached if cached.model else None
 
-    async def has(self, organizer: str, series: str) -> bool:
-        """Whether there is such a series, as of some seconds ago at most."""
-        return await self.recent(organizer, series) is not None
+    async def exists(self, organizer: str, series_id: str) -> bool:
+        """Whether the series exists, according to the cache."""
+        return await self.get_cached(organizer, series_id) is not None
 
-    async def remove(self, organizer: str, series: str) -> None:
-        """Forget a series."""
-        await self.records.remove(organizer, series)
-        self._recent.forget(organizer, series)
+    async def delete(self, organizer: str, series_id: str) -> None:
+        await self.records.remove(organizer, series_id)
+        self._cache.invalidate(organizer, series_id)
 
-    async def all(self, organizer: str) -> Sequence[Record[Series]]:
+    async def list_all(self, organizer: str) -> Sequence[Record[Series]]:
         """All series of an organizer, the newest first."""
         return await self.records.page(organizer, limits.SERIES_PER_ORGANIZER_MAX)
 
-    async def dates(self, organizer: str) -> dict[str, str]:
-        """The series of all events that are dates of one."""
-        found = await self.all(organizer)
-        dates = {each.event: record.id for record in found for each in record.value.dates if each.event}
-        return dates | {record.value.card: record.id for record in found if record.value.card}
+    async def series_ids_by_event(self, organizer: str) -> dict[str, str]:
+        """Map the id of each occurrence's event, and of each event that sells passes, to its series' id."""
+        records = await self.list_all(organizer)
+        series_ids = {
+            occurrence.event: record.id
+            for record in records
+            for occurrence in record.value.dates
+            if occurrence.event
+        }
+        return series_ids | {record.value.card: record.id for record in records if record.value.card}
 
-    async def sold_together(self, event: Event, *, most: int = 0) -> Mapping[str, Event]:
-        """The events of all dates that the public books only together with this one, by id; none if it is
-        sold alone. Those to come that are drafts count too, so that nobody gets half a course, and one that
-        is not made yet stands for itself under no id. With `most`, only the earliest are read."""
+    async def course_events(self, event: Event, *, most: int = 0) -> Mapping[str, Event]:
+        """The events of the course that this event belongs to, by id; empty if the event is sold on its own.
+
+        Upcoming drafts are included, so that nobody books half a course. An upcoming occurrence without an
+        event is represented by `event` under the empty id. `most` limits the result to the earliest ones.
+        """
         of_series = event.spec.series
-        series = None if of_series is None else await self.recent(event.organizer, of_series.id)
-        if series is None or not series.only_together or series.of_event(event.id) is None:
+        series = None if of_series is None else await self.get_cached(event.organizer, of_series.id)
+        if series is None or not series.only_together or series.occurrence_of(event.id) is None:
             return {}
-        now_ms, found = self._ports.clock.now_ms(), dict[str, Event]()
-        for each in sorted(series.dates, key=lambda date: date.starts):
-            if most and len(found) == most:
+        now_ms, events = self._ports.clock.now_ms(), dict[str, Event]()
+        for occurrence in sorted(series.dates, key=lambda occurrence: occurrence.starts):
+            if most and len(events) == most:
                 break
-            if each.left_out:
+            if occurrence.left_out:
                 continue
-            if not each.event:
-                if instant_ms(each.at, series.zone) > now_ms:
-                    found[""] = event
+            if not occurrence.event:
+                if instant_ms(occurrence.at, series.zone) > now_ms:
+                    events[""] = event
                 continue
-            view = await self._ports.queries.event(each.event)
+            view = await self._ports.queries.event(occurrence.event)
             if view is None or view.event.status is EventStatus.CANCELLED:
                 continue
             if view.event.status is not EventStatus.DRAFT or view.event.spec.starts_ms() > now_ms:
-                found[view.event.id] = view.event
-        return found
+                events[view.event.id] = view.event
+        return events
 
     async def first_of_course(self, event: Event) -> Event | None:
         """The first occurrence of a course that is sold only as a whole; None if this event is sold alone."""
         if event.spec.series is None:
             return None
-        earliest = await self.sold_together(event, most=2)
+        earliest = await self.course_events(event, most=2)
         if not earliest.keys() - {event.id}:
             return None
         return min(earliest.values(), key=lambda occurrence: occurrence.spec.starts_ms())
 
-    async def is_alone(self, event: Event) -> bool:
+    async def is_sold_individually(self, event: Event) -> bool:
         """Whether the public can book or cancel the event alone."""
         return event.spec.series is None or await self.first_of_course(event) is None
 
-    async def change(
-        self, organizer: str, series: str, change: Callable[[Series], Series], due_ms: int | None = None
+    async def update(
+        self, organizer: str, series_id: str, change: Callable[[Series], Series], due_ms: int | None = None
     ) -> Record[Series]:
-        """Change a series, also if others change it at the same time. `due_ms`: when somebody looks at it
-        next. Raises `Problem` unknown_series.
-        """
+        """Apply `change` to a series, and retry on concurrent updates. `due_ms` is when the occurrence
+        generator should next process it. Raises `Problem` unknown_series."""
         while True:
-            record = await self.find(organizer, series)
+            record = await self.find(organizer, series_id)
             fields = {} if due_ms is None else {"due_ms": due_ms}
             changed = await self.records.change(record, change(record.value), **fields)
             if changed is not None:
-                self._recent.forget(organizer, series)
+                self._cache.invalidate(organizer, series_id)
                 return changed

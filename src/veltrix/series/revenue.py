@@ -1,4 +1,4 @@
-"""The money of all dates of a series, added up."""
+"""The API operation that adds up payments, amounts due and refunds over all occurrences of a series."""
 
 from __future__ import annotations
 
@@ -7,13 +7,13 @@ import asyncio
 import msgspec
 from msgspec import UNSET
 
-from veltrix.commands.booked_occurrences import DateTogether, keepable_together
+from veltrix.commands.booked_occurrences import BookedOccurrence, total_retainable
 from veltrix.domain import limits
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Filter, Queries
 from veltrix.series.records import SeriesStore
-from veltrix.web.operations import EVENTS, Operation, Shape
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.operations import EVENTS, BodySchema, Operation
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 
 class SeriesSum(msgspec.Struct):
@@ -35,9 +35,7 @@ class SeriesSums(msgspec.Struct):
     items: list[SeriesSum]
 
 
-class SeriesMoney:
-    """The handler of these sums."""
-
+class SeriesRevenueOperations:
     def __init__(self, queries: Queries, store: SeriesStore) -> None:
         self._queries = queries
         self._store = store
@@ -51,34 +49,35 @@ class SeriesMoney:
         "Of all its dates, without cards and practice tickets. It reads every registration.",
         scope=Scope.READ,
         by_event=True,
-        answers={200: Shape(SeriesSums, meaning="The sums, by currency")},
+        answers={200: BodySchema(SeriesSums, meaning="The sums, by currency")},
         problems=("unknown_series",),
     )
-    async def sums(self, call: Call) -> Answer:
-        """What was paid, is owed, and went back."""
+    async def sums(self, call: HttpRequest) -> HttpResponse:
         call.query()
         series = await self._store.find(call.organizer_key.organizer, call.params["series"])
         queries, sums = self._queries, dict[str, SeriesSum]()
-        for date in series.value.dates:
-            view, after = await queries.event(date.event) if date.event else None, -1
+        for occurrence in series.value.dates:
+            view, after = await queries.event(occurrence.event) if occurrence.event else None, -1
             while view and (
-                page := await queries.registrations(Filter(date.event), after, limits.PAGE_MAX_ROWS)
+                page := await queries.registrations(Filter(occurrence.event), after, limits.PAGE_MAX_ROWS)
             ):
-                for each in page:
-                    _add(sums, DateTogether(each, view.event))
+                for registration in page:
+                    _add_to_totals(sums, BookedOccurrence(registration, view.event))
                 after = page[-1].arrival
                 await asyncio.sleep(0)
-        return json_answer(SeriesSums([each for each in sums.values() if each != SeriesSum(each.currency)]))
+        return json_response(
+            SeriesSums([total for total in sums.values() if total != SeriesSum(total.currency)])
+        )
 
 
-def _add(sums: dict[str, SeriesSum], date: DateTogether) -> None:
-    found = date.registration
-    if found.payment is UNSET or found.is_practice:
+def _add_to_totals(sums: dict[str, SeriesSum], booked: BookedOccurrence) -> None:
+    registration = booked.registration
+    if registration.payment is UNSET or registration.is_practice:
         return
-    currency = found.seats[0].currency
+    currency = registration.seats[0].currency
     total = sums.setdefault(currency, SeriesSum(currency))
-    total.paid_minor += found.payment.paid_minor
-    total.due_minor += max(0, date.due_minor)
-    total.refund_minor += max(0, -date.due_minor)
-    total.undecided_minor += keepable_together([date])
-    total.returned_minor += sum(each.amount_minor for each in found.payment.returned or ())
+    total.paid_minor += registration.payment.paid_minor
+    total.due_minor += max(0, booked.due_minor)
+    total.refund_minor += max(0, -booked.due_minor)
+    total.undecided_minor += total_retainable([booked])
+    total.returned_minor += sum(refund.amount_minor for refund in registration.payment.returned or ())

@@ -1,4 +1,5 @@
-"""Series as JSON."""
+"""Request and response bodies of the series API, and conversions from and to the stored series. The API calls
+an occurrence a "date"."""
 
 from __future__ import annotations
 
@@ -13,11 +14,11 @@ from veltrix.domain.event import EventStatus
 from veltrix.ports.queries import EventView
 from veltrix.records.store import Record
 from veltrix.schemas.payment_methods import TextOut
-from veltrix.schemas.registration_responses import time_of
-from veltrix.series.occupancy import places_of, too_few
-from veltrix.series.occurrence_generator import going_on, title_of
-from veltrix.series.records import Series, SeriesDate, Warn, mark_of
-from veltrix.series.recurrence import LOCAL, Calendar, local
+from veltrix.schemas.registration_responses import format_timestamp
+from veltrix.series.occupancy import is_underbooked, occupancy_of
+from veltrix.series.occurrence_generator import active_occurrences, template_title
+from veltrix.series.records import Occurrence, Series, Warn, spec_fingerprint
+from veltrix.series.recurrence import LOCAL_TIME_FORMAT, Recurrence, parse_local_time
 
 LocalTime = Annotated[str, Meta(max_length=40, examples=["2031-03-18T19:00"])]
 _Day = Annotated[str, Meta(max_length=40, examples=["2031-04-15"])]
@@ -130,13 +131,12 @@ class SeriesDatePage(msgspec.Struct):
 
 
 def series_out(record: Record[Series], base_url: str, now_ms: int) -> SeriesOut:
-    """A series as the API shows it."""
     series, document = record.value, record.document
-    left = going_on(series, now_ms)
-    page = f"{base_url}/e/{document.organizer}/{record.id}"
+    upcoming = active_occurrences(series, now_ms)
+    page_url = f"{base_url}/e/{document.organizer}/{record.id}"
     return SeriesOut(
         id=record.id,
-        title=msgspec.convert(title_of(series.template), TextOut),
+        title=msgspec.convert(template_title(series.template), TextOut),
         time_zone=series.zone,
         starts_at=series.calendar.starts,
         rule=series.calendar.rule,
@@ -147,27 +147,28 @@ def series_out(record: Record[Series], base_url: str, now_ms: int) -> SeriesOut:
         changeable_until=series.changeable_until,
         warn=series.warn,
         only_together=series.only_together,
-        coming=len(left),
-        unmade=sum(not each.event for each in left),
-        next_at=min((each.starts for each in left), default=None),
-        url=page,
-        calendar_url=f"{page}/calendar.ics",
-        created_at=time_of(document.created_ms),
+        coming=len(upcoming),
+        unmade=sum(not occurrence.event for occurrence in upcoming),
+        next_at=min((occurrence.starts for occurrence in upcoming), default=None),
+        url=page_url,
+        calendar_url=f"{page_url}/calendar.ics",
+        created_at=format_timestamp(document.created_ms),
     )
 
 
-def calendar_of(starts: str, body: SeriesSettings | SeriesIn) -> Calendar:
-    """The calendar in a request. Times that cannot be read stay as they are, for `faults_of`."""
-    return Calendar(
+def recurrence_from_body(starts: str, body: SeriesSettings | SeriesIn) -> Recurrence:
+    """Build the recurrence of a request. Unparsable times are kept unchanged, so that validation reports
+    them."""
+    return Recurrence(
         starts,
         body.rule.strip().upper().removeprefix("RRULE:"),
-        tuple(dict.fromkeys(_written(each) for each in body.dates)),
-        tuple(dict.fromkeys(_written(each) for each in body.without)),
+        tuple(dict.fromkeys(_normalize_time(text) for text in body.dates)),
+        tuple(dict.fromkeys(_normalize_time(text) for text in body.without)),
     )
 
 
 def settings_of(series: Series) -> dict[str, Any]:
-    """The settings as they would be sent, as the base of a merge patch."""
+    """The current settings as a request body, to which a merge patch is applied."""
     calendar = series.calendar
     return {
         "rule": calendar.rule,
@@ -180,40 +181,50 @@ def settings_of(series: Series) -> dict[str, Any]:
     }
 
 
-_GOING_ON: Final = frozenset({EventStatus.DRAFT, EventStatus.OPEN, EventStatus.CLOSED})
+_LIVE_STATUSES: Final = frozenset({EventStatus.DRAFT, EventStatus.OPEN, EventStatus.CLOSED})
 
 
-def date_out(
-    series: Series, date: SeriesDate, view: EventView | None, now_ms: int, *, extra: bool
+def occurrence_out(
+    series: Series, occurrence: Occurrence, view: EventView | None, now_ms: int, *, extra: bool
 ) -> SeriesDateOut:
-    """A date as the API shows it."""
     if view is None:
-        status = "deleted" if date.event else "planned"
+        status = "deleted" if occurrence.event else "planned"
         return SeriesDateOut(
-            date.at, date.starts, None, status, 0, 0, 0, 0, False, False, False, date.problem or None
+            occurrence.at,
+            occurrence.starts,
+            None,
+            status,
+            0,
+            0,
+            0,
+            0,
+            False,
+            False,
+            False,
+            occurrence.problem or None,
         )
-    places, spec = places_of(view), view.event.spec
+    occupancy, spec = occupancy_of(view), view.event.spec
     return SeriesDateOut(
-        planned_at=date.at,
+        planned_at=occurrence.at,
         starts_at=spec.starts_local[: len("2031-03-18T19:00")],
         event=view.event.id,
         status=view.event.status.value,
-        capacity=places.capacity,
-        taken=places.taken,
-        free=places.free,
+        capacity=occupancy.capacity,
+        taken=occupancy.taken,
+        free=occupancy.free,
         waiting=view.waiting,
-        by_hand=is_by_hand(date, view),
-        extra=extra and view.event.status in _GOING_ON,
-        too_few=too_few(series, view, now_ms),
-        problem=date.problem or None,
+        by_hand=is_manually_edited(occurrence, view),
+        extra=extra and view.event.status in _LIVE_STATUSES,
+        too_few=is_underbooked(series, view, now_ms),
+        problem=occurrence.problem or None,
     )
 
 
-def is_by_hand(date: SeriesDate, view: EventView) -> bool:
-    """Whether somebody changed an event since the series did."""
-    return bool(date.made) and date.made != mark_of(view.event.spec)
+def is_manually_edited(occurrence: Occurrence, view: EventView) -> bool:
+    """Whether the occurrence's event was edited since the series last wrote it."""
+    return bool(occurrence.made) and occurrence.made != spec_fingerprint(view.event.spec)
 
 
-def _written(text: str) -> str:
-    found = local(text)
-    return text.strip() if found is None else f"{found:{LOCAL}}"
+def _normalize_time(text: str) -> str:
+    parsed = parse_local_time(text)
+    return text.strip() if parsed is None else f"{parsed:{LOCAL_TIME_FORMAT}}"

@@ -1,4 +1,5 @@
-"""The mail about a change of many dates: one for each person, with all dates that they have booked."""
+"""The mail that notifies an attendee that occurrences of a series were changed or cancelled: one mail for all
+occurrences that they have booked."""
 
 from __future__ import annotations
 
@@ -9,12 +10,12 @@ from typing import NamedTuple
 from msgspec import UNSET
 
 from veltrix.commands.booked_occurrences import was_paid
-from veltrix.formatting.formats import day_and_time, minute, when
-from veltrix.messaging.deliverability import MailReach, MailTrouble
+from veltrix.formatting.formats import format_event_time, format_instant, format_local_datetime
+from veltrix.messaging.deliverability import DeliverabilityChecker, DeliveryProblem
 from veltrix.messaging.direct_mail_rendering import DirectMail
-from veltrix.messaging.direct_mails import Letters, mail_language
+from veltrix.messaging.direct_mails import DirectMailer, mail_language
 from veltrix.ports.system import Clock
-from veltrix.series.updates import BookedDate, What
+from veltrix.series.updates import AttendeeOccurrence, What
 
 
 class ChangedOccurrence(NamedTuple):
@@ -56,63 +57,72 @@ class SeriesCancelledMail(DirectMail):
     refunded: bool
 
 
-class SeriesMails:
-    """Writes these mails."""
-
-    def __init__(self, clock: Clock, mail_reach: MailReach, letters: Letters) -> None:
+class SeriesUpdateMails:
+    def __init__(self, clock: Clock, mail_reach: DeliverabilityChecker, mailer: DirectMailer) -> None:
         self._clock = clock
         self._mail_reach = mail_reach
-        self._letters = letters
+        self._mailer = mailer
 
-    async def tell(
+    async def notify(
         self,
         organizer: str,
         email: str,
         name: str,
         locale: str,
         what: What,
-        dates: Sequence[BookedDate],
+        occurrences: Sequence[AttendeeOccurrence],
         once: str,
     ) -> None:
-        """Tell somebody what has become of their dates, unless they get no mail."""
-        if await self._mail_reach.mail_trouble(organizer, email) in (MailTrouble.RETURNED, MailTrouble.OFF):
+        """Send the mail, unless the address has bounced or is suppressed."""
+        if await self._mail_reach.mail_trouble(organizer, email) in (
+            DeliveryProblem.RETURNED,
+            DeliveryProblem.OFF,
+        ):
             return
-        spec = dates[0].view.event.spec
+        spec = occurrences[0].view.event.spec
         language = mail_language(locale, spec)
         title = spec.title.best(language)
         mail: DirectMail
         if what is What.CANCEL:
-            refunded = any(date.refunds and was_paid(date.registration) for date in dates)
+            refunded = any(
+                occurrence.refunds and was_paid(occurrence.registration) for occurrence in occurrences
+            )
             mail = SeriesCancelledMail(
-                language, title, [_cancelled(date, language) for date in dates], refunded
+                language, title, [_cancelled(occurrence, language) for occurrence in occurrences], refunded
             )
         else:
             now_ms = self._clock.now_ms()
-            mail = SeriesChangedMail(language, title, [_changed(date, language, now_ms) for date in dates])
-        await self._letters.send(organizer, email, name, mail, once=f"{once} series")
+            mail = SeriesChangedMail(
+                language, title, [_changed(occurrence, language, now_ms) for occurrence in occurrences]
+            )
+        await self._mailer.send(organizer, email, name, mail, once=f"{once} series")
 
 
-def _cancelled(date: BookedDate, language: str) -> CancelledOccurrence:
-    booked_with_pass = date.registration.visit is not UNSET and not date.guest
-    return CancelledOccurrence(date.link, day_and_time(date.before, language), booked_with_pass)
+def _cancelled(occurrence: AttendeeOccurrence, language: str) -> CancelledOccurrence:
+    booked_with_pass = occurrence.registration.visit is not UNSET and not occurrence.guest
+    return CancelledOccurrence(
+        occurrence.link, format_local_datetime(occurrence.before, language), booked_with_pass
+    )
 
 
-def _changed(date: BookedDate, language: str, now_ms: int) -> ChangedOccurrence:
-    spec, payment = date.view.event.spec, date.registration.payment
+def _changed(occurrence: AttendeeOccurrence, language: str, now_ms: int) -> ChangedOccurrence:
+    spec, payment = occurrence.view.event.spec, occurrence.registration.payment
     offer, full_refund_until, paid_by_other = spec.full_refund, "", False
     if (
         offer is not None
         and now_ms < offer.until_ms
         and payment is not UNSET
-        and date.registration.total_minor()
+        and occurrence.registration.total_minor()
     ):
-        full_refund_until = minute(offer.until_ms, spec.time_zone, language)
-        paid_by_other = date.guest or payment.goes_to_giver()
+        full_refund_until = format_instant(offer.until_ms, spec.time_zone, language)
+        paid_by_other = occurrence.guest or payment.goes_to_giver()
     return ChangedOccurrence(
-        url=date.link,
-        when=when(spec, language),
+        url=occurrence.link,
+        when=format_event_time(spec, language),
         venue=spec.venue.best(language) if spec.venue else "",
-        moved_from=day_and_time(date.before, language) if spec.starts_local != date.before else "",
+        moved_from=format_local_datetime(occurrence.before, language)
+        if spec.starts_local != occurrence.before
+        else "",
         full_refund_until=full_refund_until,
         paid_by_other=paid_by_other,
     )

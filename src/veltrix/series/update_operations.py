@@ -1,4 +1,5 @@
-"""Operations that change or cancel a date and all later ones, or open all drafts."""
+"""API operations that preview and start an update of many occurrences of a series: change or cancel one and
+all later ones, or open all drafts. The job itself is in `updates`."""
 
 from __future__ import annotations
 
@@ -11,16 +12,16 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import RandomBytes
 from veltrix.domain import limits
 from veltrix.domain.identifiers import EVENT, is_id
-from veltrix.jobs.runner import Jobs
+from veltrix.jobs.runner import JobRunner
 from veltrix.organizers.bulk.job_operations import JobOut, job_out
 from veltrix.ports.access import Scope
 from veltrix.ports.system import Clock
 from veltrix.series.records import SeriesStore
-from veltrix.series.schemas import SeriesDateOut, date_out
-from veltrix.series.updates import TOLD, SeriesChanges, What
-from veltrix.web.operations import EVENTS, Operation, Param, Shape
+from veltrix.series.schemas import SeriesDateOut, occurrence_out
+from veltrix.series.updates import NOTIFIED_FIELDS, SeriesUpdates, What
+from veltrix.web.operations import EVENTS, BodySchema, Operation, QueryParam
 from veltrix.web.problems import Problem, invalid_query
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 _Id = Annotated[str, Meta(max_length=64)]
 
@@ -60,31 +61,29 @@ class LaterDatesIn(msgspec.Struct, forbid_unknown_fields=True):
 
 
 _decoder = msgspec.json.Decoder(LaterDatesIn)
-_EVENT: Final = Param("event", "The date to begin with.", {"type": "string"}, required=True)
-_WHAT: Final = Param(
+_EVENT: Final = QueryParam("event", "The date to begin with.", {"type": "string"}, required=True)
+_WHAT: Final = QueryParam(
     "what",
     "What is to be done.",
-    {"type": "string", "enum": [each.value for each in What], "default": "change"},
+    {"type": "string", "enum": [what.value for what in What], "default": "change"},
 )
 
 
-class SeriesChangeOperations:
-    """Handlers of changes to many dates."""
-
+class SeriesUpdateOperations:
     def __init__(
         self,
         clock: Clock,
         settings: LiveSettings,
         random_bytes: RandomBytes,
-        jobs: Jobs,
+        jobs: JobRunner,
         store: SeriesStore,
-        changes: SeriesChanges,
+        changes: SeriesUpdates,
     ) -> None:
         self._clock = clock
         self._settings = settings
         self._random_bytes = random_bytes
         self._jobs = jobs
-        self.changes = changes
+        self.updates = changes
         self._store = store
 
     @Operation(
@@ -97,11 +96,10 @@ class SeriesChangeOperations:
         scope=Scope.READ,
         by_event=True,
         query=(_EVENT, _WHAT),
-        answers={200: Shape(LaterDates, meaning="The fields and the dates")},
+        answers={200: BodySchema(LaterDates, meaning="The fields and the dates")},
         problems=("unknown_series",),
     )
-    async def preview(self, call: Call) -> Answer:
-        """What would change."""
+    async def preview(self, call: HttpRequest) -> HttpResponse:
         query, key = call.query("event", "what"), call.organizer_key
         if not is_id(EVENT, query.get("event", "")):
             raise invalid_query("event", "no_id")
@@ -112,19 +110,22 @@ class SeriesChangeOperations:
             call.params["series"],
             self._clock.now_ms(),
         )
-        names, found = await self.changes.concerned(key.organizer, series_id, query["event"], what)
+        old_values, affected = await self.updates.find_affected(
+            key.organizer, series_id, query["event"], what
+        )
         series = (await self._store.find(key.organizer, series_id)).value
-        shown = [
-            (each.by_hand, date_out(series, each.date, each.view, now_ms, extra=False)) for each in found
+        occurrences = [
+            (item.by_hand, occurrence_out(series, item.date, item.view, now_ms, extra=False))
+            for item in affected
         ]
         cancels = what is What.CANCEL
-        return json_answer(
+        return json_response(
             LaterDates(
-                list(names),
-                names,
-                [each for by_hand, each in shown if cancels or not by_hand],
-                [each for by_hand, each in shown if by_hand and not cancels],
-                cancels or bool(TOLD & set(names)),
+                list(old_values),
+                old_values,
+                [occurrence for by_hand, occurrence in occurrences if cancels or not by_hand],
+                [occurrence for by_hand, occurrence in occurrences if by_hand and not cancels],
+                cancels or bool(NOTIFIED_FIELDS & set(old_values)),
             )
         )
 
@@ -138,27 +139,33 @@ class SeriesChangeOperations:
         scope=Scope.WRITE,
         by_event=True,
         keyed=True,
-        body=(Shape(LaterDatesIn, example={"event": "evt_" + "0" * 32}),),
-        answers={201: Shape(JobOut, meaning="The job that does it")},
+        body=(BodySchema(LaterDatesIn, example={"event": "evt_" + "0" * 32}),),
+        answers={201: BodySchema(JobOut, meaning="The job that does it")},
         problems=("unknown_series",),
     )
-    async def change(self, call: Call) -> Answer:
-        """Begin the change."""
+    async def change(self, call: HttpRequest) -> HttpResponse:
         call.query()
         body, key = await call.json(_decoder, self._settings.current.body_max_bytes), call.organizer_key
         once = call.idempotency_key() or self._random_bytes.token(16).hex()
-        series, first, name = call.params["series"], None, f"{key.id} {once}"
+        series_id, first, job_key = call.params["series"], None, f"{key.id} {once}"
         job_id = ""
         if body.patch is not None:
-            job_id = await self.changes.known(key.organizer, series, name)
+            job_id = await self.updates.find_job_id(key.organizer, series_id, job_key)
             if not job_id:
-                first = await self.changes.change_first(
-                    key, series, body.event, body.patch, once, call.language
+                first = await self.updates.update_first(
+                    key, series_id, body.event, body.patch, once, call.language
                 )
-        job_id = job_id or await self.changes.start(
-            key.organizer, series, body.event, body.what, body.also, name, refund=body.refund, first=first
+        job_id = job_id or await self.updates.start(
+            key.organizer,
+            series_id,
+            body.event,
+            body.what,
+            body.also,
+            job_key,
+            refund=body.refund,
+            first=first,
         )
         job = await self._jobs.records.get(key.organizer, job_id)
         if job is None:
             raise Problem("unknown_job")
-        return json_answer(job_out(job, call.language), 201, [(b"location", f"/v1/jobs/{job_id}".encode())])
+        return json_response(job_out(job, call.language), 201, [(b"location", f"/v1/jobs/{job_id}".encode())])

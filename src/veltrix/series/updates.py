@@ -1,8 +1,9 @@
-"""Changes of many dates: this one and all later ones, or all that are drafts.
+"""Updates many occurrences of a series in a background job: changes or cancels one and all later ones, or
+opens all drafts.
 
-Somebody changes one date like any event. How it then differs from the series' template is what the later
-dates are to get too. Dates that were changed by hand stay as they are, unless they are named. Each person
-gets one mail about all their dates.
+The organizer edits one occurrence like any event. Its differences from the series' template are then applied
+to the later ones, except to those that were edited manually and are not explicitly included. Each attendee
+gets one mail about all their occurrences.
 """
 
 from __future__ import annotations
@@ -25,29 +26,34 @@ from veltrix.domain.commands import ReturnMoney
 from veltrix.domain.event import EventSpec, EventStatus, OfSeries, Told
 from veltrix.domain.registration import ACTIVE, Registration
 from veltrix.domain.rules.version_9 import VERSION_9
-from veltrix.events.copies import moved_event
-from veltrix.jobs.runner import Job, JobContext, JobKind, Jobs
+from veltrix.events.copies import shift_event
+from veltrix.jobs.runner import Job, JobContext, JobKind, JobRunner
 from veltrix.ports.access import ApiKey
 from veltrix.ports.queries import EventView, Filter
 from veltrix.ports.registration import Ports
-from veltrix.schemas.events import EventIn, editable, spec_of
+from veltrix.schemas.event_parsing import parse_event_spec
+from veltrix.schemas.events import EventIn, editable_fields
 from veltrix.schemas.personal_data import decrypt_registrations
-from veltrix.schemas.registration_responses import time_of
-from veltrix.series.occurrence_generator import SeriesMaker, body_at, coming, key_of
-from veltrix.series.records import Series, SeriesDate, mark_of
-from veltrix.series.recurrence import Calendar
-from veltrix.series.schemas import is_by_hand
+from veltrix.schemas.registration_responses import format_timestamp
+from veltrix.series.occurrence_generator import (
+    OccurrenceGenerator,
+    occurrence_body,
+    series_api_key,
+    upcoming_occurrences,
+)
+from veltrix.series.records import Occurrence, Series, spec_fingerprint
+from veltrix.series.recurrence import Recurrence
+from veltrix.series.schemas import is_manually_edited
 from veltrix.web.links import Links
-from veltrix.web.problems import FaultAt, Problem, invalid_body
+from veltrix.web.problems import FieldFault, Problem, invalid_body
 
-_NAMES: Final = {"starts_local": "starts_at", "ends_local": "ends_at"}
-_OWN: Final = ("slug", "series", "full_refund", "archived", "codes_by_category", "metadata")
-"""What each date has for itself."""
-TOLD: Final = frozenset({"starts_at", "ends_at", "time_zone", "venue"})
-"""The fields whose changes people are told, as for single events."""
-_CHANGES: Final = (EventStatus.DRAFT, EventStatus.OPEN, EventStatus.CLOSED)
-_ANSWERED: Final = ("categories", "returning", "returning_until", "refund_steps")
-"""What somebody decides when they open an event."""
+_API_NAMES: Final = {"starts_local": "starts_at", "ends_local": "ends_at"}
+_PER_OCCURRENCE_FIELDS: Final = ("slug", "series", "full_refund", "archived", "codes_by_category", "metadata")
+NOTIFIED_FIELDS: Final = frozenset({"starts_at", "ends_at", "time_zone", "venue"})
+"""Attendees are notified of changes to these fields, as for single events."""
+_EDITABLE_STATUSES: Final = (EventStatus.DRAFT, EventStatus.OPEN, EventStatus.CLOSED)
+_OPENING_FIELDS: Final = ("categories", "returning", "returning_until", "refund_steps")
+"""The fields that the organizer fills in when opening an event."""
 
 
 class What(StrEnum):
@@ -90,26 +96,28 @@ class SeriesUpdateProgress(msgspec.Struct, omit_defaults=True):
 _Context = JobContext[SeriesUpdateParams, SeriesUpdateProgress]
 
 
-class Concerned(NamedTuple):
-    """A date that changes, or that stays because somebody changed it `by_hand`."""
+class AffectedOccurrence(NamedTuple):
+    """An occurrence in the range of an update. `by_hand`: it was edited manually, and is skipped by
+    default."""
 
-    date: SeriesDate
+    date: Occurrence
     view: EventView
     by_hand: bool
 
 
-class FirstDate(NamedTuple):
-    """What was new about the date that somebody changed with the later ones, and when it began before.
-    `refunds`: whoever cannot come now may have the full price back."""
+class FirstOccurrenceUpdate(NamedTuple):
+    """The edit of the occurrence with which an update starts: the changed `fields`, and its previous start
+    (`began`). `refunds`: attendees who can no longer come are offered a full refund."""
 
     fields: frozenset[str]
     began: str
     refunds: bool
 
 
-class BookedDate(NamedTuple):
-    """A date that somebody has booked, the link of their registration, and when it was before. `guest`: they
-    have a ticket of somebody else's `registration`. `refunds`: what was paid for it goes back."""
+class AttendeeOccurrence(NamedTuple):
+    """An occurrence in a mail to one attendee, with the link to their ticket and its previous start
+    (`before`). `guest`: the ticket is part of another person's `registration`. `refunds`: the payment is
+    being refunded."""
 
     view: EventView
     link: str
@@ -122,37 +130,43 @@ class BookedDate(NamedTuple):
 class SeriesChangeNotifier(Protocol):
     """Implemented by `series.update_mails`."""
 
-    async def tell(
+    async def notify(
         self,
         organizer: str,
         email: str,
         name: str,
         locale: str,
         what: What,
-        dates: Sequence[BookedDate],
+        dates: Sequence[AttendeeOccurrence],
         once: str,
     ) -> None:
         """Mail a person what happened to their occurrences. Nobody gets two mails with the same `once`."""
 
 
-def changed_fields(series: Series, date: SeriesDate, view: EventView, hashes: Any) -> dict[str, Any]:
-    """The fields of the API in which a date differs from the template, with what the template has."""
-    body = msgspec.convert(body_at(series, date.at) | {"full_refund_until": None}, EventIn, strict=False)
-    wanted, _ = spec_of(body, hashes)
-    now, before = view.event.spec, editable(replace(view.event, spec=wanted))
-    names = [each.name for each in fields_of(EventSpec) if each.name not in _OWN]
-    changed = [_NAMES.get(name, name) for name in names if getattr(wanted, name) != getattr(now, name)]
-    return {name: before.get(name) for name in changed}
+def changed_fields(series: Series, occurrence: Occurrence, view: EventView, hashes: Any) -> dict[str, Any]:
+    """The API fields in which an occurrence differs from the template, with the template's values."""
+    body = msgspec.convert(
+        occurrence_body(series, occurrence.at) | {"full_refund_until": None}, EventIn, strict=False
+    )
+    template_spec, _ = parse_event_spec(body, hashes)
+    current_spec, template_body = view.event.spec, editable_fields(replace(view.event, spec=template_spec))
+    names = [field.name for field in fields_of(EventSpec) if field.name not in _PER_OCCURRENCE_FIELDS]
+    changed = [
+        _API_NAMES.get(name, name)
+        for name in names
+        if getattr(template_spec, name) != getattr(current_spec, name)
+    ]
+    return {name: template_body.get(name) for name in changed}
 
 
-def with_changes(body: Mapping[str, Any], names: Sequence[str], by: timedelta) -> dict[str, Any]:
-    """These fields of an event, for a date so much later."""
-    later = moved_event(body, by)
-    return {name: later[name] for name in names}
+def shifted_fields(body: Mapping[str, Any], names: Sequence[str], offset: timedelta) -> dict[str, Any]:
+    """The named fields of an event's body, with their times shifted by an offset."""
+    shifted = shift_event(body, offset)
+    return {name: shifted[name] for name in names}
 
 
-class SeriesChanges:
-    """Finds out what a change means, and carries it out in a job."""
+class SeriesUpdates:
+    """Previews updates, and runs them as jobs."""
 
     def __init__(
         self,
@@ -160,8 +174,8 @@ class SeriesChanges:
         links: Links,
         event_cache: EventCache,
         submitter: CommandSubmitter,
-        jobs: Jobs,
-        maker: SeriesMaker,
+        jobs: JobRunner,
+        generator: OccurrenceGenerator,
         mails: SeriesChangeNotifier | None,
     ) -> None:
         self._ports = ports
@@ -169,60 +183,77 @@ class SeriesChanges:
         self._event_cache = event_cache
         self._submitter = submitter
         self._jobs = jobs
-        self._maker = maker
-        self._store = maker.store
-        self._requests = maker.requests
+        self._generator = generator
+        self._store = generator.store
+        self._requests = generator.requests
         self._mails = mails
         self.job_kind = JobKind("series-change", SeriesUpdateParams, SeriesUpdateProgress, self.step)
 
-    async def concerned(
+    async def find_affected(
         self, organizer: str, series_id: str, event: str, what: What
-    ) -> tuple[dict[str, Any], list[Concerned]]:
-        """The fields that change, with what they were, and the dates from this one on. Raises `Problem`."""
+    ) -> tuple[dict[str, Any], list[AffectedOccurrence]]:
+        """The changed fields with their old values, and the occurrences that the update covers. Raises
+        `Problem`."""
         series = (await self._store.find(organizer, series_id)).value
-        date, view = series.of_event(event), await self._ports.queries.event(event)
-        if date is None or view is None:
-            raise invalid_body(FaultAt("/event", "no_date"))
-        names: dict[str, Any] = {}
+        occurrence, view = series.occurrence_of(event), await self._ports.queries.event(event)
+        if occurrence is None or view is None:
+            raise invalid_body(FieldFault("/event", "no_date"))
+        old_values: dict[str, Any] = {}
         if what is What.CHANGE or (what is What.OPEN and view.event.status is not EventStatus.DRAFT):
             entry = await self._event_cache.latest(event)
-            names = changed_fields(series, date, view, entry.hashes)
+            old_values = changed_fields(series, occurrence, view, entry.hashes)
             if what is What.OPEN:
-                names = {name: old for name, old in names.items() if name in _ANSWERED}
-            names.pop("access_codes", None)  # their texts are not stored, so other dates cannot have them
+                old_values = {name: old for name, old in old_values.items() if name in _OPENING_FIELDS}
+            old_values.pop("access_codes", None)  # only their hashes are stored, so they cannot be copied
         now_ms, opens = self._ports.clock.now_ms(), what is What.OPEN
-        found = []
-        for each in coming(series, now_ms) if opens else series.dates:
-            wanted = opens or each.at > date.at or (what is What.CANCEL and each.at == date.at)
-            there = await self._ports.queries.event(each.event) if wanted and each.event else None
-            if there is not None and there.event.status in (_CHANGES[:1] if opens else _CHANGES):
-                found.append(Concerned(each, there, each.event != event and is_by_hand(each, there)))
-        return names, found
+        affected = []
+        for candidate in upcoming_occurrences(series, now_ms) if opens else series.dates:
+            in_range = (
+                opens
+                or candidate.at > occurrence.at
+                or (what is What.CANCEL and candidate.at == occurrence.at)
+            )
+            candidate_view = (
+                await self._ports.queries.event(candidate.event) if in_range and candidate.event else None
+            )
+            if candidate_view is not None and candidate_view.event.status in (
+                _EDITABLE_STATUSES[:1] if opens else _EDITABLE_STATUSES
+            ):
+                affected.append(
+                    AffectedOccurrence(
+                        candidate,
+                        candidate_view,
+                        candidate.event != event and is_manually_edited(candidate, candidate_view),
+                    )
+                )
+        return old_values, affected
 
-    async def known(self, organizer: str, series_id: str, once: str) -> str:
-        """The id of the job that was begun with this; empty if there is none."""
-        job = self._jobs.id_of(key_of(organizer, series_id), self.job_kind, "", once)
+    async def find_job_id(self, organizer: str, series_id: str, once: str) -> str:
+        """The id of the job that was started with this idempotency key; empty if there is none."""
+        job = self._jobs.id_of(series_api_key(organizer, series_id), self.job_kind, "", once)
         return job if await self._jobs.records.get(organizer, job) is not None else ""
 
-    async def change_first(
+    async def update_first(
         self, key: ApiKey, series_id: str, event: str, patch: dict[str, Any], once: str, language: str
-    ) -> FirstDate:
-        """Change a date as its own operation does, and tell nobody yet. Raises `Problem`."""
+    ) -> FirstOccurrenceUpdate:
+        """Patch one occurrence through the event API, without notifying attendees yet. Raises `Problem`."""
         series = (await self._store.find(key.organizer, series_id)).value
         view = await self._ports.queries.event(event)
-        if view is None or series.of_event(event) is None:
-            raise invalid_body(FaultAt("/event", "no_date"))
+        if view is None or series.occurrence_of(event) is None:
+            raise invalid_body(FieldFault("/event", "no_date"))
         job = Job(
             self.job_kind.name, {}, key.id, sorted(key.scopes), key.label, language, events=sorted(key.events)
         )
-        context = JobContext(key.organizer, once, event, job, None, None, self._jobs.courtesy())
-        told = OfSeries(series_id, Told.CHANGE)
-        await self._requests.ask(context, "PATCH", f"/v1/events/{event}", patch, once=once, series=told)
-        after = (await self._event_cache.latest(event)).event
-        await self._maker.date_changed(after)
-        before, now = editable(view.event), editable(after)
-        new = frozenset(name for name in now if now[name] != before.get(name))
-        return FirstDate(new, view.event.spec.starts_local, "full_refund_until" not in patch)
+        context = JobContext(key.organizer, once, event, job, None, None, self._jobs.create_throttle())
+        of_series = OfSeries(series_id, Told.CHANGE)
+        await self._requests.send(context, "PATCH", f"/v1/events/{event}", patch, once=once, series=of_series)
+        updated_event = (await self._event_cache.latest(event)).event
+        await self._generator.date_changed(updated_event)
+        old_body, new_body = editable_fields(view.event), editable_fields(updated_event)
+        changed_names = frozenset(name for name in new_body if new_body[name] != old_body.get(name))
+        return FirstOccurrenceUpdate(
+            changed_names, view.event.spec.starts_local, "full_refund_until" not in patch
+        )
 
     async def start(
         self,
@@ -234,193 +265,226 @@ class SeriesChanges:
         once: str,
         *,
         refund: bool,
-        first: FirstDate | None = None,
+        first: FirstOccurrenceUpdate | None = None,
     ) -> str:
-        """Begin the job; its id. With `first`, it also tells people what was new about that date."""
-        names, found = await self.concerned(organizer, series_id, event, what)
-        others = set(names) - (frozenset() if first is None else first.fields)
+        """Start the job and return its id. With `first`, the mails also cover the edit of that occurrence."""
+        names, affected = await self.find_affected(organizer, series_id, event, what)
+        other_fields = set(names) - (frozenset() if first is None else first.fields)
         if first is not None:
             names = {name: old for name, old in names.items() if name in first.fields}
         elif what is What.CHANGE and not names:
-            raise invalid_body(FaultAt("/event", "like_others"))
-        keeps = what is not What.CANCEL
-        dates = [
-            each.date.number for each in found if not (keeps and each.by_hand) or each.date.event in also
+            raise invalid_body(FieldFault("/event", "like_others"))
+        skips_edited = what is not What.CANCEL
+        numbers = [
+            item.date.number
+            for item in affected
+            if not (skips_edited and item.by_hand) or item.date.event in also
         ]
-        params = SeriesUpdateParams(series_id, event, what, list(names), dates, refund)
+        params = SeriesUpdateParams(series_id, event, what, list(names), numbers, refund)
         if first is not None:
             params.previous_starts = {event: first.began}
-            params.notify = bool(TOLD & first.fields)
-            params.by_hand = bool(others)
+            params.notify = bool(NOTIFIED_FIELDS & first.fields)
+            params.by_hand = bool(other_fields)
             params.full_refund = first.refunds
         job = await self._jobs.start(
-            key_of(organizer, series_id), self.job_kind, params, total=len(dates), once=once
+            series_api_key(organizer, series_id), self.job_kind, params, total=len(numbers), once=once
         )
         return job.id
 
     async def step(self, context: _Context) -> int | None:
-        """Change the next dates; at last tell people."""
+        """Update the series itself, then its occurrences in batches; finally notify the attendees."""
         params, progress, job = context.params, context.progress, context.job
         series = (await self._store.find(context.organizer, params.series)).value
         if not progress.begun:
-            await self._begin(context, series)
+            await self._update_series(context, series)
             progress.begun, progress.previous_starts = True, dict(params.previous_starts or {})
             return 0
-        left = params.occurrences[job.done :]
-        for number in left[: limits.SERIES_CHUNK]:
+        remaining = params.occurrences[job.done :]
+        for number in remaining[: limits.SERIES_CHUNK]:
             await context.give_way()
-            date = next((each for each in series.dates if each.number == number), None)
+            occurrence = next((candidate for candidate in series.dates if candidate.number == number), None)
             context.count(
-                "done" if date is not None and await self._one(context, series, date) else "changed"
+                "done"
+                if occurrence is not None and await self._update_occurrence(context, series, occurrence)
+                else "changed"
             )
-        if left:
+        if remaining:
             return 0
-        tells = params.what is What.CANCEL or params.notify or TOLD & set(params.fields)
-        if self._mails is not None and tells:
-            await self._tell(context, series, self._mails)
+        notifies = params.what is What.CANCEL or params.notify or NOTIFIED_FIELDS & set(params.fields)
+        if self._mails is not None and notifies:
+            await self._notify_attendees(context, series, self._mails)
         return None
 
-    async def _begin(self, context: _Context, series: Series) -> None:
-        """Let new dates be as the changed one, and open, or let the series end before it."""
+    async def _update_series(self, context: _Context, series: Series) -> None:
+        """Apply the update to the template for future occurrences. A cancellation ends the recurrence
+        instead."""
         params, progress = context.params, context.progress
-        date, view = series.of_event(params.event), await self._ports.queries.event(params.event)
-        if date is None or view is None:
+        occurrence, view = series.occurrence_of(params.event), await self._ports.queries.event(params.event)
+        if occurrence is None or view is None:
             raise Problem("unknown_event")
-        progress.source_fields = editable(view.event)
-        progress.source_at = date.at
+        progress.source_fields = editable_fields(view.event)
+        progress.source_at = occurrence.at
 
-        def change(now: Series) -> Series:
+        def change(current: Series) -> Series:
             if params.what is What.CANCEL:
-                return msgspec.structs.replace(now, calendar=_ended(now.calendar, date.at))
-            by = datetime.fromisoformat(now.model) - datetime.fromisoformat(date.at)
-            template = now.template | with_changes(editable(view.event), params.fields, by)
-            dates = [
-                msgspec.structs.replace(each, made=mark_of(view.event.spec))
-                if each.number == date.number and not params.by_hand
-                else each
-                for each in now.dates
+                return msgspec.structs.replace(
+                    current, calendar=_truncate_recurrence(current.calendar, occurrence.at)
+                )
+            offset = datetime.fromisoformat(current.model) - datetime.fromisoformat(occurrence.at)
+            template = current.template | shifted_fields(editable_fields(view.event), params.fields, offset)
+            occurrences = [
+                msgspec.structs.replace(stored, made=spec_fingerprint(view.event.spec))
+                if stored.number == occurrence.number and not params.by_hand
+                else stored
+                for stored in current.dates
             ]
-            opens = now.open or params.what is What.OPEN
-            return msgspec.structs.replace(now, template=template, dates=dates, open=opens)
+            opens = current.open or params.what is What.OPEN
+            return msgspec.structs.replace(current, template=template, dates=occurrences, open=opens)
 
-        await self._maker.dates_changed(await self._store.change(context.organizer, params.series, change))
+        await self._generator.sync_passes(await self._store.update(context.organizer, params.series, change))
 
-    async def _one(self, context: _Context, series: Series, date: SeriesDate) -> bool:
-        """Change, open or cancel one date; False if that is not possible any more."""
-        params, progress, path = context.params, context.progress, f"/v1/events/{date.event}"
+    async def _update_occurrence(self, context: _Context, series: Series, occurrence: Occurrence) -> bool:
+        """Change, open or cancel one occurrence; False if that is no longer possible."""
+        params, progress, path = context.params, context.progress, f"/v1/events/{occurrence.event}"
         cancels = params.what is What.CANCEL
-        view = await self._ports.queries.event(date.event)
+        view = await self._ports.queries.event(occurrence.event)
         if view is None:
             return False
-        # An earlier attempt may have cancelled it, and not have returned the money.
+        # An earlier attempt may have cancelled the event without refunding.
         cancelled = cancels and _cancelled_by_series(view)
-        if view.event.status not in _CHANGES and not cancelled:
+        if view.event.status not in _EDITABLE_STATUSES and not cancelled:
             return False
         progress.previous_starts = progress.previous_starts or {}
-        progress.previous_starts.setdefault(date.event, view.event.spec.starts_local)
-        told = OfSeries(params.series, await self._told(date.event, params) if cancels else Told.CHANGE)
-        by = datetime.fromisoformat(date.at) - datetime.fromisoformat(progress.source_at)
-        patch = {} if cancels else with_changes(progress.source_fields, params.fields, by)
-        if params.full_refund is False:  # else the API offers it where a date moves
+        progress.previous_starts.setdefault(occurrence.event, view.event.spec.starts_local)
+        of_series = OfSeries(
+            params.series, await self._cancellation_kind(occurrence.event, params) if cancels else Told.CHANGE
+        )
+        offset = datetime.fromisoformat(occurrence.at) - datetime.fromisoformat(progress.source_at)
+        patch = {} if cancels else shifted_fields(progress.source_fields, params.fields, offset)
+        if params.full_refund is False:  # by default the API offers a full refund when an event moves
             offer = view.event.spec.full_refund
-            patch["full_refund_until"] = None if offer is None else time_of(offer.until_ms)
+            patch["full_refund_until"] = None if offer is None else format_timestamp(offer.until_ms)
         try:
             if not cancelled:
-                key = f"change-{date.number}"
-                await self._requests.ask(context, "PATCH", path, patch, key=key, series=told)
+                key = f"change-{occurrence.number}"
+                await self._requests.send(context, "PATCH", path, patch, key=key, series=of_series)
             if params.what is What.OPEN:
-                await self._requests.ask(context, "POST", f"{path}/open", key=f"open-{date.number}")
+                await self._requests.send(context, "POST", f"{path}/open", key=f"open-{occurrence.number}")
             if cancels:
-                await self._cancel(context, date, cancelled=cancelled)
+                await self._cancel(context, occurrence, cancelled=cancelled)
         except Problem as problem:
-            if problem.may_pass:
+            if problem.is_retryable:
                 raise
             return False
-        after = await self._ports.queries.event(date.event)
-        if after is not None:
-            made = date.made if is_by_hand(date, view) else mark_of(after.event.spec)
+        updated_view = await self._ports.queries.event(occurrence.event)
+        if updated_view is not None:
+            fingerprint = (
+                occurrence.made
+                if is_manually_edited(occurrence, view)
+                else spec_fingerprint(updated_view.event.spec)
+            )
 
-            def changed(now: SeriesDate) -> SeriesDate:
-                return msgspec.structs.replace(now.like(after.event), made=made)
+            def changed(stored: Occurrence) -> Occurrence:
+                return msgspec.structs.replace(stored.synced_with(updated_view.event), made=fingerprint)
 
-            await self._maker.change_date(context.organizer, params.series, date.number, changed)
+            await self._generator.update_occurrence(
+                context.organizer, params.series, occurrence.number, changed
+            )
         return True
 
-    async def _told(self, event: str, params: SeriesUpdateParams) -> Told:
-        """What the one mail about cancelled dates says, as far as their rules know of that."""
+    async def _cancellation_kind(self, event: str, params: SeriesUpdateParams) -> Told:
+        """What the combined mail announces: the cancellation, and also refunds if the event's rules version
+        supports that."""
         partition = (await self._event_cache.find(event)).partition
         refunds = params.refund and await self._submitter.rules.adopted(partition, VERSION_9)
         return Told.REFUNDS if refunds else Told.CANCELLATION
 
-    async def _cancel(self, context: _Context, date: SeriesDate, *, cancelled: bool) -> None:
-        """Cancel a date unless it is, and give the money back if that was ordered. Raises `Problem`."""
-        path, refunds = f"/v1/events/{date.event}", context.params.refund
+    async def _cancel(self, context: _Context, occurrence: Occurrence, *, cancelled: bool) -> None:
+        """Cancel an occurrence unless it is already `cancelled`, and refund it if requested. Raises
+        `Problem`."""
+        path, refunds = f"/v1/events/{occurrence.event}", context.params.refund
         if refunds:
-            await self._announce_refunds(context, date.event)
+            await self._suppress_refund_mails(context, occurrence.event)
         if not cancelled:
-            await self._requests.ask(context, "POST", f"{path}/cancel", key=f"cancel-{date.number}")
+            await self._requests.send(context, "POST", f"{path}/cancel", key=f"cancel-{occurrence.number}")
         if refunds:
             body = {"action": "return_money", "at_once": True}
-            await self._requests.ask(context, "POST", f"{path}/actions", body, key=f"refund-{date.number}")
+            await self._requests.send(
+                context, "POST", f"{path}/actions", body, key=f"refund-{occurrence.number}"
+            )
 
-    async def _announce_refunds(self, context: _Context, event: str) -> None:
-        """Let no refund of an online payment for this date have a mail: the one about all dates says it."""
+    async def _suppress_refund_mails(self, context: _Context, event: str) -> None:
+        """Suppress the individual mails about online refunds for this event: the combined mail announces
+        them."""
         after = -1
-        while page := await self._page(event, after):
+        while page := await self._active_registrations(event, after):
             after = page[-1].arrival
             await context.give_way()
-            for found in page:
+            for registration in page:
                 await self._submitter.announcer.announce(
-                    context.organizer, found, ReturnMoney(found.id), told=True
+                    context.organizer, registration, ReturnMoney(registration.id), told=True
                 )
 
-    async def _tell(self, context: _Context, series: Series, mails: SeriesChangeNotifier) -> None:
-        """Send each person one mail about all their dates. Whoever repeats it sends none twice."""
-        people: dict[str, tuple[str, str, list[BookedDate]]] = {}
-        before, what = context.progress.previous_starts or {}, context.params.what
+    async def _notify_attendees(self, context: _Context, series: Series, mails: SeriesChangeNotifier) -> None:
+        """Send each attendee one mail about all their occurrences. A retry sends no duplicates."""
+        recipients: dict[str, tuple[str, str, list[AttendeeOccurrence]]] = {}
+        old_starts, what = context.progress.previous_starts or {}, context.params.what
         refunds = what is What.CANCEL and context.params.refund
-        for date in series.dates:
-            if date.event not in before:
+        for occurrence in series.dates:
+            if occurrence.event not in old_starts:
                 continue
-            view, after = await self._ports.queries.event(date.event), -1
-            while view is not None and (page := await self._page(date.event, after)):
+            view, after = await self._ports.queries.event(occurrence.event), -1
+            while view is not None and (page := await self._active_registrations(occurrence.event, after)):
                 after = page[-1].arrival
                 await context.give_way()
-                for found, data in zip(
+                for registration, decrypted in zip(
                     page, await decrypt_registrations(self._ports.vault, page), strict=True
                 ):
                     signer, links = self._links.signer, self._links
-                    if data.person is not None and data.person.email:
-                        link = links.page(signer.link(found.id, found.holder))
-                        mine = people.setdefault(
-                            data.person.email.lower(), (data.person.name, data.person.locale, [])
+                    if decrypted.person is not None and decrypted.person.email:
+                        link = links.page(signer.link(registration.id, registration.holder))
+                        recipient = recipients.setdefault(
+                            decrypted.person.email.lower(),
+                            (decrypted.person.name, decrypted.person.locale, []),
                         )
-                        mine[2].append(BookedDate(view, link, before[date.event], found, refunds=refunds))
-                    for seat in found.seats:
-                        guest = data.seats.get(seat.number)
+                        recipient[2].append(
+                            AttendeeOccurrence(
+                                view, link, old_starts[occurrence.event], registration, refunds=refunds
+                            )
+                        )
+                    for seat in registration.seats:
+                        guest = decrypted.seats.get(seat.number)
                         if seat.active and guest is not None and guest.email:
-                            link = links.page(signer.seat_link(found.id, seat.number, seat.holder))
-                            mine = people.setdefault(guest.email.lower(), (guest.name, guest.locale, []))
-                            mine[2].append(BookedDate(view, link, before[date.event], found, guest=True))
-        for email, (name, locale, dates) in people.items():
+                            link = links.page(signer.seat_link(registration.id, seat.number, seat.holder))
+                            recipient = recipients.setdefault(
+                                guest.email.lower(), (guest.name, guest.locale, [])
+                            )
+                            recipient[2].append(
+                                AttendeeOccurrence(
+                                    view, link, old_starts[occurrence.event], registration, guest=True
+                                )
+                            )
+        for email, (name, locale, occurrences) in recipients.items():
             await context.give_way()
-            await mails.tell(context.organizer, email, name, locale, what, dates, context.id)
+            await mails.notify(context.organizer, email, name, locale, what, occurrences, context.id)
 
-    async def _page(self, event: str, after: int) -> list[Any]:
-        wanted = Filter(event, ACTIVE)
-        return await self._ports.queries.registrations(wanted, after, limits.PAGE_MAX_ROWS)
+    async def _active_registrations(self, event: str, after: int) -> list[Any]:
+        query = Filter(event, ACTIVE)
+        return await self._ports.queries.registrations(query, after, limits.PAGE_MAX_ROWS)
 
 
 def _cancelled_by_series(view: EventView) -> bool:
-    """Whether a date was cancelled with the later ones."""
+    """Whether an occurrence was cancelled by an update of its series."""
     series = view.event.spec.series
-    told = series is not None and series.told in (Told.CANCELLATION, Told.REFUNDS)
-    return told and view.event.status is EventStatus.CANCELLED
+    by_series = series is not None and series.told in (Told.CANCELLATION, Told.REFUNDS)
+    return by_series and view.event.status is EventStatus.CANCELLED
 
 
-def _ended(calendar: Calendar, at: str) -> Calendar:
-    """The calendar without this time and all later ones."""
+def _truncate_recurrence(calendar: Recurrence, at: str) -> Recurrence:
+    """The recurrence without this time and all later ones."""
     last = datetime.fromisoformat(at) - timedelta(minutes=1)
     rule = re.sub(r";(?:COUNT|UNTIL)=\w+", "", calendar.rule)
     until = f";UNTIL={last:%Y%m%dT%H%M%S}" if rule else ""
-    return calendar._replace(rule=rule + until, further=tuple(each for each in calendar.further if each < at))
+    return calendar._replace(
+        rule=rule + until, further=tuple(start for start in calendar.further if start < at)
+    )

@@ -1,1 +1,2 @@
-"""The registration service: connects all features, receives HTTP requests and describes the API."""
+"""The registration service: wires all features together, serves HTTP requests and generates the OpenAPI
+description."""

@@ -8,12 +8,12 @@ from typing import Any
 
 import msgspec
 
-from veltrix.server.openapi import Description
+from veltrix.server.openapi import OpenApiBuilder
 from veltrix.site.common.pages import Pages
 from veltrix.site.common.registration_view import group_operations
-from veltrix.web.authorization import Who
+from veltrix.web.authorization import Audience
 from veltrix.web.operations import Operation, html_page
-from veltrix.web.requests import Answer, Call
+from veltrix.web.requests import HttpRequest, HttpResponse
 
 
 class ApiDocs:
@@ -28,7 +28,7 @@ class ApiDocs:
     @cached_property
     def description(self) -> dict[str, Any]:
         """The OpenAPI document."""
-        return Description(self._operations, self._version, self._base_url).build()
+        return OpenApiBuilder(self._operations, self._version, self._base_url).build()
 
     @cached_property
     def _json(self) -> bytes:
@@ -38,12 +38,14 @@ class ApiDocs:
     def _groups(self) -> list[tuple[str, list[dict[str, Any]]]]:
         return group_operations(self.description)
 
-    @Operation("GET", "/openapi.json", "openapi", "The description", documented=False, open_to=Who.EVERYBODY)
-    async def openapi(self, call: Call) -> Answer:
+    @Operation(
+        "GET", "/openapi.json", "openapi", "The description", documented=False, open_to=Audience.EVERYBODY
+    )
+    async def openapi(self, call: HttpRequest) -> HttpResponse:
         """Return the OpenAPI description."""
-        return Answer(200, self._json, [(b"cache-control", b"no-cache")], private=False)
+        return HttpResponse(200, self._json, [(b"cache-control", b"no-cache")], private=False)
 
-    @html_page("GET", "/docs", "docsPage", Who.EVERYBODY)
-    async def docs(self, call: Call) -> Answer:
+    @html_page("GET", "/docs", "docsPage", Audience.EVERYBODY)
+    async def docs(self, call: HttpRequest) -> HttpResponse:
         """The page to read and try the API."""
         return self._pages.page(call, "docs.html", groups=self._groups)

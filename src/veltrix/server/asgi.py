@@ -1,4 +1,6 @@
-"""The ASGI application: finds the handler of a request, calls it, and sends its answer or a problem."""
+"""The ASGI application of the registration service: routes a request, applies the middleware, calls the
+handler, and sends its response or an error (RFC 9457 problem). Also records the request's metrics and trace
+span."""
 
 from __future__ import annotations
 
@@ -16,22 +18,22 @@ from veltrix.ports.errors import PortError
 from veltrix.ports.spans import SpanKind
 from veltrix.ports.system import Clock
 from veltrix.server.middleware import Middleware
-from veltrix.web.event_streams import Stream
+from veltrix.web.event_streams import EventStreamResponse
 from veltrix.web.meters import Meters
 from veltrix.web.operations import Operation
-from veltrix.web.problem_responses import problem_answer
+from veltrix.web.problem_responses import problem_response
 from veltrix.web.problems import Problem
 from veltrix.web.public_path import PublicPath
-from veltrix.web.requests import Answer, Call, ClientGone, Sendable
-from veltrix.web.routing import UNKNOWN_PATH, Endpoint, Router
-from veltrix.web.url_repair import API, repaired
+from veltrix.web.requests import ClientDisconnected, HttpRequest, HttpResponse, Sendable
+from veltrix.web.routing import UNKNOWN_PATH, Route, Router
+from veltrix.web.url_repair import API, repair_url
 
 _log = get_logger("registration")
 _PATHS_CACHED: Final = 512
 
 
 class App:
-    """Answers HTTP requests. Refuses websockets."""
+    """Serves HTTP requests. Refuses websockets."""
 
     def __init__(
         self,
@@ -43,9 +45,9 @@ class App:
         tracer: Tracer,
         operations: Iterable[Operation],
         middleware: Middleware,
-        page: Callable[[Problem, Call], Answer] = problem_answer,
+        page: Callable[[Problem, HttpRequest], HttpResponse] = problem_response,
     ) -> None:
-        """`page` shows a problem as a page: on pages, and to browsers outside the API."""
+        """`page` renders a problem as HTML: for page routes, and for browsers outside the API."""
         self._middleware = middleware
         self._page = page
         self._clock = clock
@@ -57,27 +59,28 @@ class App:
         self._public_path = PublicPath(settings.current.base_url)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Answer one request."""
         if scope["type"] != "http":
-            await _refuse(scope, receive, send)
+            await _handle_non_http(scope, receive, send)
             return
         middleware = self._middleware
         now = self._clock.monotonic_s
         began_s = now()
         middleware.active += 1
         try:
-            scope, endpoint, params = self._find(scope)
-            random = self._random_bytes.token(ENTROPY_BYTES).hex()
-            call = Call(scope, receive, params, random[:32], f"00-{random[:32]}-{random[32:]}-00")
+            scope, endpoint, params = self._route(scope)
+            random_hex = self._random_bytes.token(ENTROPY_BYTES).hex()
+            call = HttpRequest(
+                scope, receive, params, random_hex[:32], f"00-{random_hex[:32]}-{random_hex[32:]}-00"
+            )
             if self._tracer.enabled or b"traceparent" in call.headers:
-                self._join_trace(call, random[32:])
+                self._join_trace(call, random_hex[32:])
             bind({"trace_id": call.trace_id})
-            answer: Sendable
+            response: Sendable
             operation = endpoint.operations.get(call.method)
             method = "other" if operation is None else call.method
             try:
                 if operation is None:
-                    operation = endpoint.otherwise(call.method)
+                    operation = endpoint.implicit_operation(call.method)
                 call.operation = operation
                 if not operation.always:
                     middleware.admit(call)
@@ -85,42 +88,45 @@ class App:
                         operation.open_to is None or (b"authorization" in call.headers and not operation.page)
                     ):
                         await middleware.identify(call, operation)
-                answer = await operation.handler(call)
-                if type(answer) is not Answer:  # it takes a while
-                    middleware.end_with_rights(answer, call, operation)
-            except ClientGone:
+                response = await operation.handler(call)
+                if type(response) is not HttpResponse:  # a stream or download
+                    middleware.end_on_revocation(response, call, operation)
+            except ClientDisconnected:
                 return
             except Exception as error:
-                answer = self._explained(error, operation, endpoint.path, call)
-            if isinstance(answer, Stream):  # counted at its start, because it may last for days
-                self._meters.answered(endpoint.path, method, answer.status, now() - began_s)
-                await answer.send(call, send)
+                response = self._error_response(error, operation, endpoint.path, call)
+            if isinstance(
+                response, EventStreamResponse
+            ):  # counted at its start, because it may last for days
+                self._meters.answered(endpoint.path, method, response.status, now() - began_s)
+                await response.send(call, send)
                 return
-            if self._public_path.path and isinstance(answer, Answer):
-                answer = self._public_path.added(answer)
-            await answer.send(call, send)
+            if self._public_path.path and isinstance(response, HttpResponse):
+                response = self._public_path.add_prefix(response)
+            await response.send(call, send)
             ended_s = now()
-            self._meters.answered(endpoint.path, method, answer.status, ended_s - began_s)
+            self._meters.answered(endpoint.path, method, response.status, ended_s - began_s)
             if self._tracer.enabled:
-                self._record(call, f"{method} {endpoint.path}", answer.status, began_s, ended_s)
+                self._record_span(call, f"{method} {endpoint.path}", response.status, began_s, ended_s)
         finally:
             middleware.active -= 1
             if self._state.stopping:
                 middleware.request_ended()
 
-    def _find(self, scope: Scope) -> tuple[Scope, Endpoint, Mapping[str, str]]:
-        """The request with the path that handlers know, its endpoint, and the parameters in its path."""
+    def _route(self, scope: Scope) -> tuple[Scope, Route, Mapping[str, str]]:
+        """Route a request. Returns the scope with a normalized path (public prefix removed, mangled URL
+        repaired), the endpoint, and the path parameters."""
         if not self._public_path.path and scope["path"].startswith(API):
             return scope, *self.paths.find(scope["path"])
-        inside = self._public_path.without(scope)
-        for each in (scope,) if inside is None else (inside, scope):
-            exact = each if each["path"].startswith(API) else repaired(each)
-            endpoint, params = self.paths.find(exact["path"])
+        unprefixed = self._public_path.strip_prefix(scope)
+        for candidate in (scope,) if unprefixed is None else (unprefixed, scope):
+            normalized = candidate if candidate["path"].startswith(API) else repair_url(candidate)
+            endpoint, params = self.paths.find(normalized["path"])
             if endpoint is not UNKNOWN_PATH:
-                return exact, endpoint, params
-        return inside or scope, UNKNOWN_PATH, {}
+                return normalized, endpoint, params
+        return unprefixed or scope, UNKNOWN_PATH, {}
 
-    def _join_trace(self, call: Call, span_id: str) -> None:
+    def _join_trace(self, call: HttpRequest, span_id: str) -> None:
         """Join the caller's trace. Our own sampling decides whether it is recorded."""
         caller = parse(call.headers.get(b"traceparent", b"").decode("latin-1"))
         if caller is not None:
@@ -130,8 +136,11 @@ class App:
         recorded = self._tracer.samples(bytes.fromhex(span_id[:8]), requested)
         call.trace = f"00-{call.trace_id}-{span_id}-{'01' if recorded else '00'}"
 
-    def _explained(self, error: Exception, operation: Operation | None, path: str, call: Call) -> Answer:
-        """The answer to an error: a problem as JSON or as a page."""
+    def _error_response(
+        self, error: Exception, operation: Operation | None, path: str, call: HttpRequest
+    ) -> HttpResponse:
+        """Convert an exception to a problem response, as JSON or as a page. Logs errors that are no
+        `Problem`."""
         if isinstance(error, Problem):
             problem = error
         elif isinstance(error, PortError):
@@ -142,11 +151,13 @@ class App:
             problem = Problem("internal")
         if operation is not None and operation.page:
             return self._page(problem, call)
-        browser = b"text/html" in call.headers.get(b"accept", b"") and not call.scope["path"].startswith(API)
-        return self._page(problem, call) if browser else problem_answer(problem, call)
+        wants_html = b"text/html" in call.headers.get(b"accept", b"") and not call.scope["path"].startswith(
+            API
+        )
+        return self._page(problem, call) if wants_html else problem_response(problem, call)
 
-    def _record(self, call: Call, name: str, status: int, began_s: float, ended_s: float) -> None:
-        """Record the request's span, below the caller's if there is one."""
+    def _record_span(self, call: HttpRequest, name: str, status: int, began_s: float, ended_s: float) -> None:
+        """Record the request's span, as a child of the caller's span if there is one."""
         tracer = self._tracer
         span = tracer.place(call.trace)
         if span is None:
@@ -165,7 +176,8 @@ class App:
         )
 
 
-async def _refuse(scope: Scope, receive: Receive, send: Send) -> None:
+async def _handle_non_http(scope: Scope, receive: Receive, send: Send) -> None:
+    """Acknowledge lifespan events, and close websockets."""
     if scope["type"] == "lifespan":  # the process starts and stops the service itself
         while True:
             message = await receive()

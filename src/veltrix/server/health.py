@@ -1,4 +1,6 @@
-"""Liveness, readiness and metrics."""
+"""The monitoring endpoints of the registration service: liveness and readiness probes, Prometheus metrics,
+and the most requested events. They bypass rate limits and authentication, and keep responding during
+shutdown."""
 
 from __future__ import annotations
 
@@ -19,10 +21,10 @@ from veltrix.observability.diagnosis import (
     of_error,
     partitions_of,
 )
-from veltrix.web.authorization import Who
-from veltrix.web.operations import PROBES, Operation, Shape
+from veltrix.web.authorization import Audience
+from veltrix.web.operations import PROBES, BodySchema, Operation
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 
 class Health(msgspec.Struct, omit_defaults=True):
@@ -33,15 +35,13 @@ class Health(msgspec.Struct, omit_defaults=True):
     problems: list[Diagnosis] = []
 
 
-_STUCK: Final = "commands are accepted, but none is decided"
+_STUCK_PROBLEM: Final = "commands are accepted, but none is decided"
 _STUCK_REMEDY: Final = (
     "start processing; if it runs, see partition_stuck and partition_interrupted in its log"
 )
 
 
-class Probes:
-    """Handlers for monitoring."""
-
+class ProbeOperations:
     def __init__(self, settings: LiveSettings, submitter: CommandSubmitter, state: ServiceState) -> None:
         self._settings = settings
         self._submitter = submitter
@@ -54,13 +54,12 @@ class Probes:
         "Check that the process is alive",
         PROBES,
         "A liveness probe. No rate limit.",
-        open_to=Who.EVERYBODY,
+        open_to=Audience.EVERYBODY,
         always=True,
-        answers={200: Shape(Health, meaning="It is alive")},
+        answers={200: BodySchema(Health, meaning="It is alive")},
     )
-    async def live(self, call: Call) -> Answer:
-        """The process is alive."""
-        return json_answer(Health("live", {}))
+    async def live(self, call: HttpRequest) -> HttpResponse:
+        return json_response(Health("live", {}))
 
     @Operation(
         "GET",
@@ -70,35 +69,37 @@ class Probes:
         PROBES,
         "A readiness probe. No rate limit. `partitions_sound` is also false while a partition decides "
         "nothing. Requests are accepted meanwhile, so that alone gives no 503.",
-        open_to=Who.EVERYBODY,
+        open_to=Audience.EVERYBODY,
         always=True,
-        answers={200: Shape(Health, meaning="It is ready"), 503: Shape(Health, meaning="It is not ready")},
+        answers={
+            200: BodySchema(Health, meaning="It is ready"),
+            503: BodySchema(Health, meaning="It is not ready"),
+        },
     )
-    async def ready(self, call: Call) -> Answer:
-        """Whether the process is ready for requests."""
+    async def ready(self, call: HttpRequest) -> HttpResponse:
         checks = self.checks()
         ready = is_ready(checks | {"partitions_sound": not self._settings.current.halted})
         health = Health("ready" if ready else "not_ready", checks, diagnosed(checks, self._problems()))
-        return json_answer(health, 200 if ready else 503)
+        return json_response(health, 200 if ready else 503)
 
     def checks(self) -> dict[str, bool]:
-        """The conditions for readiness, and whether each holds."""
+        """The result of each readiness check, by name."""
         return {
             "started": self._state.started,
             "not_stopping": not self._state.stopping,
             "keys_reserved": self._submitter.reserve.ready,
             "partitions_sound": not self._settings.current.halted
             and not any(progress.stuck for progress in self._submitter.gateway.progress),
-            "commands_accepted": self._submitter.gateway.appends.accepts,
+            "commands_accepted": self._submitter.gateway.appends.can_append,
         } | {name: check() for name, check in self._settings.current.ready_checks.items()}
 
     def _problems(self) -> Iterator[Diagnosis]:
         settings, appends = self._settings.current, self._submitter.gateway.appends
         yield from settings.diagnose()
         yield from by_partition("partitions_sound", settings.halted, "no commands are accepted")
-        if stuck := [one.partition for one in self._submitter.gateway.progress if one.stuck]:
-            yield Diagnosis("partitions_sound", f"{partitions_of(stuck)}: {_STUCK}", _STUCK_REMEDY)
-        if not appends.accepts:
+        if stuck := [progress.partition for progress in self._submitter.gateway.progress if progress.stuck]:
+            yield Diagnosis("partitions_sound", f"{partitions_of(stuck)}: {_STUCK_PROBLEM}", _STUCK_REMEDY)
+        if not appends.can_append:
             problem, remedy = EXPLAINED["commands_accepted"]
             yield of_error("commands_accepted", problem, appends.error, remedy)
 
@@ -109,14 +110,14 @@ class Probes:
         "The most requested events",
         always=True,
         documented=False,
-        open_to=Who.EVERYBODY,
+        open_to=Audience.EVERYBODY,
     )
-    async def hot_events(self, call: Call) -> Answer:
+    async def hot_events(self, call: HttpRequest) -> HttpResponse:
         """The most requested events of this process."""
-        document = self._settings.current.hot_events
-        if document is None:
+        load_hot_events = self._settings.current.hot_events
+        if load_hot_events is None:
             raise Problem("not_found")
-        return json_answer(await document())
+        return json_response(await load_hot_events())
 
     @Operation(
         "GET",
@@ -125,12 +126,11 @@ class Probes:
         "Metrics for Prometheus",
         always=True,
         documented=False,
-        open_to=Who.EVERYBODY,
+        open_to=Audience.EVERYBODY,
     )
-    async def metrics(self, call: Call) -> Answer:
-        """Metrics for Prometheus."""
-        page = self._settings.current.metrics_page
-        if page is None:
+    async def metrics(self, call: HttpRequest) -> HttpResponse:
+        render_metrics = self._settings.current.metrics_page
+        if render_metrics is None:
             raise Problem("not_found")
-        body, content_type = await page(call.headers.get(b"accept", b"").decode("latin-1"))
-        return Answer(200, body, content_type=content_type.encode())
+        body, content_type = await render_metrics(call.headers.get(b"accept", b"").decode("latin-1"))
+        return HttpResponse(200, body, content_type=content_type.encode())

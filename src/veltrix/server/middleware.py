@@ -1,4 +1,5 @@
-"""Applied to every request: authentication, rate limits, and refusals while the process stops."""
+"""The checks that `asgi.App` applies around request handlers: rate limits, API key authentication, and
+refusing requests during shutdown. Streams and downloads are authorized again while they run."""
 
 from __future__ import annotations
 
@@ -16,13 +17,13 @@ from veltrix.ports.access import Access
 from veltrix.ports.errors import PortError
 from veltrix.ports.system import Clock
 from veltrix.web.authentication import Authenticator, require_access
-from veltrix.web.event_streams import Client, Source, Stream, event_of
+from veltrix.web.event_streams import EventStreamResponse, StreamClient, StreamSource, event_of
 from veltrix.web.meters import Meters
 from veltrix.web.operations import Operation
-from veltrix.web.problem_responses import problem_answer
+from veltrix.web.problem_responses import problem_response
 from veltrix.web.problems import Problem
-from veltrix.web.rate_limits import RateLimits
-from veltrix.web.requests import Call, Sendable, Still, StreamedAnswer
+from veltrix.web.rate_limits import RateLimiter
+from veltrix.web.requests import AccessCheck, HttpRequest, Sendable, StreamingResponse
 
 _log = get_logger("registration")
 _encoder = msgspec.json.Encoder()
@@ -41,7 +42,7 @@ class Middleware:
         self._meters = meters
         self.authenticator = Authenticator(access, clock)
         current = settings.current
-        self.rates = RateLimits(
+        self.rates = RateLimiter(
             clock,
             current.rate_per_address_per_s,
             current.rate_burst_per_address,
@@ -53,7 +54,7 @@ class Middleware:
         self._idle = asyncio.Event()
 
     def request_ended(self) -> None:
-        """A request has ended."""
+        """Wake `wait_until_idle` if the last request in progress has ended."""
         if not self.active:
             self._idle.set()
 
@@ -65,8 +66,9 @@ class Middleware:
                     await self._idle.wait()
         return not self.active
 
-    def admit(self, call: Call) -> None:
-        """Apply the rate limit. Raises `Problem` too_many_requests, overloaded or stopping."""
+    def admit(self, call: HttpRequest) -> None:
+        """Refuse the request during shutdown, with too many connections, or above the rate limit. Raises
+        `Problem` stopping, overloaded or too_many_requests."""
         if self._state.stopping:
             raise Problem("stopping", headers=[(b"connection", b"close")]).retry_after(_RETRY_AFTER_STOP_S)
         if state := call.scope.get("state"):  # the server set it: there are too many connections
@@ -80,57 +82,54 @@ class Middleware:
             _log.debug("turned_away", reason="too_many_requests")
             raise Problem("too_many_requests").retry_after(wait_s)
 
-    async def identify(self, call: Call, operation: Operation) -> None:
+    async def identify(self, call: HttpRequest, operation: Operation) -> None:
         """Check the call's API key. Raises `Problem` unauthorized or forbidden."""
         call.key = await self.authenticator.identify(call)
         require_access(call.key, operation, call.params)
 
-    def end_with_rights(self, answer: Sendable, call: Call, operation: Operation) -> None:
-        """Have a stream or download end when the API key is revoked, or the member may not open it any more.
+    def end_on_revocation(self, response: Sendable, call: HttpRequest, operation: Operation) -> None:
+        """Make a stream or download end when its API key is revoked or the member loses access.
 
-        Streams that were opened by a link look after that themselves. Requests that change something are
-        finished.
+        Streams opened with a link check that themselves. Requests other than GET always run to completion.
         """
-        still = call.still
-        if still is None and call.key is not None:
-            still = partial(self.identify, call, operation)
-        if still is None or call.method != "GET":
+        reauthorize = call.still
+        if reauthorize is None and call.key is not None:
+            reauthorize = partial(self.identify, call, operation)
+        if reauthorize is None or call.method != "GET":
             return
-        if isinstance(answer, Stream):
-            answer.source = EndingSource(answer.source, still, call)
-        elif isinstance(answer, StreamedAnswer):
-            answer.still = still
+        if isinstance(response, EventStreamResponse):
+            response.source = ReauthorizingSource(response.source, reauthorize, call)
+        elif isinstance(response, StreamingResponse):
+            response.still = reauthorize
 
 
-class EndingSource:
-    """The source of a stream, until the client may not open it any more.
+class ReauthorizingSource:
+    """Wraps a stream's source, and ends the stream once the client is no longer authorized.
 
-    Each heartbeat reads from the source, so a quiet stream ends as well.
+    Each heartbeat reads from the source, so an idle stream ends as well.
     """
 
-    __slots__ = ("_call", "_source", "_still")
+    __slots__ = ("_call", "_reauthorize", "_source")
 
-    def __init__(self, source: Source, still: Still, call: Call) -> None:
+    def __init__(self, source: StreamSource, reauthorize: AccessCheck, call: HttpRequest) -> None:
         self._source = source
-        self._still = still
+        self._reauthorize = reauthorize
         self._call = call
 
-    def join(self, client: Client) -> None:
-        """Add a client."""
+    def join(self, client: StreamClient) -> None:
         self._source.join(client)
 
-    def leave(self, client: Client) -> None:
-        """Remove a client."""
+    def leave(self, client: StreamClient) -> None:
         self._source.leave(client)
 
     async def news(self, seen: str) -> tuple[bytes, str, bool] | None:
-        """The source's next event; after the right to it has ended, a last event `gone`."""
+        """The source's next event, or a final event `gone` once access has been revoked."""
         try:
-            await self._still()
+            await self._reauthorize()
         except Problem as problem:
             # Without an id: a client that reconnects with another key resumes where this stream ended.
-            return event_of("gone", problem_answer(problem, self._call).body), seen, True
-        except PortError as error:  # the next heartbeat asks again
+            return event_of("gone", problem_response(problem, self._call).body), seen, True
+        except PortError as error:  # the next heartbeat retries
             _log.warning("key_not_read", error=str(error))
             return None
         return await self._source.news(seen)

@@ -1,4 +1,5 @@
-"""Builds `/openapi.json` (OpenAPI 3.1) from the operations and the types of their bodies."""
+"""Builds `/openapi.json` (OpenAPI 3.1) from the `Operation` declarations of all handlers and the msgspec
+types of their bodies. Standard headers and error responses are derived from each operation's flags."""
 
 from __future__ import annotations
 
@@ -13,17 +14,17 @@ from veltrix.domain import limits
 from veltrix.domain.outcomes import Refusal
 from veltrix.ports.access import Scope
 from veltrix.schemas.registration_responses import RegistrationOut, Undecided
-from veltrix.server.openapi_examples import Examples, file_example, lines_example
-from veltrix.server.openapi_schemas import patch_of, schemas_of
-from veltrix.web.authorization import WORDS, Who
-from veltrix.web.operations import Operation, Shape
-from veltrix.web.problem_codes import STATUS, problem_words
+from veltrix.server.openapi_examples import ExampleBuilder, file_example, stream_example
+from veltrix.server.openapi_schemas import merge_patch_schema, schemas_of
+from veltrix.web.authorization import AUDIENCE_DESCRIPTIONS, Audience
+from veltrix.web.operations import BodySchema, Operation
+from veltrix.web.problem_codes import STATUS, problem_text
 from veltrix.web.problems import TYPE_PREFIX, ProblemBody
 
-_PROBLEM: Final = "application/problem+json"
+_PROBLEM_MEDIA_TYPE: Final = "application/problem+json"
 _TEXT: Final = {"type": "string"}
 _BINARY: Final = {"type": "string", "format": "binary"}
-_UNDECIDED: Final = Shape(Undecided, meaning="The request is recorded, but not decided yet")
+_UNDECIDED: Final = BodySchema(Undecided, meaning="The request is recorded, but not decided yet")
 
 _INTRODUCTION: Final = """\
 Registrations for events, decided one by one in order of arrival, and never oversold.
@@ -148,12 +149,12 @@ _PATH_PARAMETERS: Final[dict[str, dict[str, Any]]] = {
     },
 }
 
-_KEY_MEANING: Final = (
+_IDEMPOTENCY_KEY_DESCRIPTION: Final = (
     "Makes it safe to repeat this request. Without an API key: a UUID, or at least 22 random characters."
 )
 _HEADER_PARAMETERS: Final[dict[str, dict[str, Any]]] = {
     "Idempotency-Key": {
-        "description": _KEY_MEANING,
+        "description": _IDEMPOTENCY_KEY_DESCRIPTION,
         "schema": {
             "type": "string",
             "minLength": 22,
@@ -187,7 +188,7 @@ _HEADER_PARAMETERS: Final[dict[str, dict[str, Any]]] = {
     },
 }
 
-_ANSWER_HEADERS: Final[dict[str, str]] = {
+_RESPONSE_HEADERS: Final[dict[str, str]] = {
     "X-Trace-Id": "The request's trace id.",
     "Location": "The URL of the result.",
     "Retry-After": "Seconds to wait before trying again.",
@@ -200,34 +201,39 @@ _ANSWER_HEADERS: Final[dict[str, str]] = {
 }
 
 
-class Description:
-    """Builds the description, with `operations` in the given order."""
+class OpenApiBuilder:
+    """Builds the OpenAPI document, with `operations` in the given order."""
 
     def __init__(self, operations: Iterable[Operation], version: str, base_url: str) -> None:
         self._operations = [operation for operation in operations if operation.documented]
         self._version = version
         self._base_url = base_url
-        shapes = {
-            repr(each): each
+        body_types = {
+            repr(body_type): body_type
             for operation in self._operations
             for shape in (*operation.body, *operation.answers.values(), _UNDECIDED)
             if shape is not None and shape.type is not None
-            for each in (shape.type if isinstance(shape.type, tuple) else (shape.patch_of or shape.type,))
+            for body_type in (
+                shape.type if isinstance(shape.type, tuple) else (shape.patch_of or shape.type,)
+            )
         }
-        types = [*shapes.values(), ProblemBody, RegistrationOut]
-        made, self._components = schemas_of(types)
-        self._schemas = dict(zip(map(repr, types), made, strict=True))
-        self._examples = Examples(self._components)
-        self._shown: dict[str, dict[str, Any]] = {}
+        types = [*body_types.values(), ProblemBody, RegistrationOut]
+        schemas, self._components = schemas_of(types)
+        self._schemas = dict(zip(map(repr, types), schemas, strict=True))
+        self._examples = ExampleBuilder(self._components)
+        self._shared_examples: dict[str, dict[str, Any]] = {}
 
     def build(self) -> dict[str, Any]:
-        """The description as a JSON value."""
+        """The document as a JSON value."""
         paths: dict[str, dict[str, Any]] = defaultdict(dict)
         for operation in self._operations:
             paths[operation.path][operation.method.lower()] = self._operation(operation)
         tags = dict.fromkeys(operation.tag for operation in self._operations)
         for name in {
-            shape.patch_of.__name__ for each in self._operations for shape in each.body if shape.patch_of
+            shape.patch_of.__name__
+            for operation in self._operations
+            for shape in operation.body
+            if shape.patch_of
         }:
             if f'/{name}"'.encode() not in msgspec.json.encode([paths, self._components]):
                 del self._components[name]  # it is only sent as a patch
@@ -246,7 +252,7 @@ class Description:
             "paths": paths,
             "components": {
                 "schemas": self._components,
-                "examples": dict(sorted(self._shown.items())),
+                "examples": dict(sorted(self._shared_examples.items())),
                 "securitySchemes": {
                     "organizer": {
                         "type": "http",
@@ -260,32 +266,32 @@ class Description:
         }
 
     def _operation(self, operation: Operation) -> dict[str, Any]:
-        made: dict[str, Any] = {
+        entry: dict[str, Any] = {
             "operationId": operation.name,
             "summary": operation.summary,
             "tags": [operation.tag],
             "parameters": [*self._parameters(operation)],
             "responses": self._responses(operation),
         }
-        described = [operation.description] if operation.description else []
-        described.append(_who(operation))
-        made["description"] = "\n\n".join(described)
-        by_key: list[dict[str, list[str]]] = [] if operation.scope is None else [{"organizer": []}]
-        made["security"] = by_key if operation.needs_key or not by_key else [{}, *by_key]
+        paragraphs = [operation.description] if operation.description else []
+        paragraphs.append(_access_sentence(operation))
+        entry["description"] = "\n\n".join(paragraphs)
+        key_security: list[dict[str, list[str]]] = [] if operation.scope is None else [{"organizer": []}]
+        entry["security"] = key_security if operation.needs_key or not key_security else [{}, *key_security]
         if operation.body:
-            made["requestBody"] = {
+            entry["requestBody"] = {
                 "required": operation.body_required,
-                "content": {shape.media_type: self._sent(shape) for shape in operation.body},
+                "content": {shape.media_type: self._request_content(shape) for shape in operation.body},
             }
-        return made
+        return entry
 
-    def _sent(self, shape: Shape) -> dict[str, Any]:
+    def _request_content(self, shape: BodySchema) -> dict[str, Any]:
         if shape.type is None:
             return (
                 {"schema": _BINARY} if shape.example is None else {"schema": _TEXT, "example": shape.example}
             )
         if shape.patch_of is not None:
-            schema = patch_of(shape.patch_of.__name__, self._components)
+            schema = merge_patch_schema(shape.patch_of.__name__, self._components)
         else:
             schema = self._schemas[repr(shape.type)]
         return {"schema": schema, "example": shape.example}
@@ -301,7 +307,7 @@ class Description:
                 "description": param.meaning,
                 "schema": dict(param.schema),
             } | ({"required": True} if param.required else {})
-        named = {
+        header_applies = {
             "Idempotency-Key": operation.keyed,
             "Prefer": operation.waits,
             "If-Match": operation.if_match,
@@ -309,30 +315,32 @@ class Description:
             "Accept-Language": not operation.always,
             "traceparent": not operation.always,
         }
-        for name, wanted in named.items():
-            if wanted:
-                made = {"name": name, "in": "header", **_HEADER_PARAMETERS[name]}
+        for name, applies in header_applies.items():
+            if applies:
+                parameter = {"name": name, "in": "header", **_HEADER_PARAMETERS[name]}
                 if name == "Idempotency-Key" and operation.needs_key:
-                    made["schema"] = made["schema"] | {"minLength": 1}
-                yield made
+                    parameter["schema"] = parameter["schema"] | {"minLength": 1}
+                yield parameter
 
     def _responses(self, operation: Operation) -> dict[str, Any]:
         responses: dict[str, Any] = {}
-        answers = {**operation.answers, 202: _UNDECIDED} if operation.waits else operation.answers
-        for status, shape in answers.items():
-            names = ["X-Trace-Id"]
-            names += ["Location"] if status in (201, 202) else []
-            names += ["Retry-After"] if status == 202 else []
-            names += ["ETag"] if operation.etag and status in (200, 201) else []
-            names += ["Idempotent-Replayed"] if operation.keyed and status in (200, 201) else []
-            names += ["Preference-Applied"] if operation.waits else []
-            made: dict[str, Any] = {
+        shapes = {**operation.answers, 202: _UNDECIDED} if operation.waits else operation.answers
+        for status, shape in shapes.items():
+            header_names = ["X-Trace-Id"]
+            header_names += ["Location"] if status in (201, 202) else []
+            header_names += ["Retry-After"] if status == 202 else []
+            header_names += ["ETag"] if operation.etag and status in (200, 201) else []
+            header_names += ["Idempotent-Replayed"] if operation.keyed and status in (200, 201) else []
+            header_names += ["Preference-Applied"] if operation.waits else []
+            response: dict[str, Any] = {
                 "description": (shape.meaning if shape is not None else "") or "No content",
-                "headers": _headers(names, required=("X-Trace-Id", *(["Location"] * (status in (201, 202))))),
+                "headers": _headers(
+                    header_names, required=("X-Trace-Id", *(["Location"] * (status in (201, 202))))
+                ),
             }
             if shape is not None:
-                made["content"] = self._carried(shape)
-            responses[str(status)] = made
+                response["content"] = self._response_content(shape)
+            responses[str(status)] = response
         if operation.always:
             responses["400"] = {
                 "description": "Not a valid HTTP request",
@@ -344,68 +352,71 @@ class Description:
             if code == "version_conflict":
                 by_status[409].append(code)
         for status, codes in sorted(by_status.items()):
-            responses.setdefault(str(status), self._problem(status, codes))
+            responses.setdefault(str(status), self._problem_response(status, codes))
         return responses
 
-    def _carried(self, shape: Shape) -> dict[str, Any]:
+    def _response_content(self, shape: BodySchema) -> dict[str, Any]:
         if shape.type is None or shape.media_type in ("text/event-stream", "application/x-ndjson"):
             schema: dict[str, Any] = dict(_TEXT)
             if shape.type is not None:  # the type of each line, or of each event's data
                 schema["contentMediaType"] = "application/json"
                 schema["contentSchema"] = self._schemas[repr(shape.type)]
-            shown = file_example(shape.media_type)
+            example = file_example(shape.media_type)
             if shape.type is not None:
                 value = self._examples.of(self._schemas[repr(shape.type)])
-                shown = {"example": lines_example(shape.media_type, value)}
-            content: dict[str, Any] = {shape.media_type: {"schema": schema} | shown}
+                example = {"example": stream_example(shape.media_type, value)}
+            content: dict[str, Any] = {shape.media_type: {"schema": schema} | example}
             return content | {
-                each: {"schema": _TEXT if each.startswith("text/") else _BINARY} | file_example(each)
-                for each in shape.also
+                media_type: {"schema": _TEXT if media_type.startswith("text/") else _BINARY}
+                | file_example(media_type)
+                for media_type in shape.also
             }
         one_of = shape.type if isinstance(shape.type, tuple) else (shape.type,)
-        schemas = [self._schemas[repr(each)] for each in one_of]
+        schemas = [self._schemas[repr(body_type)] for body_type in one_of]
         schema = {"anyOf": schemas} if isinstance(shape.type, tuple) else schemas[0]
         return {shape.media_type: {"schema": schema, "examples": dict(map(self._shared_example, schemas))}}
 
     def _shared_example(self, schema: dict[str, Any]) -> tuple[str, dict[str, str]]:
-        """The name of an answer's example, and where all operations with this answer find it."""
+        """Add a response's example to the shared components, and return its name and a reference to it."""
         name = schema["$ref"].rpartition("/")[2]
-        self._shown[name] = {"value": self._examples.of(schema)}
+        self._shared_examples[name] = {"value": self._examples.of(schema)}
         return name, {"$ref": f"#/components/examples/{name}"}
 
-    def _problem(self, status: int, codes: list[str]) -> dict[str, Any]:
-        names = ["X-Trace-Id", "Content-Language"]
-        names += ["Retry-After"] if status in (429, 503) else []
-        names += ["WWW-Authenticate"] if status in (401, 403) else []
+    def _problem_response(self, status: int, codes: list[str]) -> dict[str, Any]:
+        header_names = ["X-Trace-Id", "Content-Language"]
+        header_names += ["Retry-After"] if status in (429, 503) else []
+        header_names += ["WWW-Authenticate"] if status in (401, 403) else []
         return {
             "description": "\n".join(
-                f"- `{code}`: {problem_words(code, 'en').title}" for code in sorted(set(codes))
+                f"- `{code}`: {problem_text(code, 'en').title}" for code in sorted(set(codes))
             ),
-            "headers": _headers(names, required=("X-Trace-Id",)),
+            "headers": _headers(header_names, required=("X-Trace-Id",)),
             "content": {
-                _PROBLEM: {
+                _PROBLEM_MEDIA_TYPE: {
                     "schema": self._schemas[repr(ProblemBody)],
-                    "examples": {code: {"value": _sample(code, status)} for code in sorted(set(codes))},
+                    "examples": {
+                        code: {"value": _problem_example(code, status)} for code in sorted(set(codes))
+                    },
                 }
             },
         }
 
 
-def _who(operation: Operation) -> str:
+def _access_sentence(operation: Operation) -> str:
     """Who may call an operation, in a sentence."""
-    needed = f"a key with the scope `{operation.scope}`"
+    required_key = f"a key with the scope `{operation.scope}`"
     if not operation.open_to:
-        return f"Needs {needed}."
-    known = [words for visitor, words in WORDS.items() if visitor in operation.open_to]
+        return f"Needs {required_key}."
+    audiences = [words for visitor, words in AUDIENCE_DESCRIPTIONS.items() if visitor in operation.open_to]
     if operation.scope is None:
-        return f"Open to {' and '.join(known)}."
-    if Who.EVERYBODY in operation.open_to:
-        return f"Open to everybody. Organizers with {needed} may see or do more."
-    return f"Open to {', '.join(known)}, and organizers with {needed}."
+        return f"Open to {' and '.join(audiences)}."
+    if Audience.EVERYBODY in operation.open_to:
+        return f"Open to everybody. Organizers with {required_key} may see or do more."
+    return f"Open to {', '.join(audiences)}, and organizers with {required_key}."
 
 
 def problem_codes(operation: Operation) -> list[str]:
-    """The codes of all problems that an operation may answer with."""
+    """The codes of all problems that an operation may return."""
     codes = [str(code) for code in operation.problems]
     if operation.always:
         return codes
@@ -424,7 +435,7 @@ def problem_codes(operation: Operation) -> list[str]:
         codes += ["unauthorized", "forbidden"]
     elif operation.scope is not None:
         codes.append("unauthorized")
-    if operation.open_to is Who.CONTACT:
+    if operation.open_to is Audience.CONTACT:
         codes.append(Refusal.ORGANIZER_MUST_CHANGE)
     if operation.method in ("POST", "PATCH", "PUT"):
         codes += [
@@ -439,8 +450,8 @@ def problem_codes(operation: Operation) -> list[str]:
     return list(dict.fromkeys(codes))
 
 
-def _sample(code: str, status: int) -> Mapping[str, Any]:
-    words = problem_words(code, "en")
+def _problem_example(code: str, status: int) -> Mapping[str, Any]:
+    words = problem_text(code, "en")
     params = {
         "scope": "write",
         "most": limits.WEBHOOK_SECRETS_MAX
@@ -460,6 +471,6 @@ def _sample(code: str, status: int) -> Mapping[str, Any]:
 
 def _headers(names: Iterable[str], required: Iterable[str] = ()) -> dict[str, Any]:
     return {
-        name: {"description": _ANSWER_HEADERS[name], "required": name in set(required), "schema": _TEXT}
+        name: {"description": _RESPONSE_HEADERS[name], "required": name in set(required), "schema": _TEXT}
         for name in names
     }

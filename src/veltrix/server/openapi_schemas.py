@@ -29,17 +29,19 @@ from veltrix.ports.notification.settings import OnUnknown, Reason, Scheme
 Schema = dict[str, Any]
 
 _REFERENCE: Final = "#/components/schemas/{name}"
-_TIMES: Final = frozenset({"at", "hold_deadline", "log_time", "since", "time", "until"})
-_LOCAL_TIMES: Final = frozenset({"starts_at", "ends_at", "next_at", "planned_at"})
-_NO_INSTANTS: Final = frozenset({("KeptInvoice", "until"), ("ProgrammeItem", "time")})
-_OF_EVENTS: Final = frozenset({"DateTogetherOut", "EventIn", "EventOut", "SeriesOut", "SeriesDateOut"})
+_INSTANT_FIELDS: Final = frozenset({"at", "hold_deadline", "log_time", "since", "time", "until"})
+_LOCAL_TIME_FIELDS: Final = frozenset({"starts_at", "ends_at", "next_at", "planned_at"})
+_NON_INSTANT_FIELDS: Final = frozenset({("KeptInvoice", "until"), ("ProgrammeItem", "time")})
+_LOCAL_TIME_COMPONENTS: Final = frozenset(
+    {"DateTogetherOut", "EventIn", "EventOut", "SeriesOut", "SeriesDateOut"}
+)
 
-_SEAT: Final = ("active", "held", "waiting", "cancelled")
-CHOICES: Final[dict[tuple[str, str], Iterable[str]]] = {
+_SEAT_STATUSES: Final = ("active", "held", "waiting", "cancelled")
+FIELD_ENUMS: Final[dict[tuple[str, str], Iterable[str]]] = {
     ("AttemptOut", "outcome"): Sent,
     ("ContactState", "state"): TargetState,
     ("EndpointOut", "on_unknown"): OnUnknown,
-    ("EventOut", "status"): [each for each in EventStatus if each is not EventStatus.DELETED],
+    ("EventOut", "status"): [status for status in EventStatus if status is not EventStatus.DELETED],
     ("Health", "status"): ("live", "ready", "not_ready"),
     ("JobOut", "status"): ("preview", "waiting", "running", "done", "stopped", "failed"),
     ("KeptAttempt", "outcome"): Sent,
@@ -51,12 +53,12 @@ CHOICES: Final[dict[tuple[str, str], Iterable[str]]] = {
     ("PublicEvent", "status"): EventStatus,
     ("PublicRegistration", "source"): Source,
     ("PublicRegistration", "status"): RegistrationStatus,
-    ("PublicSeat", "status"): _SEAT,
+    ("PublicSeat", "status"): _SEAT_STATUSES,
     ("RegistrationOut", "source"): Source,
     ("RegistrationOut", "status"): SHOWN,
     ("RowReport", "result"): ("accepted", "refused", "undecided", "invalid", "failed"),
     ("RowReport", "status"): SHOWN,
-    ("SeatOut", "status"): _SEAT,
+    ("SeatOut", "status"): _SEAT_STATUSES,
     ("SecretOut", "scheme"): Scheme,
     ("Undecided", "status"): ("undecided",),
 }
@@ -66,108 +68,115 @@ generators put the constants of all components into one namespace, and `cancelle
 
 def schemas_of(types: Iterable[Any]) -> tuple[list[Schema], dict[str, Schema]]:
     """The schemas of types and the components that they refer to. Docstrings become descriptions."""
-    made, components = msgspec.json.schema_components(types, ref_template=_REFERENCE)
+    schemas, components = msgspec.json.schema_components(types, ref_template=_REFERENCE)
     for name, schema in components.items():
         if "description" in schema:  # Python before 3.13 keeps the source's indentation
             schema["description"] = inspect.cleandoc(schema["description"])
         if "enum" in schema:
             schema["type"] = "string"
-        for field, each in schema.get("properties", {}).items():
-            if _is_time(name, field):
-                for text in _strings(each):
-                    text["format"] = "date-time"
-            if (name, field) in CHOICES:
-                each["enum"] = [str(choice) for choice in CHOICES[name, field]]
-            if "$ref" not in each and (meaning := _meaning(name, field)):
-                each.setdefault("description", meaning)
-            _describe_default(each)
+        for field, field_schema in schema.get("properties", {}).items():
+            if _is_instant(name, field):
+                for string_schema in _string_variants(field_schema):
+                    string_schema["format"] = "date-time"
+            if (name, field) in FIELD_ENUMS:
+                field_schema["enum"] = [str(choice) for choice in FIELD_ENUMS[name, field]]
+            if "$ref" not in field_schema and (description := _field_description(name, field)):
+                field_schema.setdefault("description", description)
+            _describe_default(field_schema)
     _name_enum_values(components)
-    return list(made), components
+    return list(schemas), components
 
 
 @cache
-def _meanings() -> dict[str, dict[str, str]]:
-    """What fields mean: in each type, and in `every` one."""
+def _load_field_descriptions() -> dict[str, dict[str, str]]:
+    """Field descriptions from field_meanings.toml, by component. The table `every` applies to all
+    components."""
     return tomllib.loads((files("veltrix.server") / "field_meanings.toml").read_text("utf-8"))
 
 
-def _meaning(component: str, field: str) -> str | None:
-    known = _meanings()
-    own = known.get(component, {}) | known.get(component.removesuffix("In").removesuffix("Out"), {})
-    return own.get(field) or known["every"].get(field)
+def _field_description(component: str, field: str) -> str | None:
+    descriptions = _load_field_descriptions()
+    component_descriptions = descriptions.get(component, {}) | descriptions.get(
+        component.removesuffix("In").removesuffix("Out"), {}
+    )
+    return component_descriptions.get(field) or descriptions["every"].get(field)
 
 
-def patch_of(name: str, components: dict[str, Schema]) -> Schema:
+def merge_patch_schema(name: str, components: dict[str, Schema]) -> Schema:
     """A component for the JSON Merge Patch (RFC 7396) of another component.
 
     Every field is optional, `null` removes an optional one, and nested objects are patches too.
     """
-    patch = name.removesuffix("In") + "Patch"
-    reference = {"$ref": _REFERENCE.format(name=patch)}
-    if patch in components:
+    patch_name = name.removesuffix("In") + "Patch"
+    reference = {"$ref": _REFERENCE.format(name=patch_name)}
+    if patch_name in components:
         return reference
-    whole = components[name]
-    made = deepcopy(whole) | {"title": patch, "required": []}
-    made["description"] = f"What changes of `{name}`. What is not named stays, and `null` removes."
-    components[patch] = made
-    for field, each in made["properties"].items():
-        made["properties"][field] = _patched(each, components, removable=field not in whole["required"])
+    original = components[name]
+    patch_schema = deepcopy(original) | {"title": patch_name, "required": []}
+    patch_schema["description"] = f"What changes of `{name}`. What is not named stays, and `null` removes."
+    components[patch_name] = patch_schema
+    for field, field_schema in patch_schema["properties"].items():
+        patch_schema["properties"][field] = _patch_field_schema(
+            field_schema, components, removable=field not in original["required"]
+        )
     return reference
 
 
-def _patched(schema: Schema, components: dict[str, Schema], *, removable: bool) -> Schema:
+def _patch_field_schema(schema: Schema, components: dict[str, Schema], *, removable: bool) -> Schema:
     """The schema of a field in a patch. Lists are replaced as a whole."""
     variants = schema.get("anyOf")
     if variants is not None:
-        schema["anyOf"] = [_patched(each, components, removable=False) for each in variants]
+        schema["anyOf"] = [_patch_field_schema(variant, components, removable=False) for variant in variants]
     elif "$ref" in schema:
         name = schema["$ref"].rpartition("/")[2]
         if components[name].get("type") == "object":
-            schema = schema | patch_of(name, components)
+            schema = schema | merge_patch_schema(name, components)
     elif isinstance(schema.get("additionalProperties"), dict):
-        named = _patched(schema["additionalProperties"], components, removable=True)
-        schema["additionalProperties"] = named
+        value_schema = _patch_field_schema(schema["additionalProperties"], components, removable=True)
+        schema["additionalProperties"] = value_schema
     if not removable or {"type": "null"} in schema.get("anyOf", ()):
         return schema
     if "anyOf" in schema:
         schema["anyOf"].append({"type": "null"})
         return schema
-    said = {"description": schema.pop("description")} if "description" in schema else {}
-    return {"anyOf": [schema, {"type": "null"}]} | said
+    description = {"description": schema.pop("description")} if "description" in schema else {}
+    return {"anyOf": [schema, {"type": "null"}]} | description
 
 
-def _is_time(component: str, field: str) -> bool:
+def _is_instant(component: str, field: str) -> bool:
     """Whether a field is an instant (RFC 3339), and not a local time or a day."""
-    if component in _OF_EVENTS and field in _LOCAL_TIMES:
+    if component in _LOCAL_TIME_COMPONENTS and field in _LOCAL_TIME_FIELDS:
         return False
-    if (component.removesuffix("In").removesuffix("Out"), field) in _NO_INSTANTS:
+    if (component.removesuffix("In").removesuffix("Out"), field) in _NON_INSTANT_FIELDS:
         return False
-    return field in _TIMES or field.endswith("_at")
+    return field in _INSTANT_FIELDS or field.endswith("_at")
 
 
-def _strings(schema: Schema) -> Iterator[Schema]:
+def _string_variants(schema: Schema) -> Iterator[Schema]:
     """The string variants of a field's schema."""
-    for each in schema.get("anyOf", [schema]):
-        if each.get("type") == "string":
-            yield each
+    for variant in schema.get("anyOf", [schema]):
+        if variant.get("type") == "string":
+            yield variant
 
 
 def _describe_default(schema: Schema) -> None:
     """Move a default into the description. Empty defaults are dropped."""
     default = schema.pop("default", None)
     if default not in (None, "", [], {}):
-        said = schema.get("description")
-        schema["description"] = (f"{said}. " if said else "") + f"Default: `{json.dumps(default)}`."
+        description = schema.get("description")
+        schema["description"] = (
+            f"{description}. " if description else ""
+        ) + f"Default: `{json.dumps(default)}`."
 
 
 def _name_enum_values(components: dict[str, Schema]) -> None:
-    """Name constants whose values are no names, such as `check-in`, and those of two enumerations, because Go
-    has one namespace for all."""
+    """Set `x-enum-varnames` where a value is no valid identifier, such as `check-in`, or occurs in two
+    enumerations, because Go has one namespace for all constants."""
     taken: set[str] = set()
     for name, schema in sorted(components.items()):
         plain = [str(value).upper() for value in schema.get("enum", ())]
-        words = [each.replace("-", "_") for each in plain]
-        names = [f"{name.upper()}_{each}" if each in taken else each for each in words]
+        identifiers = [word.replace("-", "_") for word in plain]
+        names = [f"{name.upper()}_{word}" if word in taken else word for word in identifiers]
         if names != plain:
             schema["x-enum-varnames"] = names
         taken.update(names)

@@ -14,14 +14,14 @@ from veltrix.formatting.qr_codes import prepare_ticket_qr_codes
 from veltrix.ports.errors import PortError
 from veltrix.server.api_docs import ApiDocs
 from veltrix.server.asgi import App
-from veltrix.server.health import Probes
+from veltrix.server.health import ProbeOperations
 from veltrix.server.middleware import Middleware
 from veltrix.server.wiring.api import all_handlers
 from veltrix.server.wiring.facts import fact_follower
 from veltrix.server.wiring.features import Features
 from veltrix.server.wiring.foundation import Externals, Foundation
 from veltrix.site.common.pages import Pages
-from veltrix.web.operations import operations_of
+from veltrix.web.operations import collect_operations
 
 _ANSWERING_S: Final = 2.0
 
@@ -34,7 +34,7 @@ class RegistrationService:
         self.features = features = Features(base)
         self.jobs = features.jobs.runner
         self.jobs.register(*features.job_kinds())
-        self._probes = Probes(base.settings, base.submitter, base.state)
+        self._probes = ProbeOperations(base.settings, base.submitter, base.state)
         self._middleware = Middleware(
             base.ports.access, base.ports.clock, base.settings, base.state, base.meters
         )
@@ -49,9 +49,9 @@ class RegistrationService:
             registrations.actions,
             sends_mail=base.notification is not None,
         )
-        operations = operations_of(*all_handlers(base, features, pages, self._probes))
+        operations = collect_operations(*all_handlers(base, features, pages, self._probes))
         self._api_docs = ApiDocs(pages, operations, settings.version, settings.base_url)
-        audited = map(base.audit_log.recorded, [*operations, *operations_of(self._api_docs)])
+        audited = map(base.audit_log.wrap_operation, [*operations, *collect_operations(self._api_docs)])
         self.app = App(
             base.ports.clock,
             base.settings,
@@ -61,7 +61,7 @@ class RegistrationService:
             base.tracer,
             audited,
             self._middleware,
-            pages.explain,
+            pages.render_problem,
         )
         base.router.bind(self.app.paths)
 
@@ -109,7 +109,7 @@ class RegistrationService:
         await base.hub.stop()
         await base.lines.stop()
         if not await self._middleware.wait_until_idle(self.settings.stop_timeout_s):
-            base.submitter.gateway.give_up()
+            base.submitter.gateway.release_waiters()
             await self._middleware.wait_until_idle(_ANSWERING_S)
         for task in self._tasks:
             task.cancel()
@@ -117,7 +117,7 @@ class RegistrationService:
         self._tasks = []
         await self.features.wallet_updates.close()
         with suppress(PortError):
-            await base.audit_log.store()
+            await base.audit_log.flush()
         await base.submitter.reserve.stop()
 
     @property
@@ -161,4 +161,4 @@ class RegistrationService:
         Other settings (addresses, body sizes, streams, keys) apply only at start.
         """
         self.base.settings.current = settings
-        self._middleware.rates.limit(settings.rate_per_address_per_s, settings.rate_burst_per_address)
+        self._middleware.rates.set_limits(settings.rate_per_address_per_s, settings.rate_burst_per_address)

@@ -1,1 +1,1 @@
-"""The public HTML pages, for guests."""
+"""The public HTML pages, for visitors, buyers and attendees. The organizers' pages are in `console`."""

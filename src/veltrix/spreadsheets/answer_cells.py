@@ -1,4 +1,8 @@
-"""Reads the cells of a list as answers to the questions of a form, as people write them."""
+"""Parses the cells of an imported spreadsheet as answers to form questions, tolerating the ways people write
+booleans, choices, countries, dates, numbers and phone numbers.
+
+A cell that cannot be parsed is returned as text, so that the usual validation reports it.
+"""
 
 from __future__ import annotations
 
@@ -8,12 +12,12 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
 
 from veltrix.domain import limits
-from veltrix.formatting.name_matching import folded, spelled_out
-from veltrix.formatting.number_parsing import POINTS, parse_number
-from veltrix.spreadsheets.date_parsing import Ambiguous, DateColumn, DayMonth
-from veltrix.spreadsheets.reader_protocol import Question
+from veltrix.formatting.name_matching import fold_name, fold_with_umlauts
+from veltrix.formatting.number_parsing import DECIMAL_SEPARATORS, parse_number
+from veltrix.spreadsheets.date_parsing import AmbiguousDate, DateColumn, DayMonth
+from veltrix.spreadsheets.reader_protocol import ImportQuestion
 
-Answer = str | bool | list[str]
+CellAnswer = str | bool | list[str]
 # Yes and no as spreadsheets and people write them.
 _YES: Final = (
     *("true", "yes", "y", "x", "1", "wahr", "ja", "j", "vrai", "oui", "verdadero", "sí", "si", "vero", "sì"),
@@ -27,10 +31,10 @@ _NO: Final = (
 _BOOLEANS: Final = dict.fromkeys(_YES, True) | dict.fromkeys(_NO, False)
 _NUMERIC: Final = re.compile(r"[\d .,:/+()%-]*\d[\d .,:/+()%-]*")
 """Text that a spreadsheet would convert to a number, a date or a time."""
-_BETWEEN: Final = re.compile(r"(\s*[;,|/\n]\s*|\s+(?:and|und|[&+])\s+)")
+_CHOICE_SEPARATOR: Final = re.compile(r"(\s*[;,|/\n]\s*|\s+(?:and|und|[&+])\s+)")
 _SCIENTIFIC: Final = re.compile(r"(\d)(?:[.,](\d+))?E\+?(\d\d?)", re.IGNORECASE)
 _PHONE_CHARS: Final = re.compile(r"\+?\(?\d[\d ()/.-]*")
-_COUNTRIES_TOO: Final = {
+_COUNTRY_ALIASES: Final = {
     "DE": ("D", "DEU", "GER", "BRD", "Deutschland (DE)"),
     "AT": ("A", "AUT"),
     "CH": ("CHE", "SUI", "Suisse", "Svizzera"),
@@ -54,8 +58,8 @@ _COUNTRIES_TOO: Final = {
 }
 
 
-class Doubtful(Exception):
-    """A cell that can mean two things. `code` is that of the error text."""
+class AmbiguousCell(Exception):
+    """A cell that has more than one possible meaning. `code` is the code of the error message."""
 
     def __init__(self, code: str) -> None:
         super().__init__(code)
@@ -63,135 +67,151 @@ class Doubtful(Exception):
 
 
 class AnswerColumn:
-    """The answers in one column. All its cells together decide what a single one means."""
+    """Parses the answers in one column. All its cells together decide the date order and the decimal
+    separator."""
 
     def __init__(
-        self, question: Question | None, cells: Iterable[str], near: str, order: str, usual: DayMonth | None
+        self,
+        question: ImportQuestion | None,
+        cells: Iterable[str],
+        event_day: str,
+        date_order: str,
+        default_order: DayMonth | None,
     ) -> None:
         self._kind = question.kind if question is not None else ""
         self._question = question
-        readers: Mapping[str, Callable[[str], Answer | None]] = {
-            "boolean": self._boolean,
-            "consent": self._boolean,
-            "permission": self._boolean,
-            "choice": self._choice,
-            "country": self._choice,
-            "multiple": self._choices,
-            "date": self._date,
-            "number": self._number,
-            "phone": _phone,
-            "email": address,
+        readers: Mapping[str, Callable[[str], CellAnswer | None]] = {
+            "boolean": self._parse_boolean,
+            "consent": self._parse_boolean,
+            "permission": self._parse_boolean,
+            "choice": self._parse_choice,
+            "country": self._parse_choice,
+            "multiple": self._parse_choices,
+            "date": self._parse_date,
+            "number": self._parse_number,
+            "phone": _parse_phone,
+            "email": extract_email,
         }
         self._reader = readers.get(self._kind)
         if self._kind == "date":
-            self._dates = DateColumn(map(plain, cells), near, order, usual)
+            self._dates = DateColumn(map(unescape_cell, cells), event_day, date_order, default_order)
         elif self._kind == "number":
-            found = Counter(number.point for cell in cells if (number := parse_number(cell)) is not None)
-            points = [point for point in POINTS if found[point]]
-            self._point = points[0] if len(points) == 1 else "," if usual is DayMonth.DAY_FIRST else ""
+            separator_counts = Counter(
+                number.point for cell in cells if (number := parse_number(cell)) is not None
+            )
+            separators = [separator for separator in DECIMAL_SEPARATORS if separator_counts[separator]]
+            self._decimal_separator = (
+                separators[0] if len(separators) == 1 else "," if default_order is DayMonth.DAY_FIRST else ""
+            )
         if question is not None and question.choices:
-            self._keys = by_text(with_other_names(question))
+            self._keys = keys_by_text(choices_with_aliases(question))
 
-    def read(self, text: str) -> Answer:
-        """The answer in a cell; its text if it is none. Raises `Doubtful`."""
+    def read(self, text: str) -> CellAnswer:
+        """The answer in a cell, or the cell's text if it cannot be parsed. Raises `AmbiguousCell`."""
         if self._question is None:
-            return {"true": True, "false": False}.get(text.lower(), plain(text))
-        text = plain(text)
+            return {"true": True, "false": False}.get(text.lower(), unescape_cell(text))
+        text = unescape_cell(text)
         answer = self._reader(text) if self._reader is not None else None
         return text if answer is None else answer
 
-    def _boolean(self, text: str) -> bool | None:
+    def _parse_boolean(self, text: str) -> bool | None:
         word = text.casefold().strip().rstrip(".!")
         assert self._question is not None, "it has a kind"
-        labels = {folded(label) for label in self._question.labels}  # forms write the text that was ticked
-        return True if folded(text) in labels else _BOOLEANS.get(word or text)
+        # Form tools export a ticked box as its label.
+        labels = {fold_name(label) for label in self._question.labels}
+        return True if fold_name(text) in labels else _BOOLEANS.get(word or text)
 
-    def _choice(self, text: str) -> str | None:
+    def _parse_choice(self, text: str) -> str | None:
         assert self._question is not None, "it has a kind"
-        return text if text in self._question.choices else self._keys.get(joined(text))
+        return text if text in self._question.choices else self._keys.get(comparison_key(text))
 
-    def _choices(self, text: str) -> list[str]:
-        """The choices in a cell. One whose own text has a comma is found as a whole."""
-        parts = _BETWEEN.split(text)[: 4 * limits.CHOICES_MAX]
-        found, start = [], 0
+    def _parse_choices(self, text: str) -> list[str]:
+        """The choices in a cell. The longest match wins, so a choice whose label contains a separator is
+        found whole."""
+        parts = _CHOICE_SEPARATOR.split(text)[: 4 * limits.CHOICES_MAX]
+        keys, start = [], 0
         while start < len(parts):
             end, key = next(
                 (
                     (end, key)
                     for end in range(len(parts), start, -2)
-                    if (key := self._choice("".join(parts[start:end]).strip()))
+                    if (key := self._parse_choice("".join(parts[start:end]).strip()))
                 ),
                 (start + 1, parts[start].strip()),
             )
-            found.append(key)
+            keys.append(key)
             start = end + 1
-        return list(dict.fromkeys(filter(None, found)))
+        return list(dict.fromkeys(filter(None, keys)))
 
-    def _date(self, text: str) -> str | None:
+    def _parse_date(self, text: str) -> str | None:
         try:
             day = self._dates.read(text)
-        except Ambiguous:
-            raise Doubtful("ambiguous_date") from None
+        except AmbiguousDate:
+            raise AmbiguousCell("ambiguous_date") from None
         return None if day is None else day.isoformat()
 
-    def _number(self, text: str) -> str | None:
-        """A number without separators of thousands. Raises `Doubtful` if it is not clear which they are."""
+    def _parse_number(self, text: str) -> str | None:
+        """A number without thousands separators. Raises `AmbiguousCell` if the separators are ambiguous."""
         number = parse_number(text)
         if number is None or number.words or not number.readings:
             return None
-        value = number.readings.get(self._point)
+        value = number.readings.get(self._decimal_separator)
         if value is None:
             if not number.sure:
-                raise Doubtful("ambiguous_number")
+                raise AmbiguousCell("ambiguous_number")
             value = next(iter(number.readings.values()))
         return text if text.isdigit() else f"{value.normalize():f}"
 
 
-def _phone(text: str) -> str | None:
-    """A number without what stands beside it, also if a spreadsheet made 4.917E+12 of it. Raises `Doubtful`
-    if digits are lost."""
+def _parse_phone(text: str) -> str | None:
+    """The phone number in a cell without surrounding text, also if a spreadsheet wrote it in scientific
+    notation. Raises `AmbiguousCell` if that lost digits."""
     text = re.sub("[\u2010-\u2013\u2212]", "-", " ".join(text.split()))
     if match := _SCIENTIFIC.fullmatch(text):
         whole, rest, exponent = match[1], match[2] or "", int(match[3])
         if len(rest) < exponent - 1:  # one zero at the end may be right, several are not
-            raise Doubtful("lost_digits")
+            raise AmbiguousCell("lost_digits")
         return whole + rest.ljust(exponent, "0")
-    found = _PHONE_CHARS.findall(text)
-    return str(found[0]).strip(" /.-") if len(found) == 1 else None
+    numbers = _PHONE_CHARS.findall(text)
+    return str(numbers[0]).strip(" /.-") if len(numbers) == 1 else None
 
 
-def address(text: str) -> str:
+def extract_email(text: str) -> str:
     """An e-mail address without the name or link around it."""
     match = re.fullmatch(r"[^<>]*<([^<>\s]+@[^<>\s]+)>", text.strip())
     return (match[1] if match else text.strip()).removeprefix("mailto:")
 
 
-def plain(text: str) -> str:
-    """A cell without the apostrophe that our exports put before text that looks like a formula or number."""
+def unescape_cell(text: str) -> str:
+    """A cell without the apostrophe that Veltrix's CSV exports put before text that looks like a formula or
+    number."""
     guarded = len(text) > 1 and text[0] == "'" and (text[1] in "=+-@" or _NUMERIC.fullmatch(text[1:]))
     return text[1:] if guarded else text
 
 
-def joined(text: str) -> str:
+def comparison_key(text: str) -> str:
     """A text for comparison, without differences in punctuation and spaces."""
-    return "".join(filter(str.isalnum, folded(text))) or "".join(text.split())
+    return "".join(filter(str.isalnum, fold_name(text))) or "".join(text.split())
 
 
-def with_other_names(question: Question) -> Mapping[str, Iterable[str]]:
-    """The texts of a question's choices; of countries, also what else they are called."""
+def choices_with_aliases(question: ImportQuestion) -> Mapping[str, Iterable[str]]:
+    """The labels of a question's choices by key; for countries, also their common aliases."""
     if question.kind != "country":
         return question.choices
-    return {key: (*texts, *_COUNTRIES_TOO.get(key, ())) for key, texts in question.choices.items()}
+    return {key: (*texts, *_COUNTRY_ALIASES.get(key, ())) for key, texts in question.choices.items()}
 
 
-def by_text(named: Mapping[str, Iterable[Any]]) -> dict[str, str]:
-    """Keys by their texts. A text that several keys share names none, unless it is a key itself."""
-    found: dict[str, str] = {}
+def keys_by_text(labels_by_key: Mapping[str, Iterable[Any]]) -> dict[str, str]:
+    """A lookup from normalized label to key. A label that several keys share is left out, unless it is a key
+    itself."""
+    keys: dict[str, str] = {}
     shared = set()
-    for key, texts in named.items():
-        for spelling in {joined(each) for text in texts for each in (text, spelled_out(text))}:
-            shared |= {spelling} & found.keys()
-            found[spelling] = key
-    return {text: key for text, key in found.items() if text not in shared | {""}} | {
-        joined(key): key for key in named
+    for key, texts in labels_by_key.items():
+        for spelling in {
+            comparison_key(variant) for text in texts for variant in (text, fold_with_umlauts(text))
+        }:
+            shared |= {spelling} & keys.keys()
+            keys[spelling] = key
+    return {text: key for text, key in keys.items() if text not in shared | {""}} | {
+        comparison_key(key): key for key in labels_by_key
     }

@@ -1,5 +1,8 @@
-"""Numbers in workbooks that show more than their value, such as the post code 01067, which is stored as 1067
-with the format 00000."""
+"""Recovers digits that exist only in a cell's number format, such as the post code 01067, which a workbook
+stores as 1067 with the format 00000.
+
+The workbook library returns only values, so this module parses the XML of .xlsx and .ods files itself.
+"""
 
 from __future__ import annotations
 
@@ -12,72 +15,75 @@ from typing import Any, Final
 from xml.etree import ElementTree
 from xml.parsers import expat
 
-Shown = Mapping[tuple[int, int], str]
-"""Texts by row and column, from 0."""
+DisplayedCells = Mapping[tuple[int, int], str]
+"""Displayed texts by zero-based row and column."""
 _LITERAL: Final = re.compile(r'"[^"]*"|\\.|\[[^\]]*\]|[_*].')
-_CODE: Final = re.compile(r"[^0#?.,%/EeGgyYmMdDhHsSaAbB;@]*(?:0[-0 ()/\x01]*){2,}|\+[0#]+")
+_CODE_FORMAT: Final = re.compile(r"[^0#?.,%/EeGgyYmMdDhHsSaAbB;@]*(?:0[-0 ()/\x01]*){2,}|\+[0#]+")
 _READ_BYTES: Final = 256 * 1024
 
 
-def padded_cells(raw: bytes, form: str, sheet: str) -> Shown:
-    """The cells of a sheet whose format adds zeros or signs to a whole number, as they are shown."""
+def padded_cells(raw: bytes, file_format: str, sheet: str) -> DisplayedCells:
+    """The displayed text of the cells whose format adds zeros or signs to an integer."""
     with zipfile.ZipFile(BytesIO(raw)) as archive:
         names = set(archive.namelist())
-        if form == "ods":
+        if file_format == "ods":
             return _ods_cells(archive, sheet)
-        if form != "xlsx" or "xl/styles.xml" not in names:
+        if file_format != "xlsx" or "xl/styles.xml" not in names:
             return {}
-        formats = _formats(archive)
-        path = _path_of(archive, sheet) if formats else ""
+        formats = _code_formats(archive)
+        path = _sheet_path(archive, sheet) if formats else ""
         return _xlsx_cells(archive, path, formats) if path in names else {}
 
 
-def _local(name: str) -> str:
+def _local_name(name: str) -> str:
     return name.rpartition("}")[2].rpartition(":")[2]
 
 
-def _formats(archive: zipfile.ZipFile) -> dict[str, str]:
-    """The formats that show a code instead of a quantity, by the number of the cell's style."""
+def _code_formats(archive: zipfile.ZipFile) -> dict[str, str]:
+    """The number formats that display a code rather than a quantity, by style index."""
     codes: dict[str, str] = {}
     styles: dict[str, str] = {}
     for part in ElementTree.fromstring(archive.read("xl/styles.xml")):  # noqa: S314 - in a limited process
-        if _local(part.tag) == "numFmts":
-            codes = {each.get("numFmtId", ""): each.get("formatCode", "") for each in part}
-        elif _local(part.tag) == "cellXfs":
+        if _local_name(part.tag) == "numFmts":
+            codes = {
+                number_format.get("numFmtId", ""): number_format.get("formatCode", "")
+                for number_format in part
+            }
+        elif _local_name(part.tag) == "cellXfs":
             for number, style in enumerate(part):
                 code = codes.get(style.get("numFmtId", ""), "").split(";")[0]
-                if _CODE.fullmatch(_LITERAL.sub("\x01", code)):
+                if _CODE_FORMAT.fullmatch(_LITERAL.sub("\x01", code)):
                     styles[str(number)] = code
     return styles
 
 
-def _path_of(archive: zipfile.ZipFile, sheet: str) -> str:
-    """The part of a workbook with this sheet; empty if it is not found."""
+def _sheet_path(archive: zipfile.ZipFile, sheet: str) -> str:
+    """The path of a sheet's XML in the archive; empty if it is not found."""
     try:
         book = ElementTree.fromstring(archive.read("xl/workbook.xml"))  # noqa: S314 - as above
         links = ElementTree.fromstring(archive.read("xl/_rels/workbook.xml.rels"))  # noqa: S314 - as above
     except KeyError:
         return ""
-    targets = {each.get("Id"): each.get("Target", "") for each in links}
-    for each in book.iter():
-        if _local(each.tag) == "sheet" and each.get("name") == sheet:
-            link = next((value for name, value in each.items() if _local(name) == "id"), None)
+    targets = {relationship.get("Id"): relationship.get("Target", "") for relationship in links}
+    for element in book.iter():
+        if _local_name(element.tag) == "sheet" and element.get("name") == sheet:
+            link = next((value for name, value in element.items() if _local_name(name) == "id"), None)
             return normpath(join("/xl", targets.get(link, ""))).lstrip("/")
     return ""
 
 
-def _xlsx_cells(archive: zipfile.ZipFile, path: str, formats: Mapping[str, str]) -> Shown:
-    found: dict[tuple[int, int], str] = {}
-    place, style, value = [-1, -1], "", None
+def _xlsx_cells(archive: zipfile.ZipFile, path: str, formats: Mapping[str, str]) -> DisplayedCells:
+    cells: dict[tuple[int, int], str] = {}
+    position, style, value = [-1, -1], "", None
 
     def begin(name: str, attributes: dict[str, str]) -> None:
         nonlocal style, value
-        tag = _local(name)
+        tag = _local_name(name)
         if tag == "row":
-            place[:] = [int(attributes["r"]) - 1 if "r" in attributes else place[0] + 1, -1]
+            position[:] = [int(attributes["r"]) - 1 if "r" in attributes else position[0] + 1, -1]
         elif tag == "c":
             letters = attributes.get("r", "").rstrip("0123456789")
-            place[1] = _index(letters) if letters else place[1] + 1
+            position[1] = _column_index(letters) if letters else position[1] + 1
             style = attributes.get("s", "") if attributes.get("t", "n") == "n" else ""
         elif tag == "v" and style in formats:
             value = ""
@@ -89,83 +95,83 @@ def _xlsx_cells(archive: zipfile.ZipFile, path: str, formats: Mapping[str, str])
 
     def end(name: str) -> None:
         nonlocal value
-        if value is not None and _local(name) == "v":
-            shown = with_format(value, formats[style])
-            if shown:
-                found[place[0], place[1]] = shown
+        if value is not None and _local_name(name) == "v":
+            displayed = apply_number_format(value, formats[style])
+            if displayed:
+                cells[position[0], position[1]] = displayed
             value = None
 
-    _parse(archive, path, begin, text, end)
-    return found
+    _parse_xml(archive, path, begin, text, end)
+    return cells
 
 
-def with_format(value: str, code: str) -> str:
-    """A whole number as its format shows it; empty for another number."""
+def apply_number_format(value: str, number_format: str) -> str:
+    """An integer as its number format displays it; empty for negative or fractional values."""
     try:
         number = float(value)
     except ValueError:
         return ""
     if number < 0 or not number.is_integer():
         return ""
-    digits, shown = list(str(int(number))), []
-    parts = re.findall(r'"[^"]*"|\\.|\[[^\]]*\]|[_*].|.', code.split(";", maxsplit=1)[0])
+    digits, reversed_chars = list(str(int(number))), []
+    parts = re.findall(r'"[^"]*"|\\.|\[[^\]]*\]|[_*].|.', number_format.split(";", maxsplit=1)[0])
     first = next((index for index, part in enumerate(parts) if part in ("0", "#")), 0)
     for index in range(len(parts) - 1, -1, -1):
         part = parts[index]
         if part in ("0", "#"):
-            shown.append(digits.pop() if digits else "0" if part == "0" else "")
+            reversed_chars.append(digits.pop() if digits else "0" if part == "0" else "")
             if index == first:
-                shown.extend(reversed(digits))
+                reversed_chars.extend(reversed(digits))
         elif not part.startswith(("[", "_", "*")):
-            shown.append(part.strip('"') if part[0] == '"' else part[-1])
-    return "".join(reversed(shown)).strip()
+            reversed_chars.append(part.strip('"') if part[0] == '"' else part[-1])
+    return "".join(reversed(reversed_chars)).strip()
 
 
-def _index(letters: str) -> int:
+def _column_index(letters: str) -> int:
     index = 0
     for letter in letters.upper():
         index = index * 26 + ord(letter) - ord("A") + 1
     return index - 1
 
 
-def _ods_cells(archive: zipfile.ZipFile, sheet: str) -> Shown:
-    """In this format every cell has its text too."""
-    found: dict[tuple[int, int], str] = {}
-    row, column, rows, columns = -1, -1, 1, 1
-    inside, value, shown = False, "", ""
+def _ods_cells(archive: zipfile.ZipFile, sheet: str) -> DisplayedCells:
+    """An .ods file stores each cell's displayed text next to its value, so no format needs to be applied."""
+    cells: dict[tuple[int, int], str] = {}
+    row, column, row_repeat, column_repeat = -1, -1, 1, 1
+    in_sheet, value, displayed = False, "", ""
 
     def begin(name: str, attributes: dict[str, str]) -> None:
-        nonlocal row, column, rows, columns, inside, value, shown
-        tag = _local(name)
+        nonlocal row, column, row_repeat, column_repeat, in_sheet, value, displayed
+        tag = _local_name(name)
         if tag == "table":
-            inside, row, rows = attributes.get("table:name") == sheet, -1, 1
+            in_sheet, row, row_repeat = attributes.get("table:name") == sheet, -1, 1
         elif tag == "table-row":
-            row, column, columns = row + rows, -1, 1
-            rows = int(attributes.get("table:number-rows-repeated", 1))
+            row, column, column_repeat = row + row_repeat, -1, 1
+            row_repeat = int(attributes.get("table:number-rows-repeated", 1))
         elif tag in ("table-cell", "covered-table-cell"):
-            column += columns
-            columns = int(attributes.get("table:number-columns-repeated", 1))
-            value = attributes.get("office:value", "") if inside else ""
-            shown = ""
+            column += column_repeat
+            column_repeat = int(attributes.get("table:number-columns-repeated", 1))
+            value = attributes.get("office:value", "") if in_sheet else ""
+            displayed = ""
 
     def text(content: str) -> None:
-        nonlocal shown
+        nonlocal displayed
         if value:
-            shown += content
+            displayed += content
 
     def end(name: str) -> None:
         nonlocal value
-        if value and _local(name) == "table-cell":
-            text = shown.strip()
+        if value and _local_name(name) == "table-cell":
+            text = displayed.strip()
             if text.isdigit() and text[0] == "0" and len(text) > 1 and float(value) == int(text):
-                found[row, column] = text
+                cells[row, column] = text
             value = ""
 
-    _parse(archive, "content.xml", begin, text, end)
-    return found
+    _parse_xml(archive, "content.xml", begin, text, end)
+    return cells
 
 
-def _parse(
+def _parse_xml(
     archive: zipfile.ZipFile,
     path: str,
     begin: Callable[[str, dict[str, str]], Any],

@@ -1,7 +1,9 @@
-"""Text files with separators (CSV): detects encoding and separator, and reads the rows.
+"""Reads CSV files for imports and bank statements: detects the encoding and the separator, and parses the
+rows.
 
-Lists of names are too short for statistics, and a wrong encoding corrupts names silently. So a code page must
-fit the alphabets of its languages, line by line. `charset_normalizer` decides about all other code pages.
+Lists of names are too short for statistical detection, and a wrong encoding corrupts names silently. So each
+common code page is tested, line by line, against the alphabets of its languages. `charset_normalizer` is the
+fallback for all others.
 """
 
 from __future__ import annotations
@@ -17,9 +19,9 @@ from typing import Final
 import charset_normalizer
 
 from veltrix.domain import limits
-from veltrix.spreadsheets.reader_protocol import Fault, Unreadable
+from veltrix.spreadsheets.reader_protocol import ReaderFault, UnreadableFile
 
-_MARKS: Final = (
+_BYTE_ORDER_MARKS: Final = (
     (codecs.BOM_UTF8, "utf-8"),
     (codecs.BOM_UTF32_LE, "utf-32"),
     (codecs.BOM_UTF32_BE, "utf-32"),
@@ -53,31 +55,31 @@ _PUNCTUATION: Final = frozenset("\u00a0’‘“”„‚«»‹›–—…•�
 
 
 def decode(raw: bytes, declared: str = "") -> tuple[str, str]:
-    """The text and its encoding. Raises `Unreadable`.
+    """The text and its encoding. Raises `UnreadableFile`.
 
     UTF-8 and UTF-16 are recognizable. `declared` decides between code pages that fit equally well.
     """
-    for mark, charset in _MARKS:
+    for mark, charset in _BYTE_ORDER_MARKS:
         if raw.startswith(mark):
-            return _strict(raw, charset).removeprefix("\ufeff"), charset
+            return _decode_strictly(raw, charset).removeprefix("\ufeff"), charset
     if b"\0" in raw[:4_096]:
         charset = "utf-16-le" if raw[1:200:2].count(0) >= raw[:200:2].count(0) else "utf-16-be"
-        return _strict(raw, charset), charset
+        return _decode_strictly(raw, charset), charset
     try:
         return raw.decode("utf-8"), "utf-8"
     except UnicodeDecodeError:
-        charset = _code_page(raw, _known(declared))
-        return _strict(raw, charset), charset
+        charset = _detect_code_page(raw, _declared_code_page(declared))
+        return _decode_strictly(raw, charset), charset
 
 
-def _strict(raw: bytes, charset: str) -> str:
+def _decode_strictly(raw: bytes, charset: str) -> str:
     try:
         return raw.decode(charset)
     except (UnicodeDecodeError, LookupError):
-        raise Unreadable(Fault("", "no_charset")) from None
+        raise UnreadableFile(ReaderFault("", "no_charset")) from None
 
 
-def _known(declared: str) -> str:
+def _declared_code_page(declared: str) -> str:
     """Python's name of the declared encoding, if it is a code page. Windows calls cp1252 latin-1."""
     try:
         name = codecs.lookup(declared).name
@@ -86,42 +88,47 @@ def _known(declared: str) -> str:
     return "cp1252" if name == "iso8859-1" else "" if name.startswith("utf") else name
 
 
-def _code_page(raw: bytes, declared: str) -> str:
+def _detect_code_page(raw: bytes, declared: str) -> str:
     lines = [line for line in re.split(rb"[\r\n]+", raw) if not line.isascii()][:_SAMPLE_LINES]
-    found = [(name, _fit(lines, name, alphabets)) for name, alphabets in _ALPHABETS]
-    best = max(fit for _, fit in found)
+    scores = [(name, _count_fitting_lines(lines, name, alphabets)) for name, alphabets in _ALPHABETS]
+    best = max(fit for _, fit in scores)
     if best > 0:
-        fitting = [name for name, fit in found if fit == best]
+        fitting = [name for name, fit in scores if fit == best]
         return declared if declared in fitting else fitting[0]
     if declared:
         return declared
     match = charset_normalizer.from_bytes(b"\n".join(lines)).best()
     if match is None:
-        raise Unreadable(Fault("", "no_charset"))
+        raise UnreadableFile(ReaderFault("", "no_charset"))
     return match.encoding
 
 
-def _fit(lines: list[bytes], name: str, alphabets: tuple[str, ...]) -> int:
+def _count_fitting_lines(lines: list[bytes], code_page: str, alphabets: tuple[str, ...]) -> int:
     """How many lines are written in one of the alphabets; -1 where one cannot be decoded."""
     fitting = 0
     for line in lines:
         try:
-            text = line.decode(name)
+            text = line.decode(code_page)
         except UnicodeDecodeError:
             return -1
-        letters = {each for each in text.lower() if each > "\x7f"} - _PUNCTUATION
-        fitting += _readable(text) and any(letters <= set(alphabet) for alphabet in alphabets)
+        letters = {char for char in text.lower() if char > "\x7f"} - _PUNCTUATION
+        fitting += _looks_like_words(text) and any(letters <= set(alphabet) for alphabet in alphabets)
     return fitting
 
 
-def _readable(text: str) -> bool:
+def _looks_like_words(text: str) -> bool:
     """Whether the text looks like words. A wrong code page puts capitals inside words, mixes scripts, or
     leaves no vowels."""
-    if any(one.islower() and two.isupper() and (one > "\x7f" or two > "\x7f") for one, two in pairwise(text)):
+    if any(
+        left.islower() and right.isupper() and (left > "\x7f" or right > "\x7f")
+        for left, right in pairwise(text)
+    ):
         return False
     for word in _OTHER_SCRIPTS.finditer(text):
-        beside = text[max(0, word.start() - 1) : word.start()] + text[word.end() : word.end() + 1]
-        if re.search("[a-z]", beside, re.IGNORECASE) or (len(word[0]) > 3 and not _VOWELS.search(word[0])):
+        neighbours = text[max(0, word.start() - 1) : word.start()] + text[word.end() : word.end() + 1]
+        if re.search("[a-z]", neighbours, re.IGNORECASE) or (
+            len(word[0]) > 3 and not _VOWELS.search(word[0])
+        ):
             return False
     return True
 
@@ -129,7 +136,7 @@ def _readable(text: str) -> bool:
 SEPARATORS: Final = (",", ";", "\t", "|")
 _EMPTY: Final[list[str]] = []
 _SAMPLE_CHARS: Final = 64 * 1024
-_NAMED: Final = re.compile(r'"?sep=(.)"?[ ,;\t]*(?:\r\n?|\n)', re.IGNORECASE)
+_SEPARATOR_HINT: Final = re.compile(r'"?sep=(.)"?[ ,;\t]*(?:\r\n?|\n)', re.IGNORECASE)
 """A first line that names the separator for Excel."""
 _AFTER_QUOTE: Final = re.compile(r'(?<=")[ ]+(?=[,;\t|\r\n]|$)')
 
@@ -137,28 +144,28 @@ _AFTER_QUOTE: Final = re.compile(r'(?<=")[ ]+(?=[,;\t|\r\n]|$)')
 def read_delimited(
     text: str, rows_max: int, score: Callable[[list[str]], int], *, damaged: bool = False
 ) -> tuple[list[list[str]], str, int]:
-    """The rows, their separator, and the number of lines before them. Raises `Unreadable`.
+    """The rows, their separator, and the number of lines skipped before them. Raises `UnreadableFile`.
 
-    `score` says how well a row serves as the heading of a list. Of `damaged` files, in which quotation marks
-    are not doubled, each line is read as a row.
+    `score` rates a row as the header row. With `damaged`, a file with unescaped quotation marks is read
+    leniently, one row per line.
     """
     csv.field_size_limit(limits.SPREADSHEET_CELL_MAX_CHARS)
-    named = _NAMED.match(text)
-    if named is not None:
-        return _rows(text[named.end() :], named.group(1), rows_max), named.group(1), 1
-    separator = _separator(text, score)
+    hint = _SEPARATOR_HINT.match(text)
+    if hint is not None:
+        return _parse_rows(text[hint.end() :], hint.group(1), rows_max), hint.group(1), 1
+    separator = _detect_separator(text, score)
     try:
-        return _rows(text, separator, rows_max), separator, 0
-    except Unreadable as error:
+        return _parse_rows(text, separator, rows_max), separator, 0
+    except UnreadableFile as error:
         if not damaged or error.faults[0].code != "no_csv":
             raise
-        return _lines(text, separator, rows_max), separator, 0
+        return _parse_leniently(text, separator, rows_max), separator, 0
 
 
-def _separator(text: str, score: Callable[[list[str]], int]) -> str:
+def _detect_separator(text: str, score: Callable[[list[str]], int]) -> str:
     """The separator that gives the best heading, or else the most frequent one in the first line."""
     sample = text[:_SAMPLE_CHARS]
-    first = sample.lstrip().splitlines()[0] if sample.strip() else ""
+    first_line = sample.lstrip().splitlines()[0] if sample.strip() else ""
 
     def quality(separator: str) -> tuple[int, int]:
         reader = csv.reader(io.StringIO(sample, newline=""), delimiter=separator, skipinitialspace=True)
@@ -166,26 +173,26 @@ def _separator(text: str, score: Callable[[list[str]], int]) -> str:
             best = max(map(score, islice(reader, limits.SPREADSHEET_HEADER_ROWS_MAX)), default=0)
         except csv.Error:
             best = 0
-        return best, first.count(separator)
+        return best, first_line.count(separator)
 
     return max(SEPARATORS, key=quality)
 
 
-def _lines(text: str, separator: str, rows_max: int) -> list[list[str]]:
+def _parse_leniently(text: str, separator: str, rows_max: int) -> list[list[str]]:
     """Each line as a row, with its quotation marks as far as they can be understood."""
     lines = text.splitlines()
     if len(lines) > rows_max + limits.SPREADSHEET_HEADER_ROWS_MAX:
-        raise Unreadable(Fault("", "too_many", {"most": rows_max}))
-    between = f'"{separator}"'
+        raise UnreadableFile(ReaderFault("", "too_many", {"most": rows_max}))
+    quoted_separator = f'"{separator}"'
     return [
-        line.rstrip(separator)[1:-1].split(between)
-        if line.startswith('"') and between in line
+        line.rstrip(separator)[1:-1].split(quoted_separator)
+        if line.startswith('"') and quoted_separator in line
         else next(csv.reader([line], delimiter=separator), _EMPTY)
         for line in lines
     ]
 
 
-def _rows(text: str, separator: str, rows_max: int) -> list[list[str]]:
+def _parse_rows(text: str, separator: str, rows_max: int) -> list[list[str]]:
     for attempt in (text, None):
         # The second attempt ignores spaces between a closing quotation mark and the separator.
         reader = csv.reader(
@@ -202,13 +209,15 @@ def _rows(text: str, separator: str, rows_max: int) -> list[list[str]]:
                 rows.append(_EMPTY if empty else row)
                 filled += not empty
                 if filled > rows_max + limits.SPREADSHEET_HEADER_ROWS_MAX:
-                    raise Unreadable(Fault("", "too_many", {"most": rows_max}))
+                    raise UnreadableFile(ReaderFault("", "too_many", {"most": rows_max}))
         except csv.Error as error:
             if "field larger" in str(error):
                 most = limits.SPREADSHEET_CELL_MAX_CHARS
-                raise Unreadable(Fault("", "long_cell", {"row": len(rows) + 1, "most": most})) from None
+                raise UnreadableFile(
+                    ReaderFault("", "long_cell", {"row": len(rows) + 1, "most": most})
+                ) from None
             if attempt is None:
-                raise Unreadable(Fault("", "no_csv")) from None
+                raise UnreadableFile(ReaderFault("", "no_csv")) from None
         else:
             return rows
     raise AssertionError("the second attempt returns or raises")

@@ -12,17 +12,17 @@ from datetime import date, timedelta
 from enum import StrEnum
 from typing import Final, NamedTuple
 
-from veltrix.formatting.name_matching import folded
+from veltrix.formatting.name_matching import fold_name
 
 
 class DayMonth(StrEnum):
-    """Which comes first in a date of numbers."""
+    """Whether day or month comes first in a numeric date."""
 
     DAY_FIRST = "day_first"
     MONTH_FIRST = "month_first"
 
 
-class Ambiguous(Exception):
+class AmbiguousDate(Exception):
     """The date may be in either of two months."""
 
 
@@ -36,7 +36,7 @@ _ASIAN: Final = re.compile(r"(\d{4})\s*[年년]\s*(\d{1,2})\s*[月월]\s*(\d{1,2
 _DIGITS: Final = re.compile(r"(\d+)(?:[.,]\d+)?")
 _DAY: Final = r"(\d{1,2})(?:st|nd|rd|th)?"
 _MONTH: Final = r"([^\W\d]{3,})"
-_NAMED: Final = re.compile(
+_WITH_MONTH_NAME: Final = re.compile(
     rf"(?<!\d)(?:{_DAY}[ ./-]*(?:de |of )?{_MONTH}|{_MONTH}[ .-]+{_DAY})[ ./,-]+(?:de )?(\d{{4}}|\d\d)(?!\d)"
 )
 _WEEKDAY: Final = re.compile(r"[^\W\d]+\.?,? +(?:(?:den|der|le|the) +)?(?=\d)")
@@ -55,9 +55,9 @@ _MONTHS: Final = (
 _MONTH_OF: Final = {name: number for number, names in enumerate(_MONTHS, 1) for name in names.split()}
 
 
-class _Written(NamedTuple):
-    """The numbers of a date. `first` and `second` are day and month in the order of `order`, if that is
-    known."""
+class _DateParts(NamedTuple):
+    """The numbers of a date as written. `first` and `second` are day and month, in the order `order` if that
+    is known. `short`: the year had two digits."""
 
     year: int
     short: bool
@@ -66,12 +66,11 @@ class _Written(NamedTuple):
     order: DayMonth | None = None
 
     def orders(self) -> list[DayMonth]:
-        """The orders that give a date."""
+        """The orders that give a valid date."""
         possible = [self.order] if self.order else list(DayMonth)
-        return [order for order in possible if self.on(self.year, order)]
+        return [order for order in possible if self.to_date(self.year, order)]
 
-    def on(self, year: int, order: DayMonth) -> date | None:
-        """The day in this year."""
+    def to_date(self, year: int, order: DayMonth) -> date | None:
         day, month = self.first, self.second
         if order is DayMonth.MONTH_FIRST:
             day, month = month, day
@@ -82,112 +81,117 @@ class _Written(NamedTuple):
 
 
 class DateColumn:
-    """The dates of one column. `near` is the day of the event, ISO 8601."""
+    """Parses the dates of one column, inferring their order and century from all its cells."""
 
     def __init__(
-        self, cells: Iterable[str], near: str, order: str = "", usual: DayMonth | None = None
+        self, cells: Iterable[str], event_day: str, order: str = "", default_order: DayMonth | None = None
     ) -> None:
-        """`order` is what the organizer says, `usual` the order of the country that the file seems to be
-        from."""
-        self._near = date.fromisoformat(near) if near else None
-        written = [each for cell in cells if (each := _read(cell)) and not isinstance(each, date)]
-        self.order = DayMonth(order) if order else _order_of(written, usual)
-        self._this_century = self._near is not None and all(
-            abs((day - self._near).days) <= _NEAR_DAYS for day in self._in_this_century(written)
+        """`event_day` is the day of the event (ISO 8601), `order` the organizer's choice, and
+        `default_order` the order that the file's origin suggests."""
+        self._event_day = date.fromisoformat(event_day) if event_day else None
+        all_parts = [parts for cell in cells if (parts := _parse_cell(cell)) and not isinstance(parts, date)]
+        self.order = DayMonth(order) if order else _infer_order(all_parts, default_order)
+        self._this_century = self._event_day is not None and all(
+            abs((day - self._event_day).days) <= _NEAR_DAYS for day in self._in_this_century(all_parts)
         )
 
     def read(self, text: str) -> date | None:
-        """The day in a cell; None if it is none. Raises `Ambiguous`."""
-        found = _read(text)
-        if found is None or isinstance(found, date):
-            return found
-        orders = found.orders()
+        """The date in a cell; None if it is not a date. Raises `AmbiguousDate`."""
+        parsed = _parse_cell(text)
+        if parsed is None or isinstance(parsed, date):
+            return parsed
+        orders = parsed.orders()
         if not orders:
             return None
         order = orders[0]
-        if _differ(found):
+        if _has_two_readings(parsed):
             if self.order is None:
-                raise Ambiguous
+                raise AmbiguousDate
             order = self.order
-        return found.on(self._year(found, order), order)
+        return parsed.to_date(self._full_year(parsed, order), order)
 
-    def _in_this_century(self, written: Iterable[_Written]) -> Iterator[date]:
-        for each in written:
-            for order in each.orders()[:1]:
-                if day := each.on(each.year, order):
+    def _in_this_century(self, all_parts: Iterable[_DateParts]) -> Iterator[date]:
+        for parts in all_parts:
+            for order in parts.orders()[:1]:
+                if day := parts.to_date(parts.year, order):
                     yield day
 
-    def _year(self, found: _Written, order: DayMonth) -> int:
-        """The year, which may be written in two digits. Dates near the event are meant as such; others, such
-        as birthdays, are before it."""
-        if not found.short or self._this_century or self._near is None:
-            return found.year
-        day = found.on(found.year, order)
-        return found.year - 100 if day is None or day > self._near else found.year
+    def _full_year(self, parts: _DateParts, order: DayMonth) -> int:
+        """Expand a two-digit year. If all dates of the column are near the event, they are in this century;
+        otherwise, as with birthdays, they are before the event."""
+        if not parts.short or self._this_century or self._event_day is None:
+            return parts.year
+        day = parts.to_date(parts.year, order)
+        return parts.year - 100 if day is None or day > self._event_day else parts.year
 
 
-def is_ambiguous(cells: Iterable[str], usual: DayMonth | None = None) -> bool:
-    """Whether a column has dates of which nothing says what comes first."""
-    written = [each for cell in cells if (each := _read(cell)) and not isinstance(each, date)]
-    return any(map(_differ, written)) and _order_of(written, usual) is None
+def is_ambiguous(cells: Iterable[str], default_order: DayMonth | None = None) -> bool:
+    """Whether a column has dates whose order of day and month cannot be inferred."""
+    all_parts = [parts for cell in cells if (parts := _parse_cell(cell)) and not isinstance(parts, date)]
+    return any(map(_has_two_readings, all_parts)) and _infer_order(all_parts, default_order) is None
 
 
-def _order_of(written: Iterable[_Written], usual: DayMonth | None) -> DayMonth | None:
-    """The order that the dates with only one reading have in common."""
-    found = {orders[0] for each in written if each.order is None and len(orders := each.orders()) == 1}
-    return found.pop() if len(found) == 1 else usual if not found else None
+def _infer_order(all_parts: Iterable[_DateParts], default_order: DayMonth | None) -> DayMonth | None:
+    """The order on which the unambiguous dates agree; None if they disagree, and the default if there are
+    none."""
+    evidence = {
+        orders[0] for parts in all_parts if parts.order is None and len(orders := parts.orders()) == 1
+    }
+    return evidence.pop() if len(evidence) == 1 else default_order if not evidence else None
 
 
-def _differ(found: _Written) -> bool:
-    return len(found.orders()) > 1 and found.first != found.second
+def _has_two_readings(parts: _DateParts) -> bool:
+    return len(parts.orders()) > 1 and parts.first != parts.second
 
 
-def _read(text: str) -> date | _Written | None:
+def _parse_cell(text: str) -> date | _DateParts | None:
     text = _TIME.sub("", " ".join(text.split()).rstrip("."))
     text = re.sub(r"(?<=[./]) (?=\d)", "", text)  # 24. 12. 1990
     if match := _ASIAN.fullmatch(text):
-        return _day(*map(int, match.groups()))
+        return _plausible_date(*map(int, match.groups()))
     if match := _DIGITS.fullmatch(text):
-        return _of_digits(match[1])
+        return _parse_digits(match[1])
     if match := _NUMBERS.fullmatch(_WEEKDAY.sub("", text, count=1)):
-        return _of_numbers(match)
-    if match := _NAMED.search(text):
-        name = folded(match[2] or match[3])
+        return _parse_numeric_date(match)
+    if match := _WITH_MONTH_NAME.search(text):
+        name = fold_name(match[2] or match[3])
         month = _MONTH_OF.get(name[:4]) or _MONTH_OF.get(name[:3])
         if month is not None:
-            year, short = _year(match[5])
-            return _Written(year, short, int(match[1] or match[4]), month, DayMonth.DAY_FIRST)
+            year, short = _parse_year(match[5])
+            return _DateParts(year, short, int(match[1] or match[4]), month, DayMonth.DAY_FIRST)
     return None
 
 
-def _of_digits(digits: str) -> date | _Written | None:
-    """A spreadsheet's number of a day, or a date without separators."""
+def _parse_digits(digits: str) -> date | _DateParts | None:
+    """A spreadsheet's serial day number, or a date without separators."""
     if len(digits) == 8:
-        return _day(int(digits[:4]), int(digits[4:6]), int(digits[6:])) or _day(
+        return _plausible_date(int(digits[:4]), int(digits[4:6]), int(digits[6:])) or _plausible_date(
             int(digits[4:]), int(digits[2:4]), int(digits[:2])
         )
     number = int(digits[:9])
     return _SERIAL_EPOCH + timedelta(days=number) if number in _SERIALS else None
 
 
-def _of_numbers(match: re.Match[str]) -> date | _Written | None:
-    one, separator, two, three = match.groups()
-    if len(one) > 2 or int(one) > 31:
-        year, short = _year(one)
-        return _Written(year, short, int(three), int(two), DayMonth.DAY_FIRST) if len(three) <= 2 else None
-    if len(three) == 3 or len(three) == 1:
+def _parse_numeric_date(match: re.Match[str]) -> date | _DateParts | None:
+    first, separator, second, third = match.groups()
+    if len(first) > 2 or int(first) > 31:
+        year, short = _parse_year(first)
+        return (
+            _DateParts(year, short, int(third), int(second), DayMonth.DAY_FIRST) if len(third) <= 2 else None
+        )
+    if len(third) == 3 or len(third) == 1:
         return None
-    year, short = _year(three)
+    year, short = _parse_year(third)
     order = DayMonth.DAY_FIRST if separator == "." else None
-    return _Written(year, short, int(one), int(two), order)
+    return _DateParts(year, short, int(first), int(second), order)
 
 
-def _year(text: str) -> tuple[int, bool]:
+def _parse_year(text: str) -> tuple[int, bool]:
     """A year, and whether it was written in two digits."""
     return (int(text), False) if len(text) > 2 else (2000 + int(text), True)
 
 
-def _day(year: int, month: int, day: int) -> date | None:
+def _plausible_date(year: int, month: int, day: int) -> date | None:
     try:
         return date(year, month, day) if 1800 <= year < 2200 else None
     except ValueError:

@@ -1,4 +1,5 @@
-"""The columns of our own exports. Lists with them can be imported again."""
+"""The column names of Veltrix's own exports. The importer recognizes them, so an export can be imported
+again."""
 
 from __future__ import annotations
 
@@ -14,21 +15,27 @@ SEAT_COLUMNS: Final = (
     "registration", "arrival", "registration_status", "number", "category", "status", "amount_minor",
     "currency", "ticket", "checked_in_at", "name", "email", "contact_name", "contact_email", "erased",
 )  # fmt: skip
-AMOUNTS: Final = {"amount_minor": "price", "total_minor": "total", "paid_minor": "paid", "due_minor": "due"}
+AMOUNT_COLUMNS: Final = {
+    "amount_minor": "price",
+    "total_minor": "total",
+    "paid_minor": "paid",
+    "due_minor": "due",
+}
 """Columns in minor units, and their names in workbooks, which show them as amounts."""
-_PEOPLE: Final = {"name", "email", "locale", "category", "categories"}
-OTHERS: Final = frozenset(
-    {*REGISTRATION_COLUMNS, *SEAT_COLUMNS, *MONEY_COLUMNS, *AMOUNTS.values(), "note", "tags"} - _PEOPLE
+_IMPORTED_COLUMNS: Final = {"name", "email", "locale", "category", "categories"}
+EXPORT_ONLY_COLUMNS: Final = frozenset(
+    {*REGISTRATION_COLUMNS, *SEAT_COLUMNS, *MONEY_COLUMNS, *AMOUNT_COLUMNS.values(), "note", "tags"}
+    - _IMPORTED_COLUMNS
 )
-"""The columns that say nothing about people, tickets or answers."""
-KNOWING: Final = (
+"""Export columns that an import does not map to fields, and does not report as unknown."""
+ROW_IDENTITY_COLUMNS: Final = (
     *("id", "registration", "registration_status", "status"),
     *("contact_name", "contact_email", "erased"),
 )
-"""The columns beside names, tickets and answers that say what a row is."""
+"""Export columns from which an import learns a row's registration, status and contact."""
 
 
 def is_export(heading: list[str]) -> bool:
-    """Whether a list has the columns of an export: by registration, or by seat."""
+    """Whether a header row is that of an export, by registration or by seat."""
     names = {cell.strip() for cell in heading}
     return {"arrival", "status", "erased"} <= names and bool({"id", "registration"} & names)

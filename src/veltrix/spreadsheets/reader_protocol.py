@@ -1,4 +1,5 @@
-"""Messages between an import and the process that reads its file: one JSON value a line."""
+"""The messages between an import and the separate process that parses its file (`list_reader.py`), one JSON
+value per line."""
 
 from __future__ import annotations
 
@@ -7,7 +8,7 @@ from typing import Any
 import msgspec
 
 
-class Fault(msgspec.Struct, array_like=True):
+class ReaderFault(msgspec.Struct, array_like=True):
     """An invalid field: a JSON pointer, and the code of the error text."""
 
     field: str
@@ -15,8 +16,9 @@ class Fault(msgspec.Struct, array_like=True):
     params: dict[str, Any] = {}
 
 
-class Question(msgspec.Struct):
-    """A question of the form, with all texts that may name it or one of its choices."""
+class ImportQuestion(msgspec.Struct):
+    """A form question, with all labels that may name it or one of its choices. `of_seats`: it is asked for
+    each ticket."""
 
     key: str
     kind: str
@@ -25,19 +27,19 @@ class Question(msgspec.Struct):
     choices: dict[str, list[str]] = {}
 
 
-class ReadOrder(msgspec.Struct):
+class ReadOptions(msgspec.Struct):
     """How to read a file. `categories` has the titles by key.
 
     `charset` is the declared encoding. `unknown_columns` is `refuse`, `ignore`, or empty to decide by the
-    file. `columns` has the fields by the letters of their columns, if somebody chose them; then `category` is
-    the ticket of rows that name none.
+    file. `columns` maps column letters to fields, if the organizer chose a mapping; `category` is then the
+    ticket of rows that name none.
 
-    `addons` has the tickets that each add-on goes with; none means all. `starts` is the day of the event, and
-    `dates` what comes first in a date, `day_first` or `month_first`, if somebody said so.
+    `addons` has the tickets that each add-on is available for; an empty list means all. `starts` is the day
+    of the event. `dates` is `day_first` or `month_first`, if the organizer specified it.
     """
 
     categories: dict[str, list[str]]
-    questions: list[Question]
+    questions: list[ImportQuestion]
     rows_max: int
     charset: str = ""
     unknown_columns: str = ""
@@ -61,11 +63,11 @@ class FileReport(msgspec.Struct, omit_defaults=True):
     ignored_columns: list[str] = []
 
 
-class Head(msgspec.Struct):
+class ResultHeader(msgspec.Struct):
     """The first line of the result: how the file was interpreted, or why it cannot be used."""
 
     file: FileReport
-    faults: list[Fault] = []
+    faults: list[ReaderFault] = []
 
 
 class SeenColumn(msgspec.Struct):
@@ -81,35 +83,33 @@ class SeenColumn(msgspec.Struct):
     ambiguous_dates: bool = False
 
 
-class Overview(msgspec.Struct):
-    """What is in a file, or why it cannot be used."""
+class FileOverview(msgspec.Struct):
+    """The columns and the number of rows of a file, or why it cannot be used."""
 
     file: FileReport
     rows: int = 0
     columns: list[SeenColumn] = []
-    faults: list[Fault] = []
+    faults: list[ReaderFault] = []
 
 
-class ReadRow(msgspec.Struct):
+class ParsedRow(msgspec.Struct):
     """A row as a registration request body.
 
     `row` counts from the heading, `sheet_row` from the top of the sheet. `unknown_categories`: texts that
-    match no ticket category. `registration` is its id in a list that we exported, and `ended` whether it was
-    cancelled or expired then.
+    match no ticket category. In a re-imported export, `registration` is the row's registration id, and
+    `ended` whether it was cancelled, expired or refused.
     """
 
     row: int
     sheet_row: int
     body: msgspec.Raw = msgspec.Raw(b"null")
-    faults: list[Fault] = []
+    faults: list[ReaderFault] = []
     unknown_categories: list[str] = []
     registration: str = ""
     ended: bool = False
 
 
-class Unreadable(Exception):
-    """The file cannot be used."""
-
-    def __init__(self, *faults: Fault) -> None:
+class UnreadableFile(Exception):
+    def __init__(self, *faults: ReaderFault) -> None:
         super().__init__(*(fault.code for fault in faults))
         self.faults = list(faults)

@@ -1,4 +1,5 @@
-"""Workbooks (.xlsx, .xls, .ods): finds the sheet with the list, and converts its cells to text."""
+"""Reads workbooks (.xlsx, .xls, .ods) for imports and bank statements: picks the visible sheet with the best
+header row, and converts its cells to text."""
 
 from __future__ import annotations
 
@@ -15,13 +16,13 @@ from python_calamine import CalamineError, CalamineSheet, CalamineWorkbook, Pass
 
 from veltrix.domain import limits
 from veltrix.spreadsheets.cell_formats import padded_cells
-from veltrix.spreadsheets.reader_protocol import Fault, Unreadable
+from veltrix.spreadsheets.reader_protocol import ReaderFault, UnreadableFile
 
 Cell = int | float | str | bool | time | date | datetime | timedelta
 _ZIP: Final = b"PK\x03\x04"
 _OLE: Final = b"\xd0\xcf\x11\xe0"  # .xls, and .xlsx with a password
 _CELLS_MAX: Final = 10_000_000
-_SHOWN_DIGITS: Final = 15  # a spreadsheet keeps no more
+_SIGNIFICANT_DIGITS: Final = 15  # a spreadsheet keeps no more
 
 
 def is_workbook(raw: bytes) -> bool:
@@ -32,81 +33,81 @@ def is_workbook(raw: bytes) -> bool:
 def read_workbook(
     raw: bytes, rows_max: int, score: Callable[[list[str]], int]
 ) -> tuple[str, str, list[str], list[list[str]]]:
-    """Format, name of the sheet, names of the other sheets, and the rows. Raises `Unreadable`.
+    """Format, name of the sheet, names of the other sheets, and the rows. Raises `UnreadableFile`.
 
     `score` says how well a row fits as the heading.
     """
-    form = _format(raw)
+    file_format = _detect_format(raw)
     try:
         workbook = CalamineWorkbook.from_filelike(BytesIO(raw))
         names = [
             sheet.name for sheet in workbook.sheets_metadata if sheet.visible == SheetVisibleEnum.Visible
         ]
-        best, chosen = -1, names[0] if names else ""
+        best_score, chosen = -1, names[0] if names else ""
         for name in names:
             rows = islice(workbook.get_sheet_by_name(name).iter_rows(), limits.SPREADSHEET_HEADER_ROWS_MAX)
-            found = max((score(_texts(row)) for row in rows), default=0)
-            if found > best:
-                best, chosen = found, name
+            sheet_score = max((score(_row_texts(row)) for row in rows), default=0)
+            if sheet_score > best_score:
+                best_score, chosen = sheet_score, name
         if not chosen:
-            raise Unreadable(Fault("", "no_workbook"))
+            raise UnreadableFile(ReaderFault("", "no_workbook"))
         sheet = workbook.get_sheet_by_name(chosen)
-        rows_found = _rows(sheet, rows_max)
+        sheet_rows = _read_rows(sheet, rows_max)
         left = sheet.start[1] if sheet.start else 0  # empty columns at the left are not read
-        for (row, column), text in padded_cells(raw, form, chosen).items():
-            if row < len(rows_found) and 0 <= column - left < len(rows_found[row]):
-                rows_found[row][column - left] = text
+        for (row, column), text in padded_cells(raw, file_format, chosen).items():
+            if row < len(sheet_rows) and 0 <= column - left < len(sheet_rows[row]):
+                sheet_rows[row][column - left] = text
     except PasswordError:
-        raise Unreadable(Fault("", "password")) from None
+        raise UnreadableFile(ReaderFault("", "password")) from None
     except CalamineError:
-        raise Unreadable(Fault("", "no_workbook")) from None
-    return form, chosen, [name for name in names if name != chosen], rows_found
+        raise UnreadableFile(ReaderFault("", "no_workbook")) from None
+    return file_format, chosen, [name for name in names if name != chosen], sheet_rows
 
 
-def _format(raw: bytes) -> str:
-    """The format. Raises `Unreadable` if the file is too large once unpacked."""
+def _detect_format(raw: bytes) -> str:
+    """The format. Raises `UnreadableFile` if the file is too large once unpacked."""
     if raw.startswith(_OLE):
         return "xls"
     try:
         with zipfile.ZipFile(BytesIO(raw)) as archive:
             parts = archive.infolist()
     except (zipfile.BadZipFile, ValueError, NotImplementedError):
-        raise Unreadable(Fault("", "no_workbook")) from None
+        raise UnreadableFile(ReaderFault("", "no_workbook")) from None
     if sum(part.file_size for part in parts) > limits.SPREADSHEET_UNPACKED_MAX_BYTES:
-        raise Unreadable(Fault("", "large_workbook"))
+        raise UnreadableFile(ReaderFault("", "large_workbook"))
     return "ods" if any(part.filename == "content.xml" for part in parts) else "xlsx"
 
 
-def _rows(sheet: CalamineSheet, rows_max: int) -> list[list[str]]:
+def _read_rows(sheet: CalamineSheet, rows_max: int) -> list[list[str]]:
     if sheet.width * sheet.height > _CELLS_MAX:
-        raise Unreadable(Fault("", "large_workbook"))
+        raise UnreadableFile(ReaderFault("", "large_workbook"))
     rows: list[list[str]] = []
     filled = last = 0
     for row in sheet.iter_rows():
-        rows.append(_texts(row))
+        rows.append(_row_texts(row))
         if rows[-1]:
             filled, last = filled + 1, len(rows)
             if filled > rows_max + limits.SPREADSHEET_HEADER_ROWS_MAX:
-                raise Unreadable(Fault("", "too_many", {"most": rows_max}))
+                raise UnreadableFile(ReaderFault("", "too_many", {"most": rows_max}))
             if max(map(len, rows[-1])) > limits.SPREADSHEET_CELL_MAX_CHARS:
                 most = limits.SPREADSHEET_CELL_MAX_CHARS
-                raise Unreadable(Fault("", "long_cell", {"row": last, "most": most}))
+                raise UnreadableFile(ReaderFault("", "long_cell", {"row": last, "most": most}))
     return rows[:last]
 
 
 class NumberCell(str):
-    """The text of a cell that is a number, so its decimal sign is a point."""
+    """The text of a numeric cell, whose decimal separator is therefore a point."""
 
     __slots__ = ()
 
 
-def _texts(row: list[Cell]) -> list[str]:
+def _row_texts(row: list[Cell]) -> list[str]:
     texts = [
         cell
         if isinstance(cell, str)
-        else NumberCell(shown(cell))
+        else NumberCell(cell_text(cell))
         if type(cell) in (int, float)
-        else shown(cell)
+        else cell_text(cell)
         for cell in row
     ]
     while texts and not texts[-1].strip():
@@ -114,7 +115,7 @@ def _texts(row: list[Cell]) -> list[str]:
     return texts
 
 
-def shown(cell: Cell) -> str:
+def cell_text(cell: Cell) -> str:
     """A cell as text: 12 for 12.0, dates and times in ISO 8601."""
     if isinstance(cell, str):
         return cell
@@ -123,7 +124,7 @@ def shown(cell: Cell) -> str:
     if isinstance(cell, int):
         return str(cell)
     if isinstance(cell, float):
-        return f"{Decimal(f'{cell:.{_SHOWN_DIGITS}g}'):f}" if isfinite(cell) else ""
+        return f"{Decimal(f'{cell:.{_SIGNIFICANT_DIGITS}g}'):f}" if isfinite(cell) else ""
     if isinstance(cell, datetime):
         return cell.date().isoformat() if cell.time() == time() else cell.isoformat(timespec="seconds")
     if isinstance(cell, timedelta):

@@ -1,4 +1,5 @@
-"""Exports as .xlsx: sends the rows to a separate process, which writes the file."""
+"""Creates .xlsx workbooks for exports and reports: streams the rows to a separate process (`xlsx_writer.py`),
+which writes the file."""
 
 from __future__ import annotations
 
@@ -8,11 +9,11 @@ from typing import Any, BinaryIO, Final, NamedTuple
 import msgspec
 
 from veltrix.domain import limits
-from veltrix.formatting.sanitizing import prose
+from veltrix.formatting.sanitizing import sanitize_multiline
 from veltrix.observability.logging import get_logger
 from veltrix.ports.isolation import Isolation, Limits, TaskFailed
-from veltrix.spreadsheets.exported_columns import AMOUNTS
-from veltrix.spreadsheets.xlsx_writer import Column, Kind, WriteOrder, write_export
+from veltrix.spreadsheets.exported_columns import AMOUNT_COLUMNS
+from veltrix.spreadsheets.xlsx_writer import Column, ColumnType, SheetSpec, write_export
 from veltrix.web.problems import Problem
 
 _log = get_logger("registration")
@@ -25,10 +26,10 @@ _LIMITS: Final = Limits(
     limits.SPREADSHEET_WRITE_CPU_S,
     limits.SPREADSHEET_WRITE_TOTAL_S,
 )
-_KINDS: Final = {
-    **dict.fromkeys(("seats", "version", "number"), Kind.NUMBER),
-    **dict.fromkeys(("hold_deadline", "decided_at", "changed_at", "checked_in_at"), Kind.TIME),
-    **dict.fromkeys(AMOUNTS, Kind.PRICE),
+_COLUMN_TYPES: Final = {
+    **dict.fromkeys(("seats", "version", "number"), ColumnType.NUMBER),
+    **dict.fromkeys(("hold_deadline", "decided_at", "changed_at", "checked_in_at"), ColumnType.TIME),
+    **dict.fromkeys(AMOUNT_COLUMNS, ColumnType.PRICE),
 }
 _encoder = msgspec.json.Encoder()
 
@@ -36,24 +37,26 @@ _encoder = msgspec.json.Encoder()
 class Sheet(NamedTuple):
     """A sheet of a workbook: its columns, and its rows in pages."""
 
-    order: WriteOrder
+    order: SheetSpec
     pages: AsyncIterator[list[list[Any]]]
 
 
-def order_of(names: Iterable[str], time_zone: str) -> WriteOrder:
-    """The order for a sheet with these fields of an export."""
-    columns = [Column(AMOUNTS.get(name, name), _KINDS.get(name, Kind.TEXT)) for name in names]
-    return WriteOrder(columns, time_zone)
+def export_sheet_spec(names: Iterable[str], time_zone: str) -> SheetSpec:
+    """The sheet specification for these export columns."""
+    columns = [
+        Column(AMOUNT_COLUMNS.get(name, name), _COLUMN_TYPES.get(name, ColumnType.TEXT)) for name in names
+    ]
+    return SheetSpec(columns, time_zone)
 
 
 async def write_workbook(isolation: Isolation, *sheets: Sheet) -> BinaryIO:
-    """A workbook. The caller closes it. Raises `Problem`."""
+    """Write the sheets and return the open file, which the caller must close. Raises `Problem`."""
 
     async def content() -> AsyncIterator[bytes]:
         for sheet in sheets:
             yield _encoder.encode(sheet.order) + b"\n"
             async for page in sheet.pages:
-                yield b"".join([_encoder.encode(list(map(_shown, row))) + b"\n" for row in page])
+                yield b"".join([_encoder.encode(list(map(_clean_cell, row))) + b"\n" for row in page])
 
     try:
         return await isolation.run(write_export, content(), _LIMITS)
@@ -62,11 +65,10 @@ async def write_workbook(isolation: Isolation, *sheets: Sheet) -> BinaryIO:
         raise Problem("unavailable") from None
 
 
-def _shown(value: Any) -> Any:
-    return prose(value) if isinstance(value, str) else value  # spreadsheets display soft hyphens
+def _clean_cell(value: Any) -> Any:
+    return sanitize_multiline(value) if isinstance(value, str) else value  # spreadsheets display soft hyphens
 
 
 async def chunks(file: BinaryIO) -> AsyncGenerator[bytes, None]:
-    """The file in chunks."""
     while part := file.read(_CHUNK_BYTES):
         yield part

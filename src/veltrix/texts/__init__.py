@@ -1,4 +1,4 @@
-"""What people read, one folder for each language. All have the same names and placeholders.
+"""Translated texts, one folder for each language. All languages have the same keys and placeholders.
 
 A part is a file, such as `pages`, or a folder whose files belong together, such as `console`.
 Any text with a number can be a table of plural forms, in one language or in all: see `plurals`.
@@ -17,10 +17,12 @@ from veltrix.texts.plurals import PluralText, has_plural_forms
 
 _FOLDER: Final = files("veltrix.texts")
 DEFAULT: Final = "en"
-_LOOSE: Final = re.compile(" (?=[:;!?»%€])|(?<=«) ")
-_FOUND: Final = {each.name for each in _FOLDER.iterdir() if each.is_dir() and not each.name.startswith("_")}
-LANGUAGES: Final = (DEFAULT, *sorted(_FOUND - {DEFAULT}))
-"""The languages of all texts; the first is for readers of other languages."""
+_UNBREAKABLE_SPACES: Final = re.compile(" (?=[:;!?»%€])|(?<=«) ")
+_LANGUAGE_FOLDERS: Final = {
+    path.name for path in _FOLDER.iterdir() if path.is_dir() and not path.name.startswith("_")
+}
+LANGUAGES: Final = (DEFAULT, *sorted(_LANGUAGE_FOLDERS - {DEFAULT}))
+"""All available languages; the first is the fallback."""
 
 
 @cache
@@ -30,20 +32,19 @@ def language_names() -> Mapping[str, str]:
 
 
 def with_no_break_spaces(text: str) -> str:
-    """French has spaces before some signs, where no line may break."""
-    return _LOOSE.sub("\u00a0", text)
+    """Replace the spaces that French puts next to some punctuation marks with no-break spaces."""
+    return _UNBREAKABLE_SPACES.sub("\u00a0", text)
 
 
 @cache
 def texts(language: str, part: str) -> Mapping[str, Any]:
-    """The texts of a part in a language."""
     folder = _FOLDER / language
     file = folder / f"{part}.toml"
-    found = [file] if file.is_file() else (folder / part).iterdir()
-    together: dict[str, Any] = {}
-    for each in found:
-        together |= tomllib.loads(with_no_break_spaces(each.read_text("utf-8")))
-    return {name: _with_plurals(value, language) for name, value in together.items()}
+    paths = [file] if file.is_file() else (folder / part).iterdir()
+    merged: dict[str, Any] = {}
+    for path in paths:
+        merged |= tomllib.loads(with_no_break_spaces(path.read_text("utf-8")))
+    return {name: _with_plurals(value, language) for name, value in merged.items()}
 
 
 def _with_plurals(value: Any, language: str) -> Any:

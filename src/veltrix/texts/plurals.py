@@ -13,8 +13,8 @@ CATEGORIES: Final = frozenset({"zero", "one", "two", "few", "many", "other"})
 class PluralText(dict[str, Any]):
     """The forms of a text, which is formatted like a string: `{ one = "1 day", other = "{count} days" }`.
 
-    A key is a plural category or an exact number, such as `0`, which goes first. The value `count` chooses
-    the form, unless the key `by` names another one. A form can have forms itself, for a second number.
+    A key is a plural category or an exact number, such as `0`, which takes precedence. The value `count`
+    selects the form, unless the key `by` names another value. Forms can be nested, for a second number.
     It is a dictionary so that pages can pass it to their scripts as JSON.
     """
 
@@ -27,9 +27,9 @@ class PluralText(dict[str, Any]):
         return self.format_map(values)
 
     def format_map(self, values: Mapping[str, Any]) -> str:
-        """Like `format`. The number may be written for readers already, such as "1,200".
+        """Like `format`. The number may already be formatted, such as "1,200".
 
-        What is no number, such as a mistake in a form, gets the form `other`.
+        A value that is not a number, such as invalid user input, gets the form `other`.
         """
         digits = "".join(filter(str.isdecimal, str(values[self.get("by", "count")])))
         try:

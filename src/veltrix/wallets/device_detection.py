@@ -1,15 +1,18 @@
-"""Which wallet a phone has."""
+"""Chooses between Apple Wallet and Google Wallet by a request's User-Agent."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-_PHONES: Final = {b"iphone": "apple", b"android": "google"}
+_WALLET_BY_USER_AGENT: Final = {b"iphone": "apple", b"android": "google"}
 
 
-def wallets_of(headers: Mapping[bytes, bytes], offered: Sequence[str]) -> list[str]:
-    """The wallets to offer to whoever sent a request: that of their phone, on other devices all."""
-    browser = headers.get(b"user-agent", b"").lower()
-    own = next((wallet for sign, wallet in _PHONES.items() if sign in browser), None)
-    return [each for each in offered if own in (None, each)]
+def wallets_for_device(headers: Mapping[bytes, bytes], offered: Sequence[str]) -> list[str]:
+    """The offered wallets that suit the client: only its own on an iPhone or Android phone, all on other
+    devices."""
+    user_agent = headers.get(b"user-agent", b"").lower()
+    native_wallet = next(
+        (wallet for marker, wallet in _WALLET_BY_USER_AGENT.items() if marker in user_agent), None
+    )
+    return [wallet for wallet in offered if native_wallet in (None, wallet)]

@@ -1,7 +1,8 @@
-"""Links that add a ticket to Google Wallet.
+"""Builds links that add a ticket to Google Wallet.
 
-A signed token (JWT, RFC 7519) has the whole ticket, so the server sends nothing to Google. Where passes
-change later, Google has the ticket before, and the token only names it.
+Normally the link's signed token (JWT, RFC 7519) contains the whole ticket, so the server sends nothing to
+Google. If wallet passes are to be updated later, the ticket is stored at Google first and the token only has
+its id.
 """
 
 from __future__ import annotations
@@ -16,62 +17,67 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import padding, rsa
 
 from veltrix.domain import limits
-from veltrix.wallets.pass_content import PassContent, Unusable
+from veltrix.wallets.pass_content import InvalidWalletCredentials, WalletPassContent
 
 SAVE_URL: Final = "https://pay.google.com/gp/v/save/"
-_SHORTER: Final = (80, 40, 20)
+_TRUNCATION_LENGTHS: Final = (80, 40, 20)
 _HEADER: Final = {"alg": "RS256", "typ": "JWT"}
 _ISSUER: Final = re.compile(r"\d{1,30}", re.ASCII)
 
 
-class _Account(msgspec.Struct):
+class _ServiceAccount(msgspec.Struct):
     client_email: str
     private_key: str
 
 
 class GooglePasses:
-    """Makes links with an operator's service account."""
+    """Signs links with the operator's service account."""
 
     def __init__(self, issuer: str, account: bytes) -> None:
-        """`account`: the service account's key file (JSON). Raises `Unusable`."""
+        """`account`: the service account's key file (JSON). Raises `InvalidWalletCredentials`."""
         if not _ISSUER.fullmatch(issuer):
-            raise Unusable("the issuer id is no number")
+            raise InvalidWalletCredentials("the issuer id is no number")
         try:
-            found = msgspec.json.decode(account, type=_Account)
-            key = serialization.load_pem_private_key(found.private_key.encode(), None)
+            service_account = msgspec.json.decode(account, type=_ServiceAccount)
+            key = serialization.load_pem_private_key(service_account.private_key.encode(), None)
         except (msgspec.DecodeError, ValueError, TypeError):
-            raise Unusable("the account file is no key of a service account in JSON format") from None
+            raise InvalidWalletCredentials(
+                "the account file is no key of a service account in JSON format"
+            ) from None
         if not isinstance(key, rsa.RSAPrivateKey):
-            raise Unusable("the account file has no RSA key")
-        self._issuer, self._account, self._key = issuer, found.client_email, key
+            raise InvalidWalletCredentials("the account file has no RSA key")
+        self._issuer, self._account, self._key = issuer, service_account.client_email, key
 
-    def link(self, content: PassContent, now_s: int) -> str:
-        """The address that adds a ticket to the wallet of whoever opens it. If it were too long, place and
-        colour are left out, then the ends of the other texts."""
-        token = self._token(self._payload(content), now_s)
+    def link(self, content: WalletPassContent, now_s: int) -> str:
+        """A URL that contains the whole ticket. If the token is too long, venue and colour are dropped, then
+        the other texts are truncated."""
+        token = self._sign_token(self._payload(content), now_s)
         content = content._replace(venue="", colour="")
-        for most in (limits.TEXT_MAX_CHARS, *_SHORTER):
+        for max_chars in (limits.TEXT_MAX_CHARS, *_TRUNCATION_LENGTHS):
             if len(token) <= limits.GOOGLE_TOKEN_MAX_CHARS:
                 break
-            token = self._token(self._payload(_shortened(content, most)), now_s)
+            token = self._sign_token(self._payload(_truncate_texts(content, max_chars)), now_s)
         return SAVE_URL + token
 
-    def short_link(self, content: PassContent, now_s: int) -> str:
-        """The address for a ticket that Google has already."""
+    def short_link(self, content: WalletPassContent, now_s: int) -> str:
+        """A URL for a ticket that is already stored at Google."""
         ticket = self.objects(content)["eventTicketObject"]
-        named = {"id": ticket["id"], "classId": ticket["classId"]}
-        return SAVE_URL + self._token({"eventTicketObjects": [named]}, now_s)
+        reference = {"id": ticket["id"], "classId": ticket["classId"]}
+        return SAVE_URL + self._sign_token({"eventTicketObjects": [reference]}, now_s)
 
-    def objects(self, content: PassContent) -> dict[str, dict[str, Any]]:
-        """The event and the ticket. Their ids stay when they change."""
-        kind = self._kind(content) | {"id": f"{self._issuer}.{content.event}-{content.language}"}
-        ticket = self._ticket(content) | {
-            "id": f"{self._issuer}.{content.serial}-{content.language}",
-            "classId": kind["id"],
+    def objects(self, content: WalletPassContent) -> dict[str, dict[str, Any]]:
+        """Google's ticket class (the event) and ticket object, with ids that stay the same when the content
+        changes."""
+        ticket_class = self._ticket_class(content) | {
+            "id": f"{self._issuer}.{content.event}-{content.language}"
         }
-        return {"eventTicketClass": kind, "eventTicketObject": ticket}
+        ticket = self._ticket_object(content) | {
+            "id": f"{self._issuer}.{content.serial}-{content.language}",
+            "classId": ticket_class["id"],
+        }
+        return {"eventTicketClass": ticket_class, "eventTicketObject": ticket}
 
-    def _token(self, payload: dict[str, Any], now_s: int) -> str:
+    def _sign_token(self, payload: dict[str, Any], now_s: int) -> str:
         claims = {
             "iss": self._account,
             "aud": "google",
@@ -79,42 +85,42 @@ class GooglePasses:
             "iat": now_s,
             "payload": payload,
         }
-        signed = b".".join(_encoded(msgspec.json.encode(each)) for each in (_HEADER, claims))
-        signature = self._key.sign(signed, padding.PKCS1v15(), hashes.SHA256())
-        return b".".join((signed, _encoded(signature))).decode()
+        signing_input = b".".join(_base64url(msgspec.json.encode(part)) for part in (_HEADER, claims))
+        signature = self._key.sign(signing_input, padding.PKCS1v15(), hashes.SHA256())
+        return b".".join((signing_input, _base64url(signature))).decode()
 
-    def _payload(self, content: PassContent) -> dict[str, Any]:
-        kind = self._kind(content)
-        # Google keeps what it has under an id, also in the language of whoever saved it first. So an event
-        # that has changed is another one there, and people can add their ticket again.
-        edition = hashlib.sha256(msgspec.json.encode(kind)).hexdigest()[:8]
-        event = kind["id"] = f"{self._issuer}.{content.event}-{edition}"
-        ticket = self._ticket(content) | {
-            "id": f"{self._issuer}.{content.serial}-{edition}",
-            "classId": event,
+    def _payload(self, content: WalletPassContent) -> dict[str, Any]:
+        ticket_class = self._ticket_class(content)
+        # Google keeps the first content saved under an id, including its language. The id therefore contains
+        # a hash of the content: a changed event is a new class, and holders can add their ticket again.
+        content_hash = hashlib.sha256(msgspec.json.encode(ticket_class)).hexdigest()[:8]
+        class_id = ticket_class["id"] = f"{self._issuer}.{content.event}-{content_hash}"
+        ticket = self._ticket_object(content) | {
+            "id": f"{self._issuer}.{content.serial}-{content_hash}",
+            "classId": class_id,
         }
-        return {"eventTicketClasses": [kind], "eventTicketObjects": [ticket]}
+        return {"eventTicketClasses": [ticket_class], "eventTicketObjects": [ticket]}
 
-    def _kind(self, content: PassContent) -> dict[str, Any]:
-        """What all tickets of the event show."""
-        kind: dict[str, Any] = {
+    def _ticket_class(self, content: WalletPassContent) -> dict[str, Any]:
+        """The fields that all tickets of the event share."""
+        ticket_class: dict[str, Any] = {
             "issuerName": content.organizer,
             "reviewStatus": "UNDER_REVIEW",
-            "eventName": _text(content, content.title),
+            "eventName": _localized(content, content.title),
             "dateTime": {"start": content.starts_at, "end": content.ends_at},
         }
         if content.venue:
-            place = _text(content, content.venue)
-            kind["venue"] = {"name": place, "address": place}
+            venue = _localized(content, content.venue)
+            ticket_class["venue"] = {"name": venue, "address": venue}
         if content.colour:
-            kind["hexBackgroundColor"] = content.colour
-        return kind
+            ticket_class["hexBackgroundColor"] = content.colour
+        return ticket_class
 
-    def _ticket(self, content: PassContent) -> dict[str, Any]:
+    def _ticket_object(self, content: WalletPassContent) -> dict[str, Any]:
         ticket: dict[str, Any] = {
             "state": "ACTIVE" if content.code else "INACTIVE",
             "ticketHolderName": content.name,
-            "ticketType": _text(content, content.category),
+            "ticketType": _localized(content, content.category),
         }
         if content.code:
             ticket["barcode"] = {
@@ -125,16 +131,17 @@ class GooglePasses:
         return ticket
 
 
-def _text(content: PassContent, value: str) -> dict[str, Any]:
+def _localized(content: WalletPassContent, value: str) -> dict[str, Any]:
     return {"defaultValue": {"language": content.language, "value": value}}
 
 
-def _shortened(content: PassContent, most: int) -> PassContent:
-    """The same with texts of so many characters at most."""
-    names = ("title", "organizer", "name", "category")
-    long = {each: getattr(content, each) for each in names if len(getattr(content, each)) > most}
-    return content._replace(**{each: text[: most - 1] + "…" for each, text in long.items()})
+def _truncate_texts(content: WalletPassContent, max_chars: int) -> WalletPassContent:
+    fields = ("title", "organizer", "name", "category")
+    too_long = {
+        field: getattr(content, field) for field in fields if len(getattr(content, field)) > max_chars
+    }
+    return content._replace(**{field: text[: max_chars - 1] + "…" for field, text in too_long.items()})
 
 
-def _encoded(content: bytes) -> bytes:
+def _base64url(content: bytes) -> bytes:
     return base64.urlsafe_b64encode(content).rstrip(b"=")

@@ -1,15 +1,16 @@
-"""What a pass shows."""
+"""The content of a wallet pass (a ticket in Apple or Google Wallet), and the interfaces of the two
+providers."""
 
 from __future__ import annotations
 
 from typing import Any, NamedTuple, Protocol
 
 
-class PassContent(NamedTuple):
+class WalletPassContent(NamedTuple):
     """A ticket in the reader's language.
 
     `starts_at` and `ends_at` are in RFC 3339. `code` is the text of the QR code, `ticket` the ticket code
-    below it; both are empty once the ticket is not valid. `holder` rises when the ticket changes hands.
+    below it; both are empty once the ticket is not valid. `holder` increases with each ticket transfer.
     """
 
     registration: str
@@ -30,42 +31,43 @@ class PassContent(NamedTuple):
 
     @property
     def serial(self) -> str:
-        """Identifies the pass. The same ticket replaces its older pass in the wallet."""
+        """Identifies the wallet pass. A newer one with the same serial replaces the older one in the
+        wallet."""
         return f"{self.registration}-{self.seat}-{self.holder}"
 
 
-class Unusable(Exception):
+class InvalidWalletCredentials(Exception):
     """The certificate, key or account cannot be used. The message says why, and what to do."""
 
 
-class PassService(NamedTuple):
-    """Where a phone asks for a newer pass, and its token for that."""
+class WalletUpdateService(NamedTuple):
+    """The URL from which a phone fetches updates of a wallet pass, and its authentication token."""
 
     url: str
     token: str
 
 
-class PassFiles(Protocol):
-    """Makes files that a phone adds to its wallet. `type` names them for their maker."""
+class WalletPassFiles(Protocol):
+    """Builds files that a phone adds to its wallet (Apple). `type` is the pass type id."""
 
     type: str
 
-    def write(self, content: PassContent, service: PassService | None = None) -> bytes:
-        """The file of a ticket. With `service` it changes later."""
+    def write(self, content: WalletPassContent, service: WalletUpdateService | None = None) -> bytes:
+        """The file of a ticket. With `service`, the phone fetches updates."""
         ...
 
 
-class PassLinks(Protocol):
-    """Makes links that add a ticket to a wallet."""
+class WalletPassLinks(Protocol):
+    """Builds links that add a ticket to a wallet (Google)."""
 
-    def link(self, content: PassContent, now_s: int) -> str:
-        """The address for a ticket. It has the whole ticket."""
+    def link(self, content: WalletPassContent, now_s: int) -> str:
+        """A URL that contains the whole ticket."""
         ...
 
-    def short_link(self, content: PassContent, now_s: int) -> str:
-        """The address for a ticket whose `objects` are stored."""
+    def short_link(self, content: WalletPassContent, now_s: int) -> str:
+        """A URL for a ticket whose `objects` are stored at the provider."""
         ...
 
-    def objects(self, content: PassContent) -> dict[str, dict[str, Any]]:
-        """What the wallet's provider has to know of a ticket, by kind: first the event, then the ticket."""
+    def objects(self, content: WalletPassContent) -> dict[str, dict[str, Any]]:
+        """The resources to store at the provider, by type: first the event, then the ticket."""
         ...

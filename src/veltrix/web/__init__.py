@@ -1,1 +1,2 @@
-"""The HTTP toolkit: requests, operations, routing, authentication, problems, rate limits and streams."""
+"""The HTTP toolkit that all features use: requests and responses, operation declarations, routing,
+authentication, error responses (problems), rate limits and server-sent events."""

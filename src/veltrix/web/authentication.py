@@ -1,4 +1,5 @@
-"""Creates and checks API keys."""
+"""Creates and verifies organizers' API keys (`vk_ID_SECRET`, sent as bearer tokens), and checks their scopes.
+Only a hash of the secret is stored."""
 
 from __future__ import annotations
 
@@ -16,12 +17,12 @@ from veltrix.ports.errors import PortError
 from veltrix.ports.system import Clock, Entropy
 from veltrix.web.operations import Operation
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Call, Sendable
+from veltrix.web.requests import HttpRequest, Sendable
 
 KEY_PREFIX: Final = "vk_"
 _ID_BYTES: Final = 16
 _SECRET_BYTES: Final = 32
-_KNOWN_MAX: Final = 1_000
+_CACHED_KEYS_MAX: Final = 1_000
 _KNOWN_FOR_S: Final = 2.0
 _KNOWN_WITHOUT_STORE_S: Final = 60.0
 _KEY: Final = re.compile(r"vk_([0-9a-f]{32})_([A-Za-z0-9_-]{43})", re.ASCII)
@@ -31,7 +32,7 @@ _CHALLENGE: Final = (b"www-authenticate", b'Bearer realm="veltrix"')
 def new_api_key(
     organizer: str, scopes: Iterable[Scope], entropy: Entropy, clock: Clock, label: str = ""
 ) -> tuple[ApiKey, str]:
-    """A new key: as it is stored, and as text for its owner, who sees it once."""
+    """Create a key. Returns the record to store and the token, which its owner sees only once."""
     key_id = entropy.token(_ID_BYTES).hex()
     secret = base64.urlsafe_b64encode(entropy.token(_SECRET_BYTES)).decode().rstrip("=")
     stored = ApiKey(
@@ -46,48 +47,49 @@ def new_api_key(
 
 
 class Authenticator:
-    """Checks API keys. A key is cached for two seconds, so a revocation takes that long. While the store is
+    """Verifies API keys. A key is cached for two seconds, so a revocation takes that long. While the store is
     unavailable, cached keys stay valid for up to another minute."""
 
     def __init__(self, access: Access, clock: Clock) -> None:
         self._access = access
         self._clock = clock
-        self._known: OrderedDict[str, tuple[ApiKey, float, float]] = OrderedDict()
+        self._cache: OrderedDict[str, tuple[ApiKey, float, float]] = OrderedDict()
+        """By key id: the key, when the entry expires, and when the key was last read from the store."""
 
-    async def identify(self, call: Call) -> ApiKey | None:
-        """The API key of a call, or None without one. Raises `Problem` unauthorized."""
+    async def identify(self, call: HttpRequest) -> ApiKey | None:
+        """The request's API key, or None without an Authorization header. Raises `Problem` unauthorized."""
         value = call.headers.get(b"authorization")
         if value is None:
             return None
-        kind, _, token = value.decode("latin-1").partition(" ")
+        scheme, _, token = value.decode("latin-1").partition(" ")
         match = _KEY.fullmatch(token.strip())
-        if kind.lower() != "bearer" or match is None:
+        if scheme.lower() != "bearer" or match is None:
             raise _unauthorized()
-        found = await self._find(KEY + match.group(1))
+        api_key = await self._find(KEY + match.group(1))
         # Compared even without a stored key, so that timing does not reveal which ids exist.
-        stored = found.secret_hash if found is not None else _hash("")
-        if not hmac.compare_digest(_hash(match.group(2)), stored) or found is None:
+        stored_hash = api_key.secret_hash if api_key is not None else _hash("")
+        if not hmac.compare_digest(_hash(match.group(2)), stored_hash) or api_key is None:
             raise _unauthorized()
-        return found
+        return api_key
 
     async def _find(self, key_id: str) -> ApiKey | None:
         now_s = self._clock.monotonic_s()
-        known = self._known.get(key_id)
-        if known is not None and now_s < known[1]:
-            return known[0]
+        cached = self._cache.get(key_id)
+        if cached is not None and now_s < cached[1]:
+            return cached[0]
         try:
-            found = await self._access.find(key_id)
+            api_key = await self._access.find(key_id)
         except PortError:
-            if known is None or now_s > known[2] + _KNOWN_WITHOUT_STORE_S:
+            if cached is None or now_s > cached[2] + _KNOWN_WITHOUT_STORE_S:
                 raise
-            self._known[key_id] = (known[0], now_s + _KNOWN_FOR_S, known[2])
-            return known[0]
-        self._known.pop(key_id, None)
-        if found is not None:
-            self._known[key_id] = (found, now_s + _KNOWN_FOR_S, now_s)
-            if len(self._known) > _KNOWN_MAX:
-                self._known.popitem(last=False)
-        return found
+            self._cache[key_id] = (cached[0], now_s + _KNOWN_FOR_S, cached[2])
+            return cached[0]
+        self._cache.pop(key_id, None)
+        if api_key is not None:
+            self._cache[key_id] = (api_key, now_s + _KNOWN_FOR_S, now_s)
+            if len(self._cache) > _CACHED_KEYS_MAX:
+                self._cache.popitem(last=False)
+        return api_key
 
 
 _INCLUDED_IN: Final = {Scope.READ: Scope.WRITE, Scope.CHECK_IN: Scope.DOOR}
@@ -109,10 +111,11 @@ def require_scope(key: ApiKey | None, scope: Scope) -> ApiKey:
 
 
 def require_access(key: ApiKey | None, operation: Operation, params: Mapping[str, str]) -> None:
-    """Raise `Problem` if the key may not call this operation with these parameters of the path.
+    """Raise `Problem` if the key may not call this operation with these path parameters.
 
-    A key for single events gets no operation about all of them, except those that leave out the others. Where
-    others are let in too, `Registrations.subject` and the handler find out whether the key or a link counts.
+    A key that is restricted to some events may not call organizer-wide operations, except those that filter
+    by event. If the operation is also `open_to` callers without a key, its handler decides whether the key or
+    a link applies.
     """
     if operation.scope is not None and operation.open_to is None:
         require_scope(key, operation.scope)
@@ -128,8 +131,8 @@ def require_access(key: ApiKey | None, operation: Operation, params: Mapping[str
         raise Problem("single_events_only")
 
 
-async def call_as(key: ApiKey, operation: Operation, call: Call) -> Sendable:
-    """The answer of an operation that is called inside the process with this key. Raises `Problem`."""
+async def call_as(key: ApiKey, operation: Operation, call: HttpRequest) -> Sendable:
+    """Call an operation in-process with this key and return its response. Raises `Problem`."""
     call.operation, call.key = operation, key
     require_access(key, operation, call.params)
     return await operation.handler(call)

@@ -1,16 +1,11 @@
-"""Who may use an operation or a page. Each declaration says it with two fields, and the router enforces them:
+"""Who may use an operation or a page. Each declares it with two fields, which the router enforces.
 
-- `scope`: what an API key, or a member by their role, has to be allowed.
-- `open_to`: who else is let in, because of something that they have. Without it, nobody is.
+`scope` is the permission that an API key, or a member through their role, needs. `open_to` names who else is
+admitted, by the credential they hold; by default nobody. So `scope=Scope.READ, open_to=Audience.HOLDER`
+admits organizers with read access, and ticket holders for their own registration; with `Audience.EVERYBODY`
+the operation is public, and organizers see more.
 
-For example:
-
-    scope=Scope.READ                                organizers who may read
-    scope=Scope.READ, open_to=Who.HOLDER        those, and people about their own registration or ticket
-    scope=Scope.READ, open_to=Who.EVERYBODY     everybody; organizers who may read see more
-    open_to=Who.MEMBER                          every signed-in member
-
-What somebody has opened ends with their right to it, also streams and downloads.
+When a credential is revoked, the streams and downloads that were opened with it end too.
 """
 
 from __future__ import annotations
@@ -21,55 +16,55 @@ from typing import Final, Protocol
 from veltrix.ports.access import Scope
 
 
-class Who(Flag):
-    """Somebody without an API key, by what they have. The texts say how long it opens anything."""
+class Audience(Flag):
+    """Callers without an API key, by the credential they hold. Each member says how long it is valid."""
 
     NOBODY = 0
-    """Beside keys. Who comes with the link of a registration is told that only organizers may."""
+    """Only API keys. A caller with a registration link gets the problem `organizers_only`."""
     EVERYBODY = auto()
-    """Needs nothing."""
+    """No credential is needed."""
     CONTACT = auto()
-    """The link of a registration, until all of it is passed on. It also shows what was cancelled."""
+    """A registration link, until the whole registration is transferred. Still valid after a cancellation."""
     GUEST = auto()
-    """The link of a single ticket, until that is passed on. It shows and changes this ticket only."""
+    """The link of a single ticket, until it is transferred. It shows and changes this ticket only."""
     HOLDER = CONTACT | GUEST
-    """One of these links."""
+    """Either of these two links."""
     SENDER = auto()
-    """The receipt of their own request. It shows what that was answered with."""
+    """The receipt of the caller's own request. It shows the response to that request."""
     RECEIVER = auto()
-    """The link of an offered ticket, for some days, until somebody has the ticket."""
+    """The link of a ticket transfer offer, for some days, until the ticket has a new holder."""
     ADDRESSEE = auto()
-    """The link from a mail to a new address of their registration, for a day."""
+    """The confirmation link that was mailed to a registration's new address, for a day."""
     SUBSCRIBER = auto()
-    """The link to stop mails, from a mail to their address."""
+    """The unsubscribe link from a mail."""
     FINDER = auto()
-    """The code of a ticket, perhaps on a photo. It shows the event, and no person."""
+    """A ticket code, perhaps from a photo. It shows the event, but no personal data."""
     INVITED = auto()
-    """A link to sign in: once, for some minutes or days, while the member exists."""
+    """A sign-in link: single use, for some minutes or days, while the member exists."""
     HELPER = auto()
-    """A link for helpers at the door, until it expires or an organizer ends it."""
+    """A link for helpers at the door, until it expires or an organizer revokes it."""
     DOOR = auto()
     """A device that checks people in at one event, until it is locked out, or its link or session ends."""
     MEMBER = auto()
-    """A session of the console, until it ends or the member is removed. A changed role applies at once."""
+    """A console session, until it ends or the member is removed. A role change applies immediately."""
 
     COLLEAGUE = auto()
-    """The link of a draft, until that opens or the organizer ends the link. It shows the draft's page."""
+    """The preview link of a draft event, until the event opens or the organizer revokes the link."""
     PAYER = auto()
-    """The QR code with which a helper at the door lets somebody pay. It shows what is owed, and no person."""
+    """The payment QR code that a helper shows at the door. It shows the amount due, but no personal data."""
     WALLET = auto()
-    """The token of a pass in the wallet of an iPhone. It shows this pass."""
+    """The token of an Apple Wallet pass. It shows this wallet pass."""
 
 
-WORDS: Final = {
-    Who.EVERYBODY: "everybody",
-    Who.CONTACT: "whoever has the link of the registration",
-    Who.GUEST: "whoever has the link of a single ticket, for this ticket",
-    Who.SENDER: "whoever sent the request",
-    Who.RECEIVER: "whoever has the link of the offer",
-    Who.ADDRESSEE: "whoever has the link from the mail",
+AUDIENCE_DESCRIPTIONS: Final = {
+    Audience.EVERYBODY: "everybody",
+    Audience.CONTACT: "whoever has the link of the registration",
+    Audience.GUEST: "whoever has the link of a single ticket, for this ticket",
+    Audience.SENDER: "whoever sent the request",
+    Audience.RECEIVER: "whoever has the link of the offer",
+    Audience.ADDRESSEE: "whoever has the link from the mail",
 }
-"""How the API's description calls them."""
+"""How the OpenAPI description names each audience."""
 
 
 class AccessRule(Protocol):
@@ -80,5 +75,5 @@ class AccessRule(Protocol):
         """The scope that an API key or a member needs."""
 
     @property
-    def open_to(self) -> Who | None:
+    def open_to(self) -> Audience | None:
         """Who may call the operation without that scope."""

@@ -1,6 +1,6 @@
-"""Finds all mistakes of a request body at once. msgspec stops at the first one.
+"""Collects all validation errors (faults) of a JSON request body; msgspec stops at the first one.
 
-Only a body that was refused is looked at again, so correct requests cost nothing.
+It runs only on bodies that msgspec has rejected, so valid requests cost nothing.
 """
 
 from __future__ import annotations
@@ -13,59 +13,59 @@ from typing import Annotated, Any, Final, Union, get_args, get_origin
 import msgspec
 
 from veltrix.domain import limits
-from veltrix.web.problems import FaultAt
+from veltrix.web.problems import FieldFault
 
-Explain = Callable[[str], FaultAt]
+FaultParser = Callable[[str], FieldFault]
 _UNIONS: Final = (Union, types.UnionType)
 
 
-def faults_of(value: Any, kind: Any, explain: Explain) -> list[FaultAt]:
-    """What is wrong with a JSON value of this type, the first mistake first. `explain` reads msgspec's
-    message."""
-    return list(islice(_faults(value, kind, "", explain), limits.FAULTS_MAX))
+def collect_faults(value: Any, type_: Any, parse_error: FaultParser) -> list[FieldFault]:
+    """The faults of a JSON value for this type, at most `limits.FAULTS_MAX`. `parse_error` converts msgspec's
+    error message to a fault."""
+    return list(islice(_faults(value, type_, "", parse_error), limits.FAULTS_MAX))
 
 
-def _faults(value: Any, kind: Any, pointer: str, explain: Explain) -> Iterator[FaultAt]:
-    inside = False
-    for fault in _inside(value, _plain(kind), pointer, explain):
-        inside = True
+def _faults(value: Any, type_: Any, pointer: str, parse_error: FaultParser) -> Iterator[FieldFault]:
+    has_nested_fault = False
+    for fault in _nested_faults(value, _base_type(type_), pointer, parse_error):
+        has_nested_fault = True
         yield fault
-    if inside:
+    if has_nested_fault:
         return
     try:
-        msgspec.convert(value, kind)
+        msgspec.convert(value, type_)
     except msgspec.ValidationError as error:
-        fault = explain(str(error))
+        fault = parse_error(str(error))
         if fault.code == "too_short" and isinstance(value, str) and not value.strip():
-            fault = FaultAt(fault.field, "blank")
+            fault = FieldFault(fault.field, "blank")
         yield fault._replace(field=pointer + fault.field)
 
 
-def _plain(kind: Any) -> Any:
-    """The type without its limits, and without what stands for a missing value."""
-    if get_origin(kind) is Annotated:
-        return _plain(get_args(kind)[0])
-    if get_origin(kind) in _UNIONS:
-        rest = [each for each in get_args(kind) if each not in (types.NoneType, msgspec.UnsetType)]
-        return _plain(rest[0]) if len(rest) == 1 else None
-    return kind
+def _base_type(type_: Any) -> Any:
+    """The type without `Annotated` constraints, `None` and `UnsetType`; None for a union of several types."""
+    if get_origin(type_) is Annotated:
+        return _base_type(get_args(type_)[0])
+    if get_origin(type_) in _UNIONS:
+        members = [member for member in get_args(type_) if member not in (types.NoneType, msgspec.UnsetType)]
+        return _base_type(members[0]) if len(members) == 1 else None
+    return type_
 
 
-def _inside(value: Any, kind: Any, pointer: str, explain: Explain) -> Iterator[FaultAt]:
-    """The mistakes in the parts of an object or a list."""
-    if isinstance(value, list) and get_origin(kind) in (list, tuple):
-        for place, each in enumerate(value):
-            yield from _faults(each, get_args(kind)[0], f"{pointer}/{place}", explain)
-    elif isinstance(value, dict) and isinstance(kind, type) and issubclass(kind, msgspec.Struct):
-        config = kind.__struct_config__
+def _nested_faults(value: Any, type_: Any, pointer: str, parse_error: FaultParser) -> Iterator[FieldFault]:
+    """The faults in the fields of an object or the items of a list."""
+    if isinstance(value, list) and get_origin(type_) in (list, tuple):
+        for index, item in enumerate(value):
+            yield from _faults(item, get_args(type_)[0], f"{pointer}/{index}", parse_error)
+    elif isinstance(value, dict) and isinstance(type_, type) and issubclass(type_, msgspec.Struct):
+        config = type_.__struct_config__
         if config.tag is not None:
             return
-        fields = {field.encode_name: field for field in msgspec.structs.fields(kind)}
-        for name, each in value.items():
+        fields = {field.encode_name: field for field in msgspec.structs.fields(type_)}
+        for name, item in value.items():
             if field := fields.get(name):
-                yield from _faults(each, field.type, f"{pointer}/{name}", explain)
+                yield from _faults(item, field.type, f"{pointer}/{name}", parse_error)
             elif config.forbid_unknown_fields:
-                yield FaultAt(f"{pointer}/{name}", "unknown_field")
+                yield FieldFault(f"{pointer}/{name}", "unknown_field")
         for name, field in fields.items():
             if field.required and name not in value:
-                yield FaultAt(f"{pointer}/{name}", "missing")
+                yield FieldFault(f"{pointer}/{name}", "missing")

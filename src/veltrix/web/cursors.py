@@ -1,4 +1,5 @@
-"""Cursors of lists: opaque to clients, and valid only for the list that returned them."""
+"""Pagination cursors and page sizes. A cursor is opaque to clients, and valid only for the list that returned
+it: it contains the `kind` of list and the id of the list's owner (`of`)."""
 
 from __future__ import annotations
 
@@ -27,12 +28,12 @@ class _Cursor(msgspec.Struct, array_like=True):
 _decoder = msgspec.json.Decoder(_Cursor)
 
 
-def write_cursor(kind: str, of: str, after: int | str) -> str:
+def encode_cursor(kind: str, of: str, after: int | str) -> str:
     """The cursor of the next page, which begins after `after`."""
     return base64.urlsafe_b64encode(msgspec.json.encode(_Cursor(kind, of, after))).decode().rstrip("=")
 
 
-def read_cursor(query: dict[str, str], kind: str, of: str, expected: type[T]) -> T | None:
+def parse_cursor(query: dict[str, str], kind: str, of: str, expected: type[T]) -> T | None:
     """The position after which the page begins; None for the first page. Raises `Problem` bad_cursor."""
     text = query.get("cursor")
     if text is None:
@@ -49,15 +50,15 @@ def read_cursor(query: dict[str, str], kind: str, of: str, expected: type[T]) ->
     return cursor.after
 
 
-def write_position(kind: str, of: str, time_ms: int, record: str) -> str:
-    """The cursor of a list of records, the newest first, which goes on after this one."""
-    return write_cursor(kind, of, f"{time_ms}/{record}")
+def encode_time_cursor(kind: str, of: str, time_ms: int, record: str) -> str:
+    """The cursor that continues after this record, in a list that is sorted newest first."""
+    return encode_cursor(kind, of, f"{time_ms}/{record}")
 
 
-def read_position(query: dict[str, str], kind: str, of: str) -> tuple[int, str] | None:
+def parse_time_cursor(query: dict[str, str], kind: str, of: str) -> tuple[int, str] | None:
     """The time and id of the record after which the page begins; None for the first page. Raises `Problem`
     bad_cursor."""
-    text = read_cursor(query, kind, of, str)
+    text = parse_cursor(query, kind, of, str)
     if text is None:
         return None
     match = _POSITION.fullmatch(text)
@@ -67,7 +68,7 @@ def read_position(query: dict[str, str], kind: str, of: str) -> tuple[int, str] 
 
 
 def page_size(query: dict[str, str]) -> int:
-    """The number of items on a page. Raises `Problem`."""
+    """The `limit` query parameter, or the default page size. Raises `Problem`."""
     text = query.get("limit")
     if text is None:
         return limits.PAGE_DEFAULT_ROWS

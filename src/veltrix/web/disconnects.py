@@ -1,4 +1,4 @@
-"""Cancels work when its client disconnects."""
+"""Cancels long-running work of a handler when its client disconnects."""
 
 from __future__ import annotations
 
@@ -6,25 +6,25 @@ import asyncio
 from collections.abc import Coroutine
 from typing import Any, TypeVar
 
-from veltrix.web.requests import Call, ClientGone
+from veltrix.web.requests import ClientDisconnected, HttpRequest
 
 T = TypeVar("T")
 
 
-async def unless_gone(call: Call, work: Coroutine[Any, Any, T]) -> T:
-    """The result of `work`. When the client disconnects first, cancels it and raises `ClientGone`."""
-    working, gone = asyncio.create_task(work), asyncio.create_task(_gone(call))
+async def cancel_on_disconnect(call: HttpRequest, work: Coroutine[Any, Any, T]) -> T:
+    """The result of `work`. If the client disconnects first, cancels it and raises `ClientDisconnected`."""
+    work_task, disconnect_task = asyncio.create_task(work), asyncio.create_task(_wait_for_disconnect(call))
     try:
-        await asyncio.wait((working, gone), return_when=asyncio.FIRST_COMPLETED)
-        if not working.done():
-            raise ClientGone
-        return working.result()
+        await asyncio.wait((work_task, disconnect_task), return_when=asyncio.FIRST_COMPLETED)
+        if not work_task.done():
+            raise ClientDisconnected
+        return work_task.result()
     finally:
-        working.cancel()
-        gone.cancel()
-        await asyncio.gather(working, gone, return_exceptions=True)
+        work_task.cancel()
+        disconnect_task.cancel()
+        await asyncio.gather(work_task, disconnect_task, return_exceptions=True)
 
 
-async def _gone(call: Call) -> None:
+async def _wait_for_disconnect(call: HttpRequest) -> None:
     while (await call.receive())["type"] != "http.disconnect":
         pass

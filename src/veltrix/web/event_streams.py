@@ -1,7 +1,7 @@
-"""Server-sent events.
+"""Server-sent events, for pages and API clients that follow live state such as free seats.
 
-A client has no queue. It is woken when there is something new, and reads the latest state when it can. A
-slow client skips states and slows nobody down.
+There is no queue per client. A client is woken when its source has changed, and then reads the latest state.
+So a slow client skips intermediate states and never delays others.
 """
 
 from __future__ import annotations
@@ -16,38 +16,37 @@ from starlette.types import Receive, Send
 from veltrix.ports.system import Clock
 from veltrix.web.meters import Meters
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Call, received
+from veltrix.web.requests import HttpRequest, receive_nowait
 
 HEARTBEAT: Final = b": beat\n\n"
 _EVENT: Final = b"event:"
 END: Final = b'event: end\ndata: {"reason":"stopping"}\n\n'
 _BEGIN: Final = b": begin\n\n"
 _RETRY: Final = b"retry: 2000\n"
-"""Sent with the first event, because some clients take a frame with only this field for an event without
+"""Sent with the first event, because some clients mistake a frame with only this field for an event without
 data."""
-_WOKEN_AT_ONCE: Final = 250
+_WAKE_BATCH_SIZE: Final = 250
 _STUCK_BEATS: Final = 4
 
 
-class Source(Protocol):
-    """The source of a stream's events."""
+class StreamSource(Protocol):
+    """Produces the events of a stream, and wakes its clients when there is a new one."""
 
-    def join(self, client: Client) -> None:
-        """Add a client, to be woken when there is something new."""
+    def join(self, client: StreamClient) -> None:
+        """Subscribe a client."""
         ...
 
-    def leave(self, client: Client) -> None:
-        """Remove a client."""
-        ...
+    def leave(self, client: StreamClient) -> None: ...
 
     async def news(self, seen: str) -> tuple[bytes, str, bool] | None:
-        """The event after the one with the id `seen`: its bytes, its id, and whether it is the last. None:
-        nothing new."""
+        """The event after the one with the id `seen`: its bytes, its id, and whether it is the last. None if
+        there is no new event."""
         ...
 
 
-class Client:
-    """The client of one stream. `changed`: woken by more than heartbeats since its source last looked."""
+class StreamClient:
+    """One connected client. `changed`: it was woken by more than a heartbeat since its source last checked.
+    `beats`: heartbeats since the last successful write."""
 
     __slots__ = ("_future", "_woken", "beats", "changed", "task")
 
@@ -59,7 +58,7 @@ class Client:
         self.task: asyncio.Task[None] | None = None
 
     def wake(self) -> None:
-        """Wake the client, because something may have changed. Calls before it runs count as one."""
+        """Wake the client because its source may have changed. Calls before it runs are coalesced."""
         self.changed = True
         self._resume()
 
@@ -74,7 +73,6 @@ class Client:
             self._future.set_result(None)
 
     async def wait(self) -> None:
-        """Wait until woken."""
         if not self._woken:
             self._future = asyncio.get_running_loop().create_future()
             await self._future
@@ -83,15 +81,15 @@ class Client:
 
 
 @dataclass(slots=True)
-class Stream:
-    """An answer that is a stream of events."""
+class EventStreamResponse:
+    """A `text/event-stream` response. `seen` is the id of the last event that the client has."""
 
-    hub: Hub
-    source: Source
+    hub: StreamHub
+    source: StreamSource
     seen: str
     status: int = 200
 
-    async def send(self, call: Call, send: Send) -> None:
+    async def send(self, call: HttpRequest, send: Send) -> None:
         """Send the headers, then events until the client disconnects or the process stops."""
         headers = [
             (b"content-type", b"text/event-stream; charset=utf-8"),
@@ -105,44 +103,43 @@ class Stream:
                 await self.hub.run(self.source, self.seen, call.receive, send)
             await send({"type": "http.response.body", "body": b""})
         finally:
-            self.hub.left()
+            self.hub.release_slot()
 
 
-class Hub:
+class StreamHub:
     """All open streams: limits their number, sends heartbeats, and ends them when the process stops."""
 
-    def __init__(self, clock: Clock, most: int, heartbeat_s: float, meters: Meters) -> None:
+    def __init__(self, clock: Clock, max_streams: int, heartbeat_s: float, meters: Meters) -> None:
         self._clock = clock
-        self._most = most
+        self._max_streams = max_streams
         self._heartbeat_s = heartbeat_s
         self._meters = meters
-        self._clients: dict[Client, None] = {}
+        self._clients: dict[StreamClient, None] = {}
         self._count = 0
         self.stopping = False
 
     def __len__(self) -> int:
         return self._count
 
-    def admit(self, source: Source, seen: str) -> Stream:
-        """A stream for another client. Raises `Problem` too_many_streams."""
-        if self._count >= self._most:
+    def admit(self, source: StreamSource, last_seen_id: str) -> EventStreamResponse:
+        """Reserve a slot for a new stream and return its response. Raises `Problem` too_many_streams."""
+        if self._count >= self._max_streams:
             self._meters.turned_away("too_many_streams")
             raise Problem("too_many_streams").retry_after(10)
         self._count += 1
-        return Stream(self, source, seen[:128])
+        return EventStreamResponse(self, source, last_seen_id[:128])
 
-    def left(self) -> None:
-        """A stream has ended."""
+    def release_slot(self) -> None:
+        """Release the slot that `admit` reserved."""
         self._count -= 1
 
     @property
     def count(self) -> int:
-        """The number of open streams."""
         return self._count
 
-    async def run(self, source: Source, seen: str, receive: Receive, send: Send) -> None:
+    async def run(self, source: StreamSource, last_seen_id: str, receive: Receive, send: Send) -> None:
         """Send events to one client until it disconnects."""
-        client = Client()
+        client = StreamClient()
         client.task = asyncio.current_task()
         self._clients[client] = None
         source.join(client)
@@ -150,13 +147,13 @@ class Hub:
         try:
             await send({"type": "http.response.body", "body": _BEGIN, "more_body": True})
             while not self.stopping:
-                found = await source.news(seen)
-                if found is not None:
-                    event, seen, last = found
+                update = await source.news(last_seen_id)
+                if update is not None:
+                    event, last_seen_id, is_last = update
                     if event.startswith(_EVENT):  # else it is a comment
                         event, retry = retry + event, b""
                     await _write(client, send, event)
-                    if last:
+                    if is_last:
                         return
                 await client.wait()
                 if client.beats:
@@ -169,22 +166,25 @@ class Hub:
             self._clients.pop(client, None)
 
     async def beat(self) -> None:
-        """Send heartbeats to all clients, spread over the interval.
+        """Send heartbeats to all clients forever, spread over the interval.
 
-        A heartbeat finds dead connections. A client that did not take the last few has a full buffer, and
+        Heartbeats detect dead connections. A client that has not accepted the last few has a full buffer, and
         is dropped.
         """
         while True:
             clients = list(self._clients)
             self._meters.gauge("stream_clients", self._count)
-            slices = [clients[at : at + _WOKEN_AT_ONCE] for at in range(0, len(clients), _WOKEN_AT_ONCE)]
-            for some in slices:
-                for client in some:
+            batches = [
+                clients[start : start + _WAKE_BATCH_SIZE]
+                for start in range(0, len(clients), _WAKE_BATCH_SIZE)
+            ]
+            for batch in batches:
+                for client in batch:
                     client.beat()
                     if client.beats > _STUCK_BEATS and client.task is not None:
                         client.task.cancel()
-                await asyncio.sleep(self._heartbeat_s / len(slices))
-            if not slices:
+                await asyncio.sleep(self._heartbeat_s / len(batches))
+            if not batches:
                 await asyncio.sleep(self._heartbeat_s)
 
     async def stop(self) -> None:
@@ -193,24 +193,24 @@ class Hub:
         await wake_all(list(self._clients))
 
 
-async def _write(client: Client, send: Send, chunk: bytes) -> None:
+async def _write(client: StreamClient, send: Send, chunk: bytes) -> None:
     """Write to a client, and wait while its buffer is full. Success proves that it is alive."""
     await send({"type": "http.response.body", "body": chunk, "more_body": True})
     client.beats = 0
 
 
-async def wake_all(clients: Iterable[Client]) -> None:
-    """Wake clients in groups, so that requests do not wait for ten thousand writes."""
+async def wake_all(clients: Iterable[StreamClient]) -> None:
+    """Wake clients in batches, so that requests do not wait for ten thousand writes."""
     for number, client in enumerate(clients, start=1):
         client.wake()
-        if number % _WOKEN_AT_ONCE == 0:
+        if number % _WAKE_BATCH_SIZE == 0:
             await asyncio.sleep(0)
 
 
 def is_disconnected(receive: Receive) -> bool:
     """Whether the client has disconnected. A task waiting for that would cost a kilobyte per client."""
     for _ in range(2):  # the first message may still be the request's empty body
-        message = received(receive)
+        message = receive_nowait(receive)
         if message is None:
             return False
         if message["type"] == "http.disconnect":
@@ -218,12 +218,12 @@ def is_disconnected(receive: Receive) -> bool:
     return False
 
 
-def event_of(name: str, data: bytes, identity: str = "") -> bytes:
-    """An event as bytes; `data` is one line of JSON."""
-    head = f"event: {name}\n" + (f"id: {identity}\n" if identity else "")
+def event_of(name: str, data: bytes, event_id: str = "") -> bytes:
+    """Encode a server-sent event; `data` is one line of JSON."""
+    head = f"event: {name}\n" + (f"id: {event_id}\n" if event_id else "")
     return head.encode() + b"data: " + data + b"\n\n"
 
 
-def last_id(call: Call) -> str:
-    """The last event id that the client has."""
+def last_id(call: HttpRequest) -> str:
+    """The Last-Event-ID header; empty if it is absent."""
     return call.headers.get(b"last-event-id", b"").decode("latin-1")

@@ -1,8 +1,8 @@
-"""Two people edit the same thing: merges a form into what is stored now, so that the changes of both stay.
+"""Three-way merge of a submitted HTML form into the stored values, so that concurrent edits both survive.
 
-A form tells what its fields were when the page was opened, as a mark of each. So the server knows what this
-person changed, and what others changed since. Fields of rows begin with a letter and a number, such as
-`q2.label`; `q2.key` says which row it is, because rows move when others add or remove some.
+The form's `seen` field has a short hash of each field as it was when the page was loaded. From it the server
+knows what this user changed and what others changed since. Fields of repeated rows are named like `q2.label`;
+`q2.key` identifies the row, because rows move when others add or remove some.
 """
 
 from __future__ import annotations
@@ -16,93 +16,98 @@ from typing import Any, Final
 SEEN: Final = "seen"
 VERSION: Final = "version"
 _ROW: Final = re.compile(r"([a-z]+)(\d+)\.(.+)")
-_MARK_BYTES: Final = 5
+_HASH_BYTES: Final = 5
 
 
 @dataclass(slots=True)
-class Merged:
-    """The fields with the changes of both. `theirs` has what others wrote in fields that both changed, and
-    `removed` the rows that this person changed and others removed, by their keys."""
+class MergeResult:
+    """The merged fields, and the conflicts. `theirs` has the stored value of each field that both sides
+    changed; `removed` has the keys of rows that this user changed and others removed."""
 
     fields: dict[str, str]
     theirs: dict[str, str] = field(default_factory=dict)
     removed: set[str] = field(default_factory=set)
 
     @property
-    def clear(self) -> bool:
-        """Whether nobody needs to decide anything."""
+    def is_conflict_free(self) -> bool:
         return not self.theirs and not self.removed
 
 
-def marks_of(fields: Mapping[str, str], version: object = "") -> str:
-    """What a form tells about its fields as they are now, in this version of what it edits."""
-    marks = (f"{name}={_mark(text)}" for name, text in fields.items() if text)
-    return " ".join((f"{VERSION}={version}", *marks))
+def field_hashes(fields: Mapping[str, str], version: object = "") -> str:
+    """The value of the form's `seen` field: the version of the edited object, and a hash of each non-empty
+    field."""
+    hashes = (f"{name}={_field_hash(text)}" for name, text in fields.items() if text)
+    return " ".join((f"{VERSION}={version}", *hashes))
 
 
-def merged(sent: Mapping[str, str], present: Mapping[str, str]) -> Merged:
-    """Merge a form that was sent into the present fields."""
-    known = dict(each.rpartition("=")[::2] for each in sent.get(SEEN, "").split())
-    told = VERSION in known and known[VERSION] == sent.get(
+def merge_form(submitted: Mapping[str, str], current: Mapping[str, str]) -> MergeResult:
+    """Merge the submitted fields into the currently stored ones. In a conflict `fields` has the submitted
+    value."""
+    seen_hashes = dict(pair.rpartition("=")[::2] for pair in submitted.get(SEEN, "").split())
+    hashes_valid = VERSION in seen_hashes and seen_hashes[VERSION] == submitted.get(
         VERSION, ""
-    )  # else anything may have changed; without a version the sender does not care
-    rows = _rows(present)
-    made = Merged(dict(present))
-    for name, text in sent.items():
+    )  # otherwise any field may have changed; no version means no conflict check
+    rows = _row_numbers(current)
+    result = MergeResult(dict(current))
+    for name, text in submitted.items():
         if name in (SEEN, VERSION):
             continue
-        place, row = _placed(name, sent, rows)
-        if place is None:
-            if told and _mark(text) != known.get(name, _mark("")):
-                made.removed.add(row)
+        current_name, row_key = _current_field_name(name, submitted, rows)
+        if current_name is None:
+            if hashes_valid and _field_hash(text) != seen_hashes.get(name, _field_hash("")):
+                result.removed.add(row_key)
             continue
-        theirs = present.get(place, "")
-        changed = not told or _mark(text) != known.get(name, _mark(""))
-        if _plain(text) == _plain(theirs):
-            made.fields[place] = text
+        current_text = current.get(current_name, "")
+        changed = not hashes_valid or _field_hash(text) != seen_hashes.get(name, _field_hash(""))
+        if _normalized(text) == _normalized(current_text):
+            result.fields[current_name] = text
         elif changed:
-            made.fields[place] = text
-            if _mark(theirs) != known.get(name, _mark("")) if told else VERSION in sent and place in present:
-                made.theirs[place] = theirs
-    return made
+            result.fields[current_name] = text
+            if (
+                _field_hash(current_text) != seen_hashes.get(name, _field_hash(""))
+                if hashes_valid
+                else VERSION in submitted and current_name in current
+            ):
+                result.theirs[current_name] = current_text
+    return result
 
 
-def with_unticked(sent: Mapping[str, str]) -> dict[str, str]:
-    """A form with the checkboxes that somebody emptied: browsers do not send those."""
-    known = (each.partition("=")[0] for each in sent.get(SEEN, "").split())
-    return dict.fromkeys(known, "") | dict(sent)
+def with_unchecked_boxes(submitted: Mapping[str, str]) -> dict[str, str]:
+    """The submitted form with empty values for unchecked checkboxes, which browsers do not send."""
+    seen_names = (pair.partition("=")[0] for pair in submitted.get(SEEN, "").split())
+    return dict.fromkeys(seen_names, "") | dict(submitted)
 
 
-def _rows(present: Mapping[str, str]) -> dict[str, dict[str, int]]:
-    """The number of each row by its key, for each kind of rows."""
-    found: dict[str, dict[str, int]] = {}
-    for name, text in present.items():
+def _row_numbers(current: Mapping[str, str]) -> dict[str, dict[str, int]]:
+    """For each row prefix, the number of each row by its key."""
+    numbers: dict[str, dict[str, int]] = {}
+    for name, text in current.items():
         if (match := _ROW.fullmatch(name)) and match[3] == "key":
-            found.setdefault(match[1], {})[text] = int(match[2])
-    return found
+            numbers.setdefault(match[1], {})[text] = int(match[2])
+    return numbers
 
 
-def _placed(
-    name: str, sent: Mapping[str, str], rows: Mapping[str, Mapping[str, int]]
+def _current_field_name(
+    name: str, submitted: Mapping[str, str], rows: Mapping[str, Mapping[str, int]]
 ) -> tuple[str | None, str]:
-    """The present name of a field, None if its row was removed; and the key of its row."""
+    """The current name of a submitted field (None if its row was removed), and the key of its row."""
     match = _ROW.fullmatch(name)
     if match is None or match[1] not in rows:
         return name, ""
-    kind, number, rest = match.groups()
-    key = sent.get(f"{kind}{number}.key", "")
-    if not key:  # a new row, after those that are there
-        known = sum(f"{kind}{row}.key" in sent for row in range(int(number)))
-        return f"{kind}{len(rows[kind]) + int(number) - known}.{rest}", ""
-    return (f"{kind}{rows[kind][key]}.{rest}", key) if key in rows[kind] else (None, key)
+    prefix, number, suffix = match.groups()
+    key = submitted.get(f"{prefix}{number}.key", "")
+    if not key:  # a new row goes after the existing ones
+        existing_rows = sum(f"{prefix}{row}.key" in submitted for row in range(int(number)))
+        return f"{prefix}{len(rows[prefix]) + int(number) - existing_rows}.{suffix}", ""
+    return (f"{prefix}{rows[prefix][key]}.{suffix}", key) if key in rows[prefix] else (None, key)
 
 
-def _plain(text: str) -> str:
+def _normalized(text: str) -> str:
     return text.replace("\r\n", "\n").strip()
 
 
-def _mark(text: str) -> str:
-    return blake2b(_plain(text).encode(), digest_size=_MARK_BYTES).hexdigest()
+def _field_hash(text: str) -> str:
+    return blake2b(_normalized(text).encode(), digest_size=_HASH_BYTES).hexdigest()
 
 
 def merge_patch(target: Any, patch: Any) -> Any:

@@ -1,4 +1,5 @@
-"""Parses request headers. Invalid ones raise `HeaderFault` and nothing else."""
+"""Parses the request headers Idempotency-Key, Prefer, Accept-Language and If-Match. An invalid header raises
+`HeaderFault` and never another exception."""
 
 from __future__ import annotations
 
@@ -30,7 +31,7 @@ is_bare_key: Final = re.compile(rb"[!#-~][!-~]{0,%d}" % (limits.HEADER_VALUE_MAX
 """Matches an Idempotency-Key without quotes, the most common form."""
 
 
-def idempotency_key(value: bytes) -> str:
+def parse_idempotency_key(value: bytes) -> str:
     """The key in an Idempotency-Key header: a quoted string (RFC 8941), or the same without quotes."""
     text = value.decode("latin-1").strip()
     if text.startswith('"'):
@@ -45,7 +46,7 @@ def idempotency_key(value: bytes) -> str:
     return text
 
 
-def is_strong(key: str) -> bool:
+def is_strong_key(key: str) -> bool:
     """Whether a key is long enough for 128 random bits: 22 characters of base64, or a UUID."""
     return len(key) >= _STRONG_CHARS
 
@@ -62,7 +63,7 @@ NO_PREFERENCE = Preference(None, b"")
 
 
 @lru_cache(maxsize=256)
-def preference(value: bytes | None) -> Preference:
+def parse_prefer(value: bytes | None) -> Preference:
     """Parses `wait=N` in seconds and `respond-async`. Other preferences are ignored, as the RFC requires."""
     if value is None or len(value) > limits.HEADER_VALUE_MAX_CHARS:
         return NO_PREFERENCE
@@ -87,55 +88,55 @@ _QUALITY: Final = re.compile(r";\s*q\s*=\s*([01](?:\.[0-9]{0,3})?)\s*(?:;|$)", r
 
 
 @lru_cache(maxsize=512)
-def language(value: bytes) -> str:
-    """The best language of Accept-Language (RFC 9110, 12.5.4) for which there are texts."""
-    return language_of(*languages(value))
+def best_language(value: bytes) -> str:
+    """The best language of Accept-Language (RFC 9110, 12.5.4) that has translations."""
+    return language_of(*parse_accept_language(value))
 
 
 def preferred_locale(value: bytes | None, title: Text) -> str:
-    """The locale for mails to a person who gave none: the best of Accept-Language that is available, else the
-    event's own."""
-    return locale_for(languages(value or b""), title)
+    """The mail locale of a registrant who chose none, from Accept-Language: see `locale_for`."""
+    return locale_for(parse_accept_language(value or b""), title)
 
 
-def locale_for(wanted: Sequence[str], title: Text) -> str:
-    """The best of the wanted languages for mails about an event with this title."""
-    return _locale_for(tuple(wanted), title.default, tuple(title.values))
+def locale_for(preferred: Sequence[str], title: Text) -> str:
+    """The best of the preferred language tags for mails about an event with this title. Without any, the
+    title's default language."""
+    return _locale_for(tuple(preferred), title.default, tuple(title.values))
 
 
 @lru_cache(maxsize=512)
-def _locale_for(wanted: tuple[str, ...], default: str, translated: tuple[str, ...]) -> str:
-    ours = language_of(*wanted, default)
-    for tag in wanted:
-        if best_tag((tag,), translated) is not None and language_of(tag, default) == ours:
+def _locale_for(preferred: tuple[str, ...], default: str, translated: tuple[str, ...]) -> str:
+    supported = language_of(*preferred, default)
+    for tag in preferred:
+        if best_tag((tag,), translated) is not None and language_of(tag, default) == supported:
             return tag
-    found = best_tag((ours,), wanted)
-    return found or next(iter(wanted), default)
+    matching_tag = best_tag((supported,), preferred)
+    return matching_tag or next(iter(preferred), default)
 
 
 @lru_cache(maxsize=512)
-def languages(value: bytes) -> tuple[str, ...]:
+def parse_accept_language(value: bytes) -> tuple[str, ...]:
     """The language tags of Accept-Language, best first, up to `*`. Invalid tags are skipped."""
     weighted: list[tuple[float, str]] = []
     for part in value[: limits.HEADER_VALUE_MAX_CHARS].decode("latin-1").split(","):
         tag, _, parameters = part.partition(";")
         match = _QUALITY.search(f";{parameters}")
         weighted.append((1.0 if match is None else float(match.group(1)), tag.strip()))
-    found: list[str] = []
+    tags: list[str] = []
     for weight, text in sorted(weighted, key=itemgetter(0), reverse=True):
         if weight <= 0 or text == "*":
             break
         tag_or_none = tag_of(text[:TAG_MAX_CHARS].rstrip("-"))
         if tag_or_none is not None:
-            found.append(tag_or_none)
-    return tuple(found)
+            tags.append(tag_or_none)
+    return tuple(tags)
 
 
 _ETAG = re.compile(r'(?:W/)?"v?([0-9]{1,9})(?:[-;][a-z]{1,8})?"')
-"""An entity tag, also as compressing proxies change it: weak, or with `-gzip` at the end."""
+"""An entity tag, also as compressing proxies rewrite it: weak, or with a `-gzip` suffix."""
 
 
-def if_match(value: bytes | None) -> frozenset[int] | None:
+def parse_if_match(value: bytes | None) -> frozenset[int] | None:
     """The versions that If-Match accepts; None if it is absent or `*`. Raises `HeaderFault`."""
     if value is None:
         return None
@@ -152,5 +153,4 @@ def if_match(value: bytes | None) -> frozenset[int] | None:
 
 
 def etag(version: int) -> bytes:
-    """The entity tag of a version."""
     return b'"%d"' % version

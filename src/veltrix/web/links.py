@@ -1,4 +1,9 @@
-"""Links, ticket codes and receipts as URLs, and the checks of those that come back. None is stored."""
+"""Builds the public URLs of registrations, events and tickets, and verifies the signed tokens in them.
+
+No token is stored. Links and ticket codes are signed with a holder version, a counter that rises with each
+ticket transfer, so that the previous holder's become invalid. A receipt is a token that gives access to the
+decision of a command.
+"""
 
 from __future__ import annotations
 
@@ -33,26 +38,26 @@ class TicketClaim(NamedTuple):
     holder: int
 
 
-class Scanned(NamedTuple):
-    """The text of a scanned QR code: a ticket code, and the id of its event if the code is a link."""
+class ScannedTicket(NamedTuple):
+    """The content of a scanned QR code: a ticket code, and the id of its event if the QR code is a URL."""
 
     ticket: str
     event: str = ""
 
 
-def read_scan(text: str) -> Scanned:
-    """The ticket code in a text that was scanned or typed, with spaces or in small letters."""
-    found = _TICKET_URL.search(text)
-    event = None if found is None else read_short_event(found.group(1))
-    if found is None or event is None:
-        return Scanned("".join(text.split()).upper())
-    return Scanned(found.group(2).upper(), event)
+def parse_scan(text: str) -> ScannedTicket:
+    """Extract the ticket code from scanned or typed text. Spaces and letter case are ignored."""
+    match = _TICKET_URL.search(text)
+    event = None if match is None else read_short_event(match.group(1))
+    if match is None or event is None:
+        return ScannedTicket("".join(text.split()).upper())
+    return ScannedTicket(match.group(2).upper(), event)
 
 
 class Links:
-    """Makes URLs and receipts, and finds the holder version that a link or ticket code proves.
+    """Builds URLs and receipts, and finds the holder version that a link or ticket code was signed with.
 
-    The `Signer` alone makes and reads plain links and ticket codes.
+    The tokens themselves are created and parsed by `Signer`.
     """
 
     __slots__ = ("_base_url", "_hashes", "signer")
@@ -67,27 +72,26 @@ class Links:
         return f"{self._base_url}/r/{link}"
 
     def payer_page(self, registration: Registration) -> str:
-        """The URL where somebody at the door pays for a registration."""
+        """The URL of the page on which a registration is paid at the door."""
         return f"{self._base_url}/pay/{self.signer.payer(registration.id, registration.holder)}"
 
     def offer_page(self, offer: str) -> str:
-        """The URL where somebody accepts a ticket."""
+        """The URL of the page on which the new holder accepts a ticket transfer."""
         return f"{self._base_url}/o/{offer}"
 
     def event_page(self, event: str) -> str:
-        """The URL of an event's public page."""
         return f"{self._base_url}/e/{event}"
 
     def named_page(self, event: Event) -> str:
-        """The URL of an event's public page with its names, which people can read."""
+        """The readable URL of an event's public page, with organizer and slug."""
         return f"{self._base_url}/e/{event.organizer}/{event.spec.slug}"
 
     def file(self, path: str) -> str:
-        """The URL of something on our pages."""
+        """The absolute URL of a path on this site."""
         return self._base_url + path
 
     def preview_page(self, preview: str) -> str:
-        """The URL that shows a draft."""
+        """The URL of a draft event's preview."""
         return f"{self._base_url}/preview/{preview}"
 
     def ticket_page(self, event: str, ticket: str) -> str:
@@ -95,17 +99,16 @@ class Links:
         return ticket_url(self._base_url, event, ticket)
 
     def ticket_qr_code(self, event: str, ticket: str) -> QrCode:
-        """The QR code of `ticket_page`."""
         return ticket_qr_code(self._base_url, event, ticket)
 
-    def prove(self, link: Link, newest: int = HOLDERS_TRIED) -> LinkClaim | None:
+    def verify_link(self, link: Link, newest: int = HOLDERS_TRIED) -> LinkClaim | None:
         """The holder version of a link, tried from `newest` down; None if the link is forged."""
         for holder in range(newest, 0, -1):
             if self.signer.link_holds(link, holder):
                 return LinkClaim(link.registration, holder)
         return None
 
-    def prove_ticket(self, event: str, text: str) -> TicketClaim | None:
+    def verify_ticket(self, event: str, text: str) -> TicketClaim | None:
         """The seat and holder version of a ticket code; None if it is not a ticket of the event."""
         ticket = self.signer.read_ticket(text)
         if ticket is None:
@@ -120,18 +123,17 @@ class Links:
         return self._hashes.request(content)
 
     def receipt(self, command: str, partition: int, offset: int, fingerprint: str) -> str:
-        """The receipt of an appended command. It has the beginning of the request's fingerprint, because
-        another request with the same Idempotency-Key has another decision."""
+        """The receipt of an appended command. It includes a prefix of the request's fingerprint, because a
+        different request with the same Idempotency-Key has a different decision."""
         return self.signer.receipt(command, partition, offset) + "." + fingerprint[:_FINGERPRINT_CHARS]
 
     def read_receipt(self, text: str) -> tuple[Receipt, str] | None:
-        """A receipt and the beginning of its fingerprint; None if it is forged."""
-        token, _, beginning = text.partition(".")
+        """A receipt and its fingerprint prefix; None if it is forged."""
+        token, _, prefix = text.partition(".")
         receipt = self.signer.read_receipt(token)
-        if receipt is None or len(beginning) != _FINGERPRINT_CHARS:
+        if receipt is None or len(prefix) != _FINGERPRINT_CHARS:
             return None
-        return receipt, beginning
+        return receipt, prefix
 
     def decision_path(self, command: str, partition: int, offset: int, fingerprint: str) -> str:
-        """The path to read the decision of an appended command."""
         return f"/v1/decisions/{self.receipt(command, partition, offset, fingerprint)}"

@@ -1,4 +1,4 @@
-"""The metrics that registration reports; `observability` implements them."""
+"""The metrics that the registration service reports, as a protocol; `observability` implements it."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ class Meters(Protocol):
     """Counters and histograms of requests. Every call must be cheap."""
 
     def answered(self, route: str, method: str, status: int, seconds: float) -> None:
-        """A request was answered. `route` is the path's template, which keeps the number of labels small."""
+        """A response was sent. `route` is the path template, which keeps the number of labels small."""
         ...
 
     def appended(self, kind: str, seconds: float, event: str = "") -> None:
@@ -21,7 +21,8 @@ class Meters(Protocol):
         ...
 
     def line(self, partition: int, undecided: int, oldest_s: float) -> None:
-        """The undecided commands of a partition and the age of the oldest, as far as this process knows."""
+        """The backlog of a partition as this process knows it: undecided commands and the age of the
+        oldest."""
         ...
 
     def waited(self, outcome: str, seconds: float) -> None:
@@ -39,25 +40,18 @@ class Meters(Protocol):
 
 
 class NoMeters:
-    """Records nothing."""
+    """Discards all measurements."""
 
-    def answered(self, route: str, method: str, status: int, seconds: float) -> None:
-        """Does nothing."""
+    def answered(self, route: str, method: str, status: int, seconds: float) -> None: ...
 
-    def appended(self, kind: str, seconds: float, event: str = "") -> None:
-        """Does nothing."""
+    def appended(self, kind: str, seconds: float, event: str = "") -> None: ...
 
-    def append_failed(self, why: str) -> None:
-        """Does nothing."""
+    def append_failed(self, why: str) -> None: ...
 
-    def line(self, partition: int, undecided: int, oldest_s: float) -> None:
-        """Does nothing."""
+    def line(self, partition: int, undecided: int, oldest_s: float) -> None: ...
 
-    def waited(self, outcome: str, seconds: float) -> None:
-        """Does nothing."""
+    def waited(self, outcome: str, seconds: float) -> None: ...
 
-    def turned_away(self, why: str) -> None:
-        """Does nothing."""
+    def turned_away(self, why: str) -> None: ...
 
-    def gauge(self, name: str, value: float) -> None:
-        """Does nothing."""
+    def gauge(self, name: str, value: float) -> None: ...

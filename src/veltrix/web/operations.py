@@ -1,4 +1,5 @@
-"""API operations: decorators on the handlers, from which the router and `/openapi.json` are made."""
+"""`Operation`, the decorator that declares a handler's route, access rule, bodies and error codes. The router
+and `/openapi.json` are built from these declarations. The string constants are OpenAPI tags."""
 
 from __future__ import annotations
 
@@ -10,8 +11,8 @@ from typing import Any, Final, TypeVar
 from veltrix.domain import limits
 from veltrix.domain.outcomes import Refusal
 from veltrix.ports.access import Scope
-from veltrix.web.authorization import Who
-from veltrix.web.requests import Call, Handler, Sendable
+from veltrix.web.authorization import Audience
+from veltrix.web.requests import Handler, HttpRequest, Sendable
 
 EVENTS: Final = "Events"
 PUBLIC: Final = "Registrations"
@@ -27,8 +28,8 @@ PROBES: Final = "Probes"
 
 
 @dataclass(frozen=True, slots=True)
-class Param:
-    """A query parameter, as the API's description shows it."""
+class QueryParam:
+    """A query parameter, for the OpenAPI description."""
 
     name: str
     meaning: str
@@ -36,13 +37,15 @@ class Param:
     required: bool = False
 
 
-STRONG: Final = Param(
+STRONG: Final = QueryParam(
     "consistency",
     "`strong`: include everything acknowledged before this request.",
     {"type": "string", "enum": ["strong"]},
 )
-CURSOR: Final = Param("cursor", "`next_cursor` of the previous page.", {"type": "string", "maxLength": 512})
-LIMIT: Final = Param(
+CURSOR: Final = QueryParam(
+    "cursor", "`next_cursor` of the previous page.", {"type": "string", "maxLength": 512}
+)
+LIMIT: Final = QueryParam(
     "limit",
     "Number of items per page.",
     {
@@ -54,20 +57,20 @@ LIMIT: Final = Param(
 )
 
 BY_LINK: Final = (Refusal.UNKNOWN_REGISTRATION, Refusal.LINK_REPLACED)
-"""Problems of a page that a registration's link leads to."""
+"""Error codes of a page that is opened with a registration link."""
 BY_REF: Final = (*BY_LINK, "unauthorized", "forbidden")
-"""Problems of reading a registration by its link, or by its id with an organizer's key."""
+"""Error codes of reading a registration by its link, or by its id with an API key."""
 BY_REF_CHANGING: Final = (*BY_REF, Refusal.EVENT_CANCELLED, Refusal.NOT_ACTIVE)
-"""Problems of changing a registration."""
+"""Error codes of changing a registration."""
 
 
 @dataclass(frozen=True, slots=True)
-class Shape:
-    """A request or response body: its media type, and its type as msgspec knows it.
+class BodySchema:
+    """A request or response body: its msgspec type and its media type.
 
-    A tuple stands for one of several types, None for text. `patch_of`: a merge patch of this type.
-    `example`: a valid request body, for the API's description. `also`: media types of files that a request
-    may choose instead.
+    As `type`, a tuple means one of several types, and None means text. `patch_of`: the body is a merge patch
+    of this type. `example`: a valid request body, for the OpenAPI description. `also`: media types of files
+    that a request may choose instead.
     """
 
     type: Any
@@ -78,11 +81,11 @@ class Shape:
     also: tuple[str, ...] = ()
 
 
-async def _unbound(_: Call) -> Sendable:
+async def _unbound(_: HttpRequest) -> Sendable:
     raise AssertionError("operations_of() sets the handler")
 
 
-_Method = TypeVar("_Method", bound=Callable[[Any, Call], Awaitable[Sendable]])
+_Method = TypeVar("_Method", bound=Callable[[Any, HttpRequest], Awaitable[Sendable]])
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,17 +109,17 @@ class Operation:
     tag: str = ""
     description: str = ""
     scope: Scope | None = None
-    open_to: Who | None = None
+    open_to: Audience | None = None
     by_event: bool = False
     keyed: bool = False
     waits: bool = False
     etag: bool = False
     if_match: bool = False
     streams: bool = False
-    body: tuple[Shape, ...] = ()
+    body: tuple[BodySchema, ...] = ()
     body_required: bool = True
-    query: tuple[Param, ...] = ()
-    answers: Mapping[int, Shape | None] = field(default_factory=dict)
+    query: tuple[QueryParam, ...] = ()
+    answers: Mapping[int, BodySchema | None] = field(default_factory=dict)
     problems: tuple[str, ...] = ()
     documented: bool = True
     page: bool = False
@@ -124,12 +127,11 @@ class Operation:
     handler: Handler = _unbound
 
     def __post_init__(self) -> None:
-        """Check that somebody may call it."""
         assert self.scope or self.open_to, f"{self.name}: say who may call it, with `scope` or `open_to`"
 
     @property
     def needs_key(self) -> bool:
-        """Whether nobody but organizers may call it."""
+        """Whether only organizers may call the operation."""
         return self.open_to is None
 
     def __call__(self, method: _Method) -> _Method:
@@ -141,26 +143,26 @@ class Operation:
 _DECLARED: Final = "operations"
 
 
-def html_page(method: str, path: str, name: str, open_to: Who, *problems: str) -> Operation:
-    """An HTML page, or a form on one."""
+def html_page(method: str, path: str, name: str, open_to: Audience, *problems: str) -> Operation:
+    """Declare an HTML page, or the target of a form. It is left out of the OpenAPI description."""
     return Operation(
         method, path, name, name, open_to=open_to, problems=problems, documented=False, page=True
     )
 
 
-def operations_of(*handlers: object) -> list[Operation]:
-    """The operations that these handlers declare, in order, ready to be called.
+def collect_operations(*handlers: object) -> list[Operation]:
+    """The operations that these handlers declare, in order, each bound to its method.
 
-    Each is an object, which stands for all its methods, or a single method.
+    A handler is an object, which stands for all its methods, or a single bound method.
     """
-    found: list[Operation] = []
-    for each in handlers:
-        if inspect.ismethod(each):
-            methods = [(each.__name__, each.__func__)]
-            owner = each.__self__
+    operations: list[Operation] = []
+    for handler in handlers:
+        if inspect.ismethod(handler):
+            methods = [(handler.__name__, handler.__func__)]
+            owner = handler.__self__
         else:
-            methods, owner = list(vars(type(each)).items()), each
+            methods, owner = list(vars(type(handler)).items()), handler
         for name, method in methods:
             declared = getattr(method, _DECLARED, ())
-            found += [replace(operation, handler=getattr(owner, name)) for operation in declared]
-    return found
+            operations += [replace(operation, handler=getattr(owner, name)) for operation in declared]
+    return operations

@@ -1,4 +1,4 @@
-"""The templates and static files of a package with pages."""
+"""Loads the Jinja templates and serves the static assets of a package that has HTML pages."""
 
 from __future__ import annotations
 
@@ -15,30 +15,27 @@ from jinja2 import BytecodeCache, ChoiceLoader, Environment, PackageLoader, Stri
 from jinja2.bccache import Bucket
 
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, Call
-from veltrix.web.url_repair import parameters
+from veltrix.web.requests import HttpRequest, HttpResponse
+from veltrix.web.url_repair import lenient_query
 
-_FOR_PEOPLE: Final = re.compile(rb"^\s*//.*\n|^\s+", re.MULTILINE)
-"""Indents and comments of a script."""
+_SCRIPT_COMMENTS_AND_INDENTS: Final = re.compile(rb"^\s*//.*\n|^\s+", re.MULTILINE)
 
 
-class _Compiled(BytecodeCache):
-    """What this process has compiled: that takes longer than all else that a page needs."""
+class _MemoryBytecodeCache(BytecodeCache):
+    """Compiled templates, shared in the process: compiling takes longer than everything else a page needs."""
 
     def __init__(self) -> None:
         self._code: dict[tuple[str, str], CodeType] = {}
 
     def load_bytecode(self, bucket: Bucket) -> None:
-        """Look for a template with this name and content."""
         bucket.code = self._code.get((bucket.key, bucket.checksum))
 
     def dump_bytecode(self, bucket: Bucket) -> None:
-        """Keep one."""
         if bucket.code is not None:
             self._code[bucket.key, bucket.checksum] = bucket.code
 
 
-_COMPILED = _Compiled()
+_BYTECODE_CACHE = _MemoryBytecodeCache()
 
 
 def template_environment(*packages: str) -> Environment:
@@ -49,7 +46,7 @@ def template_environment(*packages: str) -> Environment:
         undefined=StrictUndefined,
         trim_blocks=True,
         lstrip_blocks=True,
-        bytecode_cache=_COMPILED,
+        bytecode_cache=_BYTECODE_CACHE,
     )
 
 
@@ -69,12 +66,13 @@ def _asset_files(package: str) -> Mapping[str, Traversable]:
 
 
 class PageFiles:
-    """The folders `templates` and `assets` of a package's subpackages. Files are found by name alone, so a
+    """The `templates` and `assets` folders of a package's subpackages. Files are found by name alone, so a
     name must be unique in the package.
 
-    `types` has the media type of each asset, which is served below `path`. Templates get an asset's URL from
-    the function `asset`. An asset in `joined` is made of these scripts, which share their names, so that
-    browsers need one request for them."""
+    `types` has the media type of each asset; assets are served below `path`. Templates get an asset's URL
+    from the function `asset`. `joined` defines bundles: scripts that share one scope and are concatenated, so
+    that browsers need one request for them.
+    """
 
     def __init__(
         self,
@@ -86,28 +84,31 @@ class PageFiles:
         self.environment = template_environment(*_subpackages_with(package, "templates"))
         assets = _asset_files(package)
         self._types = types
-        parts = joined or {}
+        bundles = joined or {}
         self._assets = {
-            name: b"".join(_FOR_PEOPLE.sub(b"", assets[part].read_bytes()) for part in parts[name])
-            if name in parts
+            name: b"".join(
+                _SCRIPT_COMMENTS_AND_INDENTS.sub(b"", assets[part].read_bytes()) for part in bundles[name]
+            )
+            if name in bundles
             else assets[name].read_bytes()
             for name in types
         }
-        self._tags = {
+        self._content_hashes = {
             name: hashlib.sha256(content).hexdigest()[:12] for name, content in self._assets.items()
         }
-        self.environment.globals["asset"] = lambda name: f"{path}/{name}?v={self._tags[name]}"
+        self.environment.globals["asset"] = lambda name: f"{path}/{name}?v={self._content_hashes[name]}"
 
-    def file(self, name: str) -> Answer:
-        """A static file, for an address of its own."""
-        return Answer(200, self._assets[name], [], self._types[name], private=False)
+    def file(self, name: str) -> HttpResponse:
+        """The response for a static file that has a fixed URL of its own."""
+        return HttpResponse(200, self._assets[name], [], self._types[name], private=False)
 
-    def asset(self, call: Call) -> Answer:
-        """A static file. Its URL changes with its content, so that browsers may keep it."""
+    def asset(self, call: HttpRequest) -> HttpResponse:
+        """The response for the asset named in the path. Its URL has a content hash, so browsers may cache it
+        forever."""
         name = call.params["name"]
         if name not in self._assets:
             raise Problem("not_found")
-        fresh = parameters(call.scope).get("v") == self._tags[name]
-        lasting = b"public, max-age=31536000, immutable" if fresh else b"no-cache"
-        headers = [(b"cache-control", lasting), (b"x-content-type-options", b"nosniff")]
-        return Answer(200, self._assets[name], headers, self._types[name], private=False)
+        is_current = lenient_query(call.scope).get("v") == self._content_hashes[name]
+        cache_control = b"public, max-age=31536000, immutable" if is_current else b"no-cache"
+        headers = [(b"cache-control", cache_control), (b"x-content-type-options", b"nosniff")]
+        return HttpResponse(200, self._assets[name], headers, self._types[name], private=False)

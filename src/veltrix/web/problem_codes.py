@@ -1,7 +1,8 @@
-"""Every problem of the API with its HTTP status, and the words of problems and faults.
+"""All error codes of the API with their HTTP statuses, and their translated messages.
 
-Codes are part of the API and never change. Their words may, and are in `problems.toml` and `faults.toml` of
-each language, with parameters in braces.
+A problem is an error response (RFC 9457); a fault is an error in one field. Codes are part of the API and
+never change. Messages may; they are in `problems.toml` and `faults.toml` of each language, with parameters in
+braces.
 """
 
 from __future__ import annotations
@@ -59,7 +60,8 @@ REFUSALS: Final[dict[str, int]] = {
     Refusal.FULL: 409,
     Refusal.WAITLIST_FULL: 409,
 }
-"""Decided by the rules, in order of precedence. The answer is bound to the request's Idempotency-Key."""
+"""Decided by the business rules, in order of precedence. A retry with the same Idempotency-Key gets the same
+response."""
 
 REJECTIONS: Final[dict[str, int]] = {
     "malformed_json": 400,
@@ -145,30 +147,24 @@ REJECTIONS: Final[dict[str, int]] = {
     "upgrade_in_progress": 503,
     "unavailable": 503,
 }
-"""Answered before anything is appended to the log: syntax, size, rate, load, and what does not exist."""
+"""Returned before anything is appended to the log: syntax, size, rate, load, and unknown resources."""
 
 STATUS: Final = {str(code): status for code, status in (REFUSALS | REJECTIONS).items()}
 
 
-class Words(NamedTuple):
-    """A problem in one language."""
-
+class ProblemText(NamedTuple):
     title: str
     detail: str
 
 
-class FaultWords(NamedTuple):
-    """What is wrong with a field, and what to do about it, in one language."""
-
+class FaultText(NamedTuple):
     fault: str
     remedy: str
 
 
-def problem_words(code: str, language: str) -> Words:
-    """Title and detail of a problem."""
-    return Words(*texts(language, "problems")[code])
+def problem_text(code: str, language: str) -> ProblemText:
+    return ProblemText(*texts(language, "problems")[code])
 
 
-def fault_words(code: str, language: str) -> FaultWords:
-    """What is wrong, and the remedy."""
-    return FaultWords(*texts(language, "faults")[code])
+def fault_text(code: str, language: str) -> FaultText:
+    return FaultText(*texts(language, "faults")[code])

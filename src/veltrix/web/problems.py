@@ -1,4 +1,5 @@
-"""Problems (RFC 9457): error responses with a stable `type`."""
+"""Problems (RFC 9457): error responses with a stable `type`. Handlers raise `Problem`; a validation problem
+lists faults, each an error in one field. Codes and statuses are in `problem_codes.py`."""
 
 from __future__ import annotations
 
@@ -12,7 +13,7 @@ from msgspec import UNSET, UnsetType
 from veltrix.domain.event import Event
 from veltrix.formatting.formats import amount
 from veltrix.web.headers import HeaderFault
-from veltrix.web.problem_codes import STATUS, fault_words, problem_words
+from veltrix.web.problem_codes import STATUS, fault_text, problem_text
 
 TYPE_PREFIX: Final = "urn:veltrix:problem:"
 CONTENT_TYPE: Final = b"application/problem+json"
@@ -40,16 +41,16 @@ class DecisionRef(msgspec.Struct, frozen=True):
     rules_version: int
 
 
-class Sum(NamedTuple):
-    """An amount in the parameters of a text, which people read in their language."""
+class MoneyParam(NamedTuple):
+    """An amount as a message parameter; it is formatted in the reader's language."""
 
     minor: int
     currency: str
 
 
-class FaultAt(NamedTuple):
-    """What is wrong with one field. `field` is a JSON pointer, `header:…` or `query:…`; `code` names the text
-    in `faults.toml`."""
+class FieldFault(NamedTuple):
+    """An error in one field. `field` is a JSON pointer, `header:…` or `query:…`; `code` names the message in
+    `faults.toml`."""
 
     field: str
     code: str
@@ -80,7 +81,7 @@ class OtherEvent(msgspec.Struct, frozen=True):
 
     @classmethod
     def of(cls, event: Event, language: str) -> OtherEvent:
-        """How an event is named in this language."""
+        """The reference to an event, with its title in this language."""
         spec = event.spec
         return cls(event.id, spec.title.best(language), spec.starts_local if spec.is_date else UNSET)
 
@@ -104,7 +105,8 @@ class ProblemBody(msgspec.Struct, kw_only=True, omit_defaults=True):
 
 
 class Problem(Exception):
-    """An error that is answered to the client. Handlers raise it."""
+    """An error that is returned to the client. `params` fill the placeholders of its message; `members` are
+    further fields of the response body."""
 
     __slots__ = ("code", "errors", "headers", "members", "params", "status")
 
@@ -112,7 +114,7 @@ class Problem(Exception):
         self,
         code: str,
         *,
-        errors: Iterable[FaultAt] = (),
+        errors: Iterable[FieldFault] = (),
         params: Mapping[str, Any] | None = None,
         headers: Iterable[tuple[bytes, bytes]] = (),
         status: int | None = None,
@@ -127,8 +129,8 @@ class Problem(Exception):
         self.members = dict(members or {})
 
     @property
-    def may_pass(self) -> bool:
-        """Whether the same request may work later, so that a job repeats it."""
+    def is_retryable(self) -> bool:
+        """Whether the same request may succeed later, so that a job should retry it."""
         return self.status >= 500 or self.status == 429
 
     def retry_after(self, seconds: int) -> Problem:
@@ -138,57 +140,53 @@ class Problem(Exception):
 
     def body(self, language: str, trace_id: str) -> ProblemBody:
         """The response body in this language."""
-        words = problem_words(self.code, language)
-        made = ProblemBody(
+        text = problem_text(self.code, language)
+        body = ProblemBody(
             type=TYPE_PREFIX + self.code,
-            title=words.title,
+            title=text.title,
             status=self.status,
-            detail=words.detail.format_map(self.params),
+            detail=text.detail.format_map(self.params),
             **self.members,
         )
         if self.errors:
-            made.errors = explain(self.errors, language)
+            body.errors = translate_faults(self.errors, language)
         if self.status >= 500:
-            made.trace_id = trace_id
-        return made
+            body.trace_id = trace_id
+        return body
 
 
-def explain(faults: Iterable[FaultAt], language: str) -> list[Explained]:
-    """Faults as texts in this language."""
+def translate_faults(faults: Iterable[FieldFault], language: str) -> list[Explained]:
     explained = []
     for fault in faults:
-        words = fault_words(fault.code, language)
+        text = fault_text(fault.code, language)
         params = {
-            name: amount(*value, language) if isinstance(value, Sum) else value
+            name: amount(*value, language) if isinstance(value, MoneyParam) else value
             for name, value in fault.params.items()
         }
         explained.append(
-            Explained(fault.field, words.fault.format_map(params), words.remedy.format_map(params))
+            Explained(fault.field, text.fault.format_map(params), text.remedy.format_map(params))
         )
     return explained
 
 
-def size_fault(field: str, expected: str) -> FaultAt:
+def size_fault(field: str, expected: str) -> FieldFault:
     """A fault for a value out of bounds, from msgspec's message: "str of length <= 254", "int >= 1"."""
-    found = _BOUND.fullmatch(expected)
-    if found is None:
-        return FaultAt(field, "out_of_range", {"expected": expected})
-    kind, sign, bound = found.groups()
+    match = _BOUND.fullmatch(expected)
+    if match is None:
+        return FieldFault(field, "out_of_range", {"expected": expected})
+    kind, sign, bound = match.groups()
     if (kind, sign, bound) == ("str", ">=", "1"):
-        return FaultAt(field, "blank")
-    return FaultAt(field, _SIZE_FAULTS[kind, sign], {"most" if sign == "<=" else "least": bound})
+        return FieldFault(field, "blank")
+    return FieldFault(field, _SIZE_FAULTS[kind, sign], {"most" if sign == "<=" else "least": bound})
 
 
-def invalid_body(*faults: FaultAt) -> Problem:
-    """A problem for an invalid request body."""
+def invalid_body(*faults: FieldFault) -> Problem:
     return Problem("invalid_body", errors=faults)
 
 
 def invalid_query(name: str, code: str, **params: Any) -> Problem:
-    """A problem for an invalid query parameter."""
-    return Problem("invalid_query", errors=[FaultAt(f"query:{name}", code, params)])
+    return Problem("invalid_query", errors=[FieldFault(f"query:{name}", code, params)])
 
 
 def invalid_header(fault: HeaderFault) -> Problem:
-    """A problem for an invalid header."""
-    return Problem("invalid_header", errors=[FaultAt(f"header:{fault.header}", fault.code)])
+    return Problem("invalid_header", errors=[FieldFault(f"header:{fault.header}", fault.code)])

@@ -1,7 +1,7 @@
-"""Serves everything below the path of `http.public_url`, such as `https://example.org/tickets`.
+"""Serves the application below the path prefix of `http.public_url`, such as `https://example.org/tickets`.
 
-Handlers, templates and redirects use paths without it: `/e/…`. This module removes the path from requests and
-adds it to answers, so nothing else needs to know it.
+Handlers, templates and redirects use paths without the prefix: `/e/…`. This module strips it from requests
+and adds it to responses, so no other code needs to know it.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 
 from starlette.types import Scope
 
-from veltrix.web.requests import JSON, Answer
+from veltrix.web.requests import JSON, HttpResponse
 
 URL_ATTRIBUTES: Final = (
     "href", "src", "action", "formaction",
@@ -20,35 +20,35 @@ URL_ATTRIBUTES: Final = (
     "data-registered", "data-stream", "data-worker",
 )  # fmt: skip
 """The attributes of our pages that hold URLs."""
-_IN_HTML: Final = [f' {name}="/'.encode() for name in URL_ATTRIBUTES]
+_URL_ATTRIBUTE_STARTS: Final = [f' {name}="/'.encode() for name in URL_ATTRIBUTES]
 _HTML: Final = b"text/html"
 
 
 class PublicPath:
-    """The path of the public URL, without a slash at its end; empty for a host of its own."""
+    """The path prefix of the public URL, without a trailing slash; empty if there is none."""
 
     def __init__(self, public_url: str) -> None:
         self.path = urlsplit(public_url).path.rstrip("/")
         self._bytes = self.path.encode()
 
-    def without(self, scope: Scope) -> Scope | None:
-        """The request with its path as handlers know it; None if it is not below the public path.
+    def strip_prefix(self, scope: Scope) -> Scope | None:
+        """The ASGI scope without the prefix in its path; None if the path does not have the prefix.
 
-        Some proxies remove the public path themselves. Requests without it are therefore answered too.
+        Some proxies strip the prefix themselves, so requests without it are served too.
         """
-        given: str = scope["path"]
-        if not self.path or not (given + "/").startswith(self.path + "/"):
+        request_path: str = scope["path"]
+        if not self.path or not (request_path + "/").startswith(self.path + "/"):
             return None
-        return {**scope, "path": given[len(self.path) :] or "/"}
+        return {**scope, "path": request_path[len(self.path) :] or "/"}
 
-    def added(self, answer: Answer) -> Answer:
-        """The answer with the public path in its redirects, cookies and links."""
+    def add_prefix(self, response: HttpResponse) -> HttpResponse:
+        """The response with the prefix in its redirects, cookies and links."""
         if not self.path:
-            return answer
-        body, headers = answer.body, []
-        for name, value in answer.headers:
+            return response
+        body, headers = response.body, []
+        for name, value in response.headers:
             if name == b"location" and value.startswith(b"/"):
-                if answer.content_type == JSON:  # some bodies repeat the header
+                if response.content_type == JSON:  # some bodies repeat the header
                     body = body.replace(
                         b'"location":"%s"' % value, b'"location":"%s%s"' % (self._bytes, value)
                     )
@@ -57,12 +57,13 @@ class PublicPath:
                 headers.append((name, value.replace(b"; Path=/", b"; Path=%s/" % self._bytes, 1)))
             else:
                 headers.append((name, value))
-        if answer.content_type.startswith(_HTML):
-            body = self._in_html(body)
-        return replace(answer, body=body, headers=headers)
+        if response.content_type.startswith(_HTML):
+            body = self._add_prefix_in_html(body)
+        return replace(response, body=body, headers=headers)
 
-    def _in_html(self, body: bytes) -> bytes:
-        """Templates escape quotation marks, so people's texts contain no attribute."""
-        for start in _IN_HTML:
+    def _add_prefix_in_html(self, body: bytes) -> bytes:
+        """Replacing bytes is safe: templates escape quotation marks, so user content cannot look like an
+        attribute."""
+        for start in _URL_ATTRIBUTE_STARTS:
             body = body.replace(start, start[:-1] + self._bytes + b"/")
         return body

@@ -1,4 +1,7 @@
-"""Limits the request rate of each client address."""
+"""Token-bucket rate limits for each client address, and finding that address behind trusted proxies.
+
+A bucket is stored as one number, the time when it is full again, so that processes can share buckets cheaply.
+"""
 
 from __future__ import annotations
 
@@ -21,15 +24,13 @@ _IPV6_PREFIX = 64
 _MAPPED = "::ffff:"
 
 
-class Times(Protocol):
-    """A time by key, for a limited number of keys."""
+class BucketStore(Protocol):
+    """Stores by key the time when a bucket is full again, for a limited number of keys."""
 
-    def get(self, key: str, default: float) -> float:
-        """The time of a key."""
-        ...
+    def get(self, key: str, default: float) -> float: ...
 
     def put(self, key: str, time_s: float) -> None:
-        """Set the time of a key; another key may be forgotten."""
+        """Set the time of a key; another key may be evicted."""
         ...
 
     def later_than(self, time_s: float) -> int:
@@ -37,33 +38,30 @@ class Times(Protocol):
         ...
 
 
-class OwnTimes:
-    """Times that only this process knows. Forgets the key that was set the longest ago."""
+class LocalBucketStore:
+    """Buckets in the memory of this process. Evicts the least recently written key."""
 
     def __init__(self, most: int = limits.RATE_ADDRESSES_MAX) -> None:
-        self._most = most
+        self._max_keys = most
         self._times: OrderedDict[str, float] = OrderedDict()
         self.get = self._times.get
 
     def put(self, key: str, time_s: float) -> None:
-        """Set the time of a key."""
         if key in self._times:
             self._times.move_to_end(key)
-        elif len(self._times) >= self._most:
+        elif len(self._times) >= self._max_keys:
             self._times.popitem(last=False)
         self._times[key] = time_s
 
     def later_than(self, time_s: float) -> int:
-        """How many keys have a later time."""
-        return sum(each > time_s for each in self._times.values())
+        return sum(full_s > time_s for full_s in self._times.values())
 
 
-class RateLimits:
-    """Limits requests by client address: `rate_per_s` on average, `burst` at once. Forwarded headers count
-    only from trusted proxies.
+class RateLimiter:
+    """Limits requests by client address to `rate_per_s` on average, with bursts of `burst`. Forwarded headers
+    are accepted only from trusted proxies.
 
-    Each address has the time when it has its whole burst again. `times` may be shared with other limits, if
-    each has a `name`, and with other processes.
+    The store `times` may be shared with other processes, and with other limiters if each has its own `name`.
     """
 
     def __init__(
@@ -72,21 +70,21 @@ class RateLimits:
         rate_per_s: float,
         burst: float,
         trusted: Iterable[str],
-        times: Times | None = None,
+        times: BucketStore | None = None,
         name: str = "",
     ) -> None:
         self._clock = clock
         self._rate_per_s = rate_per_s
         self._burst = burst
         self._trusted = [ipaddress.ip_network(network, strict=False) for network in trusted]
-        self._times = OwnTimes() if times is None else times
+        self._times = LocalBucketStore() if times is None else times
         self._name = name
 
     def __len__(self) -> int:
-        """The number of addresses that have used a part of their burst."""
+        """The number of buckets that are not full."""
         return self._times.later_than(self._clock.monotonic_s())
 
-    def limit(self, rate_per_s: float, burst: float) -> None:
+    def set_limits(self, rate_per_s: float, burst: float) -> None:
         """Change the limits. Full buckets shrink to the new burst."""
         self._rate_per_s = rate_per_s
         self._burst = burst
@@ -100,8 +98,8 @@ class RateLimits:
         hops = forwarded_for(headers)
         if b"forwarded" in headers and b"x-forwarded-for" in headers:
             # A proxy writes one of these headers, and passes the other on as the client sent it.
-            others = forwarded_for({b"x-forwarded-for": headers[b"x-forwarded-for"]})
-            if others[-1:] != hops[-1:]:
+            legacy_hops = forwarded_for({b"x-forwarded-for": headers[b"x-forwarded-for"]})
+            if legacy_hops[-1:] != hops[-1:]:
                 return peer
         for hop in reversed(hops):
             if not self._is_trusted(hop):
@@ -109,42 +107,46 @@ class RateLimits:
         return hops[0] if hops else peer
 
     def wait_s(self, address: str, about: str = "") -> int:
-        """Seconds until there is a token; takes none."""
+        """Seconds until a token is available, without taking one."""
         now_s = self._clock.monotonic_s()
         return self._wait_s(self._times.get(self._key(address, about), now_s) - now_s)
 
     def take(self, address: str, about: str = "", once: str = "") -> int:
-        """Take a token. Returns 0, or the seconds until the next one.
+        """Take a token. Returns 0, or the seconds until one is available.
 
-        Each thing that it is `about` has tokens of its own. Repeating `once` takes no other token until the
-        burst is whole again.
+        Each value of `about` has a bucket of its own. Repeats with the same `once` are free for as long as an
+        empty bucket takes to fill.
         """
         now_s, key = self._clock.monotonic_s(), self._key(address, about)
-        repeated = f"{key} {once}" if once else ""
-        if repeated and self._times.get(repeated, now_s) > now_s:
+        repeat_key = f"{key} {once}" if once else ""
+        if repeat_key and self._times.get(repeat_key, now_s) > now_s:
             return 0
         full_s = max(now_s, self._times.get(key, now_s))
         wait_s = self._wait_s(full_s - now_s)
         if not wait_s:
             self._times.put(key, full_s + 1.0 / self._rate_per_s)
-            if repeated:
-                self._times.put(repeated, now_s + self._burst / self._rate_per_s)
+            if repeat_key:
+                self._times.put(repeat_key, now_s + self._burst / self._rate_per_s)
         return wait_s
 
     def _key(self, address: str, about: str) -> str:
-        return f"{self._name}{household(address)} {about}" if about else self._name + household(address)
+        return (
+            f"{self._name}{client_network(address)} {about}"
+            if about
+            else self._name + client_network(address)
+        )
 
     def _wait_s(self, until_full_s: float) -> int:
-        """Seconds until there is a token, if the burst is whole again in `until_full_s`."""
-        lacking = 1.0 - (self._burst - until_full_s * self._rate_per_s)
-        return max(1, math.ceil(lacking / self._rate_per_s)) if lacking > _ROUNDING else 0
+        """Seconds until a token is available, if the bucket is full again in `until_full_s`."""
+        missing_tokens = 1.0 - (self._burst - until_full_s * self._rate_per_s)
+        return max(1, math.ceil(missing_tokens / self._rate_per_s)) if missing_tokens > _ROUNDING else 0
 
     def _is_trusted(self, address: str) -> bool:
-        return is_in(address, self._trusted)
+        return is_in_networks(address, self._trusted)
 
 
-def household(address: str) -> str:
-    """What one client has: its IPv4 address, or the /64 network of its IPv6 address."""
+def client_network(address: str) -> str:
+    """What counts as one client: an IPv4 address, or the /64 network of an IPv6 address."""
     if ":" not in address:
         return address
     try:
@@ -154,8 +156,7 @@ def household(address: str) -> str:
     return str(network.network_address)
 
 
-def is_in(address: str, networks: Iterable[Network]) -> bool:
-    """Whether an address is in one of these networks."""
+def is_in_networks(address: str, networks: Iterable[Network]) -> bool:
     try:
         parsed = ipaddress.ip_address(address)
     except ValueError:
@@ -166,7 +167,7 @@ def is_in(address: str, networks: Iterable[Network]) -> bool:
 def forwarded_for(headers: Mapping[bytes, bytes]) -> list[str]:
     """The addresses in Forwarded (RFC 7239) or X-Forwarded-For, the client first."""
     forwarded = headers.get(b"forwarded")
-    found: list[str] = []
+    addresses: list[str] = []
     if forwarded is not None:
         for element in (
             forwarded[-limits.HEADER_VALUE_MAX_CHARS * 4 :].decode("latin-1").split(",")[-_HOPS_MAX:]
@@ -174,10 +175,10 @@ def forwarded_for(headers: Mapping[bytes, bytes]) -> list[str]:
             for pair in element.split(";"):
                 name, _, value = pair.strip().partition("=")
                 if name.lower() == "for":
-                    found.append(bare_address(value.strip().strip('"')))
-        return found
-    listed = headers.get(b"x-forwarded-for", b"")[-limits.HEADER_VALUE_MAX_CHARS * 4 :].decode("latin-1")
-    return [bare_address(hop.strip()) for hop in listed.split(",")[-_HOPS_MAX:] if hop.strip()]
+                    addresses.append(bare_address(value.strip().strip('"')))
+        return addresses
+    header = headers.get(b"x-forwarded-for", b"")[-limits.HEADER_VALUE_MAX_CHARS * 4 :].decode("latin-1")
+    return [bare_address(hop.strip()) for hop in header.split(",")[-_HOPS_MAX:] if hop.strip()]
 
 
 def bare_address(text: str) -> str:
@@ -190,6 +191,6 @@ def bare_address(text: str) -> str:
 
 
 def _as_ipv4(address: str) -> str:
-    """An IPv4 address as itself, also where sockets for both versions write it as an IPv6 address."""
-    plain = address[len(_MAPPED) :] if address[: len(_MAPPED)].lower() == _MAPPED else ""
-    return plain if "." in plain else address
+    """Unwrap an IPv4-mapped IPv6 address, as dual-stack sockets report it. Others are unchanged."""
+    unwrapped = address[len(_MAPPED) :] if address[: len(_MAPPED)].lower() == _MAPPED else ""
+    return unwrapped if "." in unwrapped else address

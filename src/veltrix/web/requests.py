@@ -1,4 +1,5 @@
-"""Requests as handlers see them, and the answers that they return."""
+"""`HttpRequest` and `HttpResponse`, the thin layer over ASGI that all handlers use, and the decoding and
+sanitizing of JSON bodies. Invalid input raises `Problem`, which becomes an error response."""
 
 from __future__ import annotations
 
@@ -17,15 +18,15 @@ from starlette.types import Message, Receive, Scope, Send
 
 from veltrix.domain.event import EventSpec, OfSeries
 from veltrix.domain.money.refunds import Course
-from veltrix.formatting.sanitizing import is_broken, line, prose
+from veltrix.formatting.sanitizing import has_encoding_error, sanitize_line, sanitize_multiline
 from veltrix.ports.access import ApiKey
 from veltrix.ports.branding import NO_BRANDING
 from veltrix.texts import LANGUAGES
 from veltrix.web import headers
 from veltrix.web.authorization import AccessRule
-from veltrix.web.body_validation import faults_of
+from veltrix.web.body_validation import collect_faults
 from veltrix.web.problems import (
-    FaultAt,
+    FieldFault,
     Problem,
     invalid_body,
     invalid_header,
@@ -34,8 +35,8 @@ from veltrix.web.problems import (
 )
 
 Headers = list[tuple[bytes, bytes]]
-Still = Callable[[], Awaitable[None]]
-"""Raises `Problem` if whoever sent a request may not send it any more."""
+AccessCheck = Callable[[], Awaitable[None]]
+"""Raises `Problem` if the sender of a request has lost access since sending it."""
 T = TypeVar("T")
 
 JSON: Final = b"application/json"
@@ -43,23 +44,21 @@ BODY_TIMEOUT_S: Final = 30.0
 _encoder = msgspec.json.Encoder()
 
 
-class ClientGone(Exception):
+class ClientDisconnected(Exception):
     """The client disconnected before it had sent the whole request."""
 
 
 class Sendable(Protocol):
-    """An answer that a handler returns."""
+    """Any response that a handler can return."""
 
     status: int
 
-    async def send(self, call: Call, send: Send) -> None:
-        """Send the answer."""
-        ...
+    async def send(self, call: HttpRequest, send: Send) -> None: ...
 
 
 @dataclass(slots=True)
-class Answer:
-    """An answer with its whole body."""
+class HttpResponse:
+    """A response with its whole body in memory. `private` adds `Cache-Control: no-store`."""
 
     status: int
     body: bytes = b""
@@ -67,8 +66,7 @@ class Answer:
     content_type: bytes = JSON
     private: bool = True
 
-    async def send(self, call: Call, send: Send) -> None:
-        """Send the answer."""
+    async def send(self, call: HttpRequest, send: Send) -> None:
         head = [
             (b"content-type", self.content_type),
             (b"content-length", b"%d" % len(self.body)),
@@ -85,11 +83,12 @@ class Answer:
 
 
 @dataclass(slots=True)
-class StreamedAnswer:
-    """An answer whose body is generated while it is sent.
+class StreamingResponse:
+    """A response whose body is generated while it is sent.
 
-    `still` raises `Problem` as soon as the client may not have the rest. The connection is closed then, so
-    that the client knows that something is missing.
+    `still` is called before each chunk and raises `Problem` once the client has lost access. The connection
+    is then closed, so that the client knows that the body is incomplete. `closed` is called when sending
+    ends.
     """
 
     chunks: Callable[[], AsyncGenerator[bytes, None]]
@@ -97,16 +96,16 @@ class StreamedAnswer:
     headers: Headers = field(default_factory=list)
     status: int = 200
     closed: Callable[[], None] = lambda: None
-    still: Still | None = None
+    still: AccessCheck | None = None
 
-    async def send(self, call: Call, send: Send) -> None:
-        """Send the answer in chunks, as fast as the client reads."""
+    async def send(self, call: HttpRequest, send: Send) -> None:
+        """Send the body in chunks, as fast as the client reads."""
         try:
             await self._send(call, send)
         finally:
             self.closed()
 
-    async def _send(self, call: Call, send: Send) -> None:
+    async def _send(self, call: HttpRequest, send: Send) -> None:
         head = [
             (b"content-type", self.content_type),
             (b"x-trace-id", call.trace_id.encode()),
@@ -123,20 +122,22 @@ class StreamedAnswer:
         await send({"type": "http.response.body", "body": b""})
 
 
-Handler = Callable[["Call"], Awaitable[Sendable]]
+Handler = Callable[["HttpRequest"], Awaitable[Sendable]]
 
 
-class Call:
-    """A request as a handler sees it.
+class HttpRequest:
+    """An HTTP request as a handler sees it.
 
-    The router sets its `operation`. `key` is the organizer's valid API key, if there is one. `still` is set
-    for members. `trace` is the `traceparent` of our own span. Pages about an event use `event_language` if
-    none of the client's languages is available, are offered in its `languages` if it has some, and show the
-    organizer's `branding`. `sites` may show this page in a frame. `caution` names the text that says why
-    nobody pays real money for the event online. `invoices` is set if people can get some: the seller's
-    country, and whether they are receipts. `series` is set when a series changes one of its dates.
-    `course` is set if the event is sold only with others, and `few_dates` if it sells cards with more
-    visits than there are dates left.
+    The router sets `operation`. `key` is the organizer's verified API key, if there is one. `still` re-checks
+    a member's access. `trace` is the `traceparent` of our own span. `series` is set when a series changes one
+    of its occurrences.
+
+    The rest is context for pages about an event. `event_language` is the fallback if none of the client's
+    languages is available, and `languages` restricts the offered ones. `branding` is the organizer's. `sites`
+    may embed the page in a frame. `caution` names the text that explains why no real money is paid online.
+    `invoices` is set if buyers can get invoices: the seller's country, and whether they are receipts.
+    `course` is set if the event is sold only as part of a course, and `few_dates` if it sells passes with
+    more visits than there are occurrences left.
     """
 
     __slots__ = (
@@ -156,7 +157,7 @@ class Call:
         self.trace = trace
         self.operation: AccessRule
         self.key: ApiKey | None = None
-        self.still: Still | None = None
+        self.still: AccessCheck | None = None
         self.event_language = ""
         self.languages: tuple[str, ...] = ()
         self.branding = NO_BRANDING
@@ -171,15 +172,15 @@ class Call:
         if len(self.headers) < len(pairs):
             self.headers = joined_headers(pairs)
 
-    def speak(self, spec: EventSpec) -> None:
-        """Answer with pages in the languages of this event."""
+    def use_event_languages(self, spec: EventSpec) -> None:
+        """Render pages in the languages of this event."""
         self.event_language, self.languages = spec.title.default, spec.languages
 
     @property
     def language(self) -> str:
-        """The language for this client's texts."""
+        """The best available language for Accept-Language."""
         accepted = self.headers.get(b"accept-language")
-        return LANGUAGES[0] if accepted is None else headers.language(accepted)
+        return LANGUAGES[0] if accepted is None else headers.best_language(accepted)
 
     @property
     def organizer_key(self) -> ApiKey:
@@ -196,21 +197,21 @@ class Call:
         if prefixed is None and plain is not None and headers.is_bare_key(plain):
             return plain.decode("ascii")
         try:
-            one = headers.idempotency_key(plain or prefixed or b"")
-            if plain is not None and prefixed is not None and headers.idempotency_key(prefixed) != one:
+            key = headers.parse_idempotency_key(plain or prefixed or b"")
+            if plain is not None and prefixed is not None and headers.parse_idempotency_key(prefixed) != key:
                 raise headers.HeaderFault("Idempotency-Key", "keys_differ")
         except headers.HeaderFault as fault:
             raise invalid_header(fault) from None
-        return one
+        return key
 
     def if_match(self) -> frozenset[int] | None:
         """The versions that If-Match accepts, None for any. Raises `Problem`."""
         try:
-            return headers.if_match(self.headers.get(b"if-match"))
+            return headers.parse_if_match(self.headers.get(b"if-match"))
         except headers.HeaderFault as fault:
             raise invalid_header(fault) from None
 
-    def query(self, *known: str) -> dict[str, str]:
+    def query(self, *allowed: str) -> dict[str, str]:
         """The query parameters. Raises `Problem` if one is unknown or given twice."""
         raw: bytes = self.scope["query_string"]
         if not raw:
@@ -219,72 +220,76 @@ class Call:
             pairs = parse_qsl(raw.decode("ascii"), keep_blank_values=True, errors="strict", max_num_fields=50)
         except ValueError:
             raise invalid_query("", "wrong_type", expected="percent-encoded UTF-8") from None
-        found: dict[str, str] = {}
+        params: dict[str, str] = {}
         for name, value in pairs:
-            if name not in known:
+            if name not in allowed:
                 raise invalid_query(name[:64], "unknown_field")
-            if name in found:
+            if name in params:
                 raise invalid_query(name, "too_many", most=1)
-            # No address has a space: it was a plus sign that was not encoded.
-            found[name] = value.strip().replace(" ", "+") if name == "email" else line(value)
-        return found
+            # E-mail addresses have no spaces: a space was a plus sign that was not percent-encoded.
+            params[name] = value.strip().replace(" ", "+") if name == "email" else sanitize_line(value)
+        return params
 
-    async def body(self, most_bytes: int, timeout_s: float | None = None) -> bytes:
+    async def body(self, max_bytes: int, timeout_s: float | None = None) -> bytes:
         """The whole body. Raises `Problem` if it is too large or comes too slowly."""
-        body = self._received_body(most_bytes)
-        return body if body is not None else await self._awaited_body(most_bytes, timeout_s)
+        body = self._received_body(max_bytes)
+        return body if body is not None else await self._wait_for_body(max_bytes, timeout_s)
 
-    def _received_body(self, most_bytes: int) -> bytes | None:
-        """The whole body if it has arrived, as it usually has. Else `_first_message` keeps what has."""
-        announced = self.headers.get(b"content-length")
-        if announced is not None and announced.isdigit() and int(announced) > most_bytes:
-            raise too_large(most_bytes)
-        self._first_message = message = received(self.receive)
+    def _received_body(self, max_bytes: int) -> bytes | None:
+        """The whole body if it has already arrived, as it usually has. Otherwise None, and `_first_message`
+        keeps the part that has."""
+        content_length = self.headers.get(b"content-length")
+        if content_length is not None and content_length.isdigit() and int(content_length) > max_bytes:
+            raise body_too_large(max_bytes)
+        self._first_message = message = receive_nowait(self.receive)
         if message is None or message["type"] != "http.request" or message.get("more_body", False):
             return None
         body: bytes = message.get("body", b"")
-        if len(body) > most_bytes:
-            raise too_large(most_bytes)
+        if len(body) > max_bytes:
+            raise body_too_large(max_bytes)
         return body
 
-    async def _awaited_body(self, most_bytes: int, timeout_s: float | None = None) -> bytes:
+    async def _wait_for_body(self, max_bytes: int, timeout_s: float | None = None) -> bytes:
         try:
             async with asyncio.timeout(timeout_s or BODY_TIMEOUT_S):
-                return await self._gather(self._first_message or await self.receive(), most_bytes)
+                return await self._read_chunks(self._first_message or await self.receive(), max_bytes)
         except TimeoutError:
             raise Problem("request_timeout", headers=[(b"connection", b"close")]) from None
 
-    async def _gather(self, message: Message, most_bytes: int) -> bytes:
+    async def _read_chunks(self, message: Message, max_bytes: int) -> bytes:
         parts, size = [], 0
         while True:
             if message["type"] == "http.disconnect":
-                raise ClientGone
+                raise ClientDisconnected
             parts.append(message.get("body", b""))
             size += len(parts[-1])
-            if size > most_bytes:
-                raise too_large(most_bytes)
+            if size > max_bytes:
+                raise body_too_large(max_bytes)
             if not message.get("more_body", False):
                 return b"".join(parts)
             message = await self.receive()
 
-    async def json(self, decoder: msgspec.json.Decoder[T], most_bytes: int, empty: bytes = b"") -> T:
-        """The decoded body with cleaned texts. `empty` replaces a missing body, if the body is optional."""
-        return cleaned(await self.json_as_sent(decoder, most_bytes, empty))
+    async def json(self, decoder: msgspec.json.Decoder[T], max_bytes: int, empty: bytes = b"") -> T:
+        """The decoded body with sanitized strings. `empty` replaces a missing body, if the body is
+        optional."""
+        return sanitize_body(await self.unsanitized_json(decoder, max_bytes, empty))
 
-    async def json_as_sent(self, decoder: msgspec.json.Decoder[T], most_bytes: int, empty: bytes = b"") -> T:
-        """The decoded body, without cleaning its texts."""
+    async def unsanitized_json(
+        self, decoder: msgspec.json.Decoder[T], max_bytes: int, empty: bytes = b""
+    ) -> T:
+        """Like `json`, without sanitizing the strings."""
         if not empty:
             self._require_json()
-        body = self._received_body(most_bytes)
+        body = self._received_body(max_bytes)
         if body is None:
-            body = await self._awaited_body(most_bytes)
+            body = await self._wait_for_body(max_bytes)
         if empty and body.strip():  # some clients name a type for a body that they do not send
             self._require_json()
-        return decode(decoder, body or empty, empty)
+        return decode_body(decoder, body or empty, empty)
 
-    async def no_body(self, most_bytes: int) -> None:
+    async def discard_body(self, max_bytes: int) -> None:
         """Read and ignore a body. If there is one, its type must be JSON."""
-        if await self.body(most_bytes):
+        if await self.body(max_bytes):
             self._require_json()
 
     def _require_json(self) -> None:
@@ -292,14 +297,14 @@ class Call:
         content_type = self.headers.get(b"content-type")
         if content_type is None or content_type == JSON:
             return
-        kind = media_type(content_type)
-        if kind and (not kind.endswith(_JSON_ENDINGS) or kind == _JSON_PATCH):
-            patches = self.method == "PATCH"
-            types = PATCH_TYPES if patches else PATCH_TYPES[1:]
+        sent_type = media_type(content_type)
+        if sent_type and (not sent_type.endswith(_JSON_ENDINGS) or sent_type == _JSON_PATCH):
+            is_patch = self.method == "PATCH"
+            types = PATCH_TYPES if is_patch else PATCH_TYPES[1:]
             raise Problem(
                 "unsupported_media_type",
                 params={"types": ", ".join(types)},
-                headers=[accept_patch()] if patches else [],
+                headers=[accept_patch()] if is_patch else [],
             )
 
 
@@ -315,8 +320,8 @@ def accept_patch() -> tuple[bytes, bytes]:
     return b"accept-patch", ", ".join(PATCH_TYPES).encode()
 
 
-def received(receive: Receive) -> Message | None:
-    """The client's next message, if it has arrived already. Does not wait."""
+def receive_nowait(receive: Receive) -> Message | None:
+    """The client's next ASGI message if it has already arrived; otherwise None."""
     waiting = receive().__await__()
     try:
         next(waiting)
@@ -329,13 +334,13 @@ def received(receive: Receive) -> Message | None:
 
 def joined_headers(pairs: Sequence[tuple[bytes, bytes]]) -> dict[bytes, bytes]:
     """Headers by name. Repeated ones are joined to a list (RFC 9110, 5.3)."""
-    found = dict(pairs)
-    if len(found) == len(pairs):
-        return found
-    found = {}
+    by_name = dict(pairs)
+    if len(by_name) == len(pairs):
+        return by_name
+    by_name = {}
     for name, value in pairs:
-        found[name] = found[name] + b", " + value if name in found else value
-    return found
+        by_name[name] = by_name[name] + b", " + value if name in by_name else value
+    return by_name
 
 
 def media_type(content_type: bytes | None) -> str:
@@ -343,20 +348,20 @@ def media_type(content_type: bytes | None) -> str:
     return (content_type or b"").decode("latin-1").partition(";")[0].strip().lower()
 
 
-def require_type(content_type: bytes | None, types: tuple[str, ...]) -> str:
+def require_media_type(content_type: bytes | None, types: tuple[str, ...]) -> str:
     """The media type. Raises `Problem` if it is not one of these."""
-    found = media_type(content_type)
-    if found not in types:
+    sent_type = media_type(content_type)
+    if sent_type not in types:
         raise Problem("unsupported_media_type", params={"types": ", ".join(types)})
-    return found
+    return sent_type
 
 
-def too_large(most_bytes: int) -> Problem:
+def body_too_large(max_bytes: int) -> Problem:
     """A problem for a body that is too large. The rest is not read, so the connection closes."""
-    return Problem("body_too_large", params={"most_bytes": most_bytes}, headers=[(b"connection", b"close")])
+    return Problem("body_too_large", params={"most_bytes": max_bytes}, headers=[(b"connection", b"close")])
 
 
-def decode(decoder: msgspec.json.Decoder[T], raw: bytes, empty: bytes = b"") -> T:
+def decode_body(decoder: msgspec.json.Decoder[T], raw: bytes, empty: bytes = b"") -> T:
     """Decode JSON. Raises `Problem` with the invalid fields.
 
     `empty` replaces an empty body, if the body is optional.
@@ -371,13 +376,15 @@ def decode(decoder: msgspec.json.Decoder[T], raw: bytes, empty: bytes = b"") -> 
     try:
         try:
             return _decode_numbers(decoder, raw)
-        except msgspec.ValidationError as error:  # found before the end, which may be no JSON
-            found = faults_of(whole_to_int(msgspec.json.decode(raw)), decoder.type, fault_of)
-            raise invalid_body(*(found or [fault_of(str(error))])) from None
+        except msgspec.ValidationError as error:  # raised early: the rest may not be JSON
+            faults = collect_faults(
+                whole_floats_to_int(msgspec.json.decode(raw)), decoder.type, parse_msgspec_error
+            )
+            raise invalid_body(*(faults or [parse_msgspec_error(str(error))])) from None
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        place = re.search(r"\(byte (\d+)\)", str(error))  # without a position, the JSON ends too early
-        at = place.group(1) if place else len(raw)
-        raise Problem("malformed_json", errors=[FaultAt("", "no_json", {"at": at})]) from None
+        match = re.search(r"\(byte (\d+)\)", str(error))  # without a position, the JSON ends too early
+        position = match.group(1) if match else len(raw)
+        raise Problem("malformed_json", errors=[FieldFault("", "no_json", {"at": position})]) from None
 
 
 def _decode_numbers(decoder: msgspec.json.Decoder[T], raw: bytes) -> T:
@@ -387,81 +394,83 @@ def _decode_numbers(decoder: msgspec.json.Decoder[T], raw: bytes) -> T:
     except msgspec.ValidationError as error:
         if "got `float`" not in str(error):
             raise
-    return msgspec.convert(whole_to_int(msgspec.json.decode(raw)), decoder.type)
+    return msgspec.convert(whole_floats_to_int(msgspec.json.decode(raw)), decoder.type)
 
 
 _EXACT_FLOAT_MAX: Final = 2**53
 """Above this, a float may differ from the number that was written."""
 
 
-def whole_to_int(value: Any) -> Any:
+def whole_floats_to_int(value: Any) -> Any:
     """The same JSON value with whole floats as integers. JSON Schema treats them as equal."""
     if isinstance(value, float):
         return int(value) if value.is_integer() and abs(value) <= _EXACT_FLOAT_MAX else value
     if isinstance(value, dict):
-        return {name: whole_to_int(each) for name, each in value.items()}
-    return [whole_to_int(each) for each in value] if isinstance(value, list) else value
+        return {name: whole_floats_to_int(item) for name, item in value.items()}
+    return [whole_floats_to_int(item) for item in value] if isinstance(value, list) else value
 
 
-_AT = re.compile(r"(?s)(.*?)(?: - at `(?:key in )?\$(.*)`)?")
+_MSGSPEC_ERROR = re.compile(r"(?s)(.*?)(?: - at `(?:key in )?\$(.*)`)?")
 
 
-def fault_of(message: str) -> FaultAt:
+def parse_msgspec_error(message: str) -> FieldFault:
     """A fault from msgspec's message, such as "Expected `str`, got `int` - at `$.seats[0].category`"."""
-    match = _AT.fullmatch(message)
+    match = _MSGSPEC_ERROR.fullmatch(message)
     assert match is not None
     text, path = match.group(1), match.group(2) or ""
     # msgspec does not name a key inside a dictionary, so the fault is at the dictionary.
     pointer = re.sub(r"\[(\d+)\]", r"/\1", path.partition("[...]")[0]).replace(".", "/")
-    named = re.search(r"field `(.*)`", text)
-    if text.startswith("Object missing required field") and named:
-        return FaultAt(f"{pointer}/{named.group(1)}", "missing")
-    if text.startswith("Object contains unknown field") and named:
-        return FaultAt(f"{pointer}/{named.group(1)}", "unknown_field")
+    field_match = re.search(r"field `(.*)`", text)
+    if text.startswith("Object missing required field") and field_match:
+        return FieldFault(f"{pointer}/{field_match.group(1)}", "missing")
+    if text.startswith("Object contains unknown field") and field_match:
+        return FieldFault(f"{pointer}/{field_match.group(1)}", "unknown_field")
     if text.startswith("Invalid enum value"):
-        return FaultAt(pointer, "no_choice")
+        return FieldFault(pointer, "no_choice")
     expected = re.sub(r"^Expected ", "", text.partition(", got ")[0]).replace("`", "")
     if re.search(r" of length | [<>]=? |out of range", text):
         return size_fault(pointer, expected)
     if "matching regex" in text:
-        return FaultAt(pointer, "wrong_form")
-    return FaultAt(pointer, "wrong_type", {"expected": expected})
+        return FieldFault(pointer, "wrong_form")
+    return FieldFault(pointer, "wrong_type", {"expected": expected})
 
 
-def json_answer(value: Any, status: int = 200, headers: Headers | None = None) -> Answer:
-    """A value as a JSON answer."""
-    return Answer(status, _encoder.encode(value), headers if headers is not None else [])
+def json_response(value: Any, status: int = 200, headers: Headers | None = None) -> HttpResponse:
+    return HttpResponse(status, _encoder.encode(value), headers if headers is not None else [])
 
 
-Cleaner = Callable[[str], str]
+Sanitizer = Callable[[str], str]
 
-_WORDS: Final[Cleaner] = partial(line, hyphens=True)
-_LONG_WORDS: Final[Cleaner] = partial(prose, hyphens=True)
-_FIELDS: Final[Mapping[str, Cleaner]] = {
-    **dict.fromkeys(("title", "venue", "label", "choices"), _WORDS),
-    **dict.fromkeys(("description", "html"), _LONG_WORDS),
-    **dict.fromkeys(("answers", "metadata", "text"), prose),
+_SANITIZE_TITLE: Final[Sanitizer] = partial(sanitize_line, hyphens=True)
+_SANITIZE_DESCRIPTION: Final[Sanitizer] = partial(sanitize_multiline, hyphens=True)
+_FIELD_SANITIZERS: Final[Mapping[str, Sanitizer]] = {
+    **dict.fromkeys(("title", "venue", "label", "choices"), _SANITIZE_TITLE),
+    **dict.fromkeys(("description", "html"), _SANITIZE_DESCRIPTION),
+    **dict.fromkeys(("answers", "metadata", "text"), sanitize_multiline),
     "email": str,  # `veltrix.formatting.email_addresses` reads addresses as they were typed
 }
-"""How to clean the texts of these fields, and of everything inside them. Other texts are a single line."""
+"""The sanitizer for these fields and everything inside them. Other strings are sanitized as a single line."""
 
 
-def cleaned(value: T, how: Cleaner | None = None) -> T:
-    """Clean the texts of a body (see `veltrix.formatting.sanitizing`), in place where possible.
+def sanitize_body(value: T, sanitizer: Sanitizer | None = None) -> T:
+    """Sanitize all strings of a body (see `veltrix.formatting.sanitizing`), in place where possible.
 
-    Invalid texts stay as they are, so that validation can name their field.
+    Invalid strings are left unchanged, so that validation can name their field.
     """
-    changed: Any = value
-    if type(changed) is str:  # not an enum
-        changed = changed if is_broken(changed) else (how or line)(changed)
+    result: Any = value
+    if type(result) is str:  # not an enum
+        result = result if has_encoding_error(result) else (sanitizer or sanitize_line)(result)
     elif isinstance(value, msgspec.Struct):
         for name in value.__struct_fields__:
-            before = getattr(value, name)
-            after = cleaned(before, how or _FIELDS.get(name))
-            if after is not before:
-                setattr(value, name, after)
+            original = getattr(value, name)
+            sanitized = sanitize_body(original, sanitizer or _FIELD_SANITIZERS.get(name))
+            if sanitized is not original:
+                setattr(value, name, sanitized)
     elif isinstance(value, dict):
-        changed = {cleaned(key): cleaned(each, how or _FIELDS.get(key)) for key, each in value.items()}
+        result = {
+            sanitize_body(key): sanitize_body(item, sanitizer or _FIELD_SANITIZERS.get(key))
+            for key, item in value.items()
+        }
     elif isinstance(value, list):
-        changed = [cleaned(each, how) for each in value]
-    return changed  # type: ignore[no-any-return]  # each branch keeps the type
+        result = [sanitize_body(item, sanitizer) for item in value]
+    return result  # type: ignore[no-any-return]  # each branch keeps the type

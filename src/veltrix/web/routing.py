@@ -1,4 +1,5 @@
-"""Finds the operation of a request by its path."""
+"""Routes a request path to its operations, through a tree of path segments. Also handles OPTIONS and HEAD for
+every path."""
 
 from __future__ import annotations
 
@@ -7,16 +8,16 @@ from collections.abc import Iterable, Mapping
 from functools import lru_cache
 from typing import Final
 
-from veltrix.web.authorization import Who
+from veltrix.web.authorization import Audience
 from veltrix.web.operations import Operation
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, Call, accept_patch
+from veltrix.web.requests import HttpRequest, HttpResponse, accept_patch
 
 _PATHS_CACHED: Final = 512
 
 
-class Endpoint:
-    """All operations of one path."""
+class Route:
+    """All operations of one path template, by HTTP method."""
 
     __slots__ = ("_otherwise", "names", "operations", "path")
 
@@ -27,12 +28,12 @@ class Endpoint:
         self._otherwise: dict[str, Operation] = {}
         if self.operations:
             self._otherwise["OPTIONS"] = Operation(
-                "OPTIONS", path, "", "", open_to=Who.EVERYBODY, always=True, handler=self._options
+                "OPTIONS", path, "", "", open_to=Audience.EVERYBODY, always=True, handler=self._options
             )
         if "GET" in self.operations:
             self._otherwise["HEAD"] = self.operations["GET"]  # GET without its body
 
-    def otherwise(self, method: str) -> Operation:
+    def implicit_operation(self, method: str) -> Operation:
         """The operation for OPTIONS and HEAD. Raises `Problem` for an unknown path or method."""
         if not self.operations:
             raise Problem("not_found")
@@ -40,20 +41,20 @@ class Endpoint:
             raise Problem("method_not_allowed", headers=[self._allow()])
         return self._otherwise[method]
 
-    async def _options(self, _: Call) -> Answer:
+    async def _options(self, _: HttpRequest) -> HttpResponse:
         patches = [accept_patch()] if "PATCH" in self.operations else []
-        return Answer(204, headers=[self._allow(), *patches])
+        return HttpResponse(204, headers=[self._allow(), *patches])
 
     def _allow(self) -> tuple[bytes, bytes]:
         return b"allow", ", ".join(sorted(self.operations | self._otherwise)).encode()
 
 
-UNKNOWN_PATH: Final = Endpoint("other")
-"""The endpoint of unknown paths."""
+UNKNOWN_PATH: Final = Route("other")
+"""The route of all unknown paths."""
 
 
 class _Segment:
-    """A segment of a path: what may follow it."""
+    """A node of the routing tree."""
 
     __slots__ = ("endpoint", "literals", "parameter")
 
@@ -64,15 +65,15 @@ class _Segment:
 
 
 class Router:
-    """Finds the endpoint of a path. A literal segment wins over a parameter."""
+    """Finds the route of a path. A literal segment wins over a parameter."""
 
     def __init__(self, operations: Iterable[Operation]) -> None:
         by_path: dict[str, list[Operation]] = defaultdict(list)
         for operation in operations:
             by_path[operation.path].append(operation)
-        self.endpoints = [Endpoint(path, each) for path, each in by_path.items()]
+        self.endpoints = [Route(path, path_operations) for path, path_operations in by_path.items()]
         self.find = lru_cache(maxsize=_PATHS_CACHED)(self._find)
-        """The endpoint of a path, and its parameters by name. Cached, because most requests share a few
+        """The route of a path, and its parameters by name. Cached, because most requests share a few
         paths."""
         self._root = _Segment()
         for endpoint in self.endpoints:
@@ -86,18 +87,18 @@ class Router:
                     segment = segment.parameter
             segment.endpoint = endpoint
 
-    def _find(self, path: str) -> tuple[Endpoint, Mapping[str, str]]:
-        segment, texts = self._root, []
+    def _find(self, path: str) -> tuple[Route, Mapping[str, str]]:
+        segment, values = self._root, []
         for part in path.split("/"):
-            following = segment.literals.get(part)
-            if following is None:
-                following = segment.parameter
-                if following is None or not part:
+            child = segment.literals.get(part)
+            if child is None:
+                child = segment.parameter
+                if child is None or not part:
                     return UNKNOWN_PATH, {}
-                texts.append(part)
-            segment = following
+                values.append(part)
+            segment = child
         endpoint = segment.endpoint
-        return endpoint, dict(zip(endpoint.names, texts, strict=False))
+        return endpoint, dict(zip(endpoint.names, values, strict=False))
 
 
 class InProcessRouter:
@@ -115,7 +116,7 @@ class InProcessRouter:
         assert self._router is None, "the router is bound only once"
         self._router = router
 
-    def find(self, path: str) -> tuple[Endpoint, Mapping[str, str]]:
+    def find(self, path: str) -> tuple[Route, Mapping[str, str]]:
         """The endpoint of a path, and its parameters by name."""
         assert self._router is not None, "operations are called only after the service is built"
         return self._router.find(path)

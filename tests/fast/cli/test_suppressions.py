@@ -22,7 +22,7 @@ from veltrix.domain.commands import Actor, Command, CreateEvent, Envelope, OpenE
 from veltrix.domain.credentials import Signer
 from veltrix.domain.identifiers import command_id, notice_id
 from veltrix.domain.state import PartitionState
-from veltrix.encoding.encryption import AddressHashes, Person, seal
+from veltrix.encoding.encryption import AddressHashes, Person, encrypt_person
 from veltrix.encoding.wire import encode_command
 from veltrix.ports.ledger import Term
 from veltrix.ports.log import LogIdentity, LogRecord
@@ -100,7 +100,9 @@ async def made(directory) -> str:
         body: Command = CreateEvent(event_spec(), "key_hash") if number == 0 else OpenEvent()
         if number == 2:
             person = Person("Ada", "ada@example.org")
-            body = Register("a" * 32, seal(person, key, b"n" * 12, event, identity, key_id, 1), ("std",), 1)
+            body = Register(
+                "a" * 32, encrypt_person(person, key, b"n" * 12, event, identity, key_id, 1), ("std",), 1
+            )
         actor = Actor.REGISTRANT if number == 2 else Actor.ORGANIZER
         envelope = Envelope(identity, "acme", event, body, actor, 1_800_000_000_000, "f")
         record = LogRecord(state.next_offset, 1_800_000_000_000, encode_command(envelope))
@@ -134,7 +136,7 @@ async def test_a_report_from_a_pipe(tmp_path, piped):
     notification_settings = SqlNotificationSettings(await OutreachFile.open(tmp_path / "d" / "outreach.db"))
     [kept] = await notification_settings.suppressions("acme", None, 10)
     await notification_settings.close()
-    assert kept.address == AddressHashes.under(signer.secret).of("acme", "ada@example.org")
+    assert kept.address == AddressHashes.from_secret(signer.secret).of("acme", "ada@example.org")
     assert kept.reason == "bounce"
     told = await asyncio.to_thread(piped, raw, "bounce", "--data", "d")
     assert "the mailbox does not exist (5.1.1); the address is suppressed now" in told.stdout

@@ -27,69 +27,69 @@ def test_one_slow_append_changes_nothing(clock: HandClock):
     """Failures that are over before the limit, and failures of one partition while others accept, keep the
     process ready: a load balancer must not remove it for a leader that is being replaced."""
     health = AppendHealth(clock)
-    health.failed(0, "timed out")
+    health.record_failure(0, "timed out")
     later(clock, APPENDS_FAIL_S - 1)
-    health.failed(0, "timed out")
-    assert health.accepts
-    health.succeeded(1)
+    health.record_failure(0, "timed out")
+    assert health.can_append
+    health.record_success(1)
     later(clock, APPENDS_FAIL_S - 1)
-    health.failed(0, "timed out")
-    assert health.accepts
+    health.record_failure(0, "timed out")
+    assert health.can_append
     later(clock, 10 * APPENDS_RETRY_S)
-    health.failed(0, "timed out")
-    assert health.accepts, "two failures that are far apart are no outage"
+    health.record_failure(0, "timed out")
+    assert health.can_append, "two failures that are far apart are no outage"
 
 
 def test_appends_that_keep_failing_make_it_unready_until_they_may_work(clock: HandClock):
     """It is unready after the limit. As no request comes then, it is ready again once the log has looked
     usable for a while; the next failure makes it unready at once, and a success ends all doubt."""
     health = AppendHealth(clock)
-    health.failed(0, "too few copies")
+    health.record_failure(0, "too few copies")
     later(clock, APPENDS_FAIL_S)
-    health.failed(0, "too few copies")
-    assert not health.accepts
-    health.checked("")
-    assert not health.accepts
+    health.record_failure(0, "too few copies")
+    assert not health.can_append
+    health.record_check("")
+    assert not health.can_append
     later(clock, APPENDS_RETRY_S)
-    health.checked("")
-    assert health.accepts
-    health.failed(0, "too few copies")
-    assert not health.accepts
-    health.succeeded(0)
-    assert health.accepts
-    health.failed(0, "timed out")
-    assert health.accepts
+    health.record_check("")
+    assert health.can_append
+    health.record_failure(0, "too few copies")
+    assert not health.can_append
+    health.record_success(0)
+    assert health.can_append
+    health.record_failure(0, "timed out")
+    assert health.can_append
 
 
 def test_one_partition_that_fails_alone_leaves_the_process_ready(clock: HandClock):
     """Its events get 503 from every process. If that made them all unready, nobody could register for any
     other event. Two partitions that fail, and none that works, are the whole log."""
     health = AppendHealth(clock, partitions=12)
-    health.failed(5, "a new leader was elected, and nobody has sent anything since")
+    health.record_failure(5, "a new leader was elected, and nobody has sent anything since")
     later(clock, 10 * APPENDS_RETRY_S)
     for _ in range(10):
-        health.failed(3, "no leader")
+        health.record_failure(3, "no leader")
         later(clock, APPENDS_FAIL_S)
-    assert health.accepts
-    health.failed(4, "no leader")
-    assert not health.accepts
+    assert health.can_append
+    health.record_failure(4, "no leader")
+    assert not health.can_append
 
 
 def test_a_log_that_cannot_be_used_is_noticed_without_requests(clock: HandClock):
     """The check of the log alone makes the process unready after the limit, and ready again at once; an
     append that succeeds all the same proves more than the check."""
     health = AppendHealth(clock)
-    health.checked("the disk is full")
-    assert health.accepts
+    health.record_check("the disk is full")
+    assert health.can_append
     later(clock, APPENDS_FAIL_S)
-    health.checked("the disk is full")
-    assert (health.accepts, health.error) == (False, "the disk is full")
-    health.succeeded(0)
-    assert health.accepts
+    health.record_check("the disk is full")
+    assert (health.can_append, health.error) == (False, "the disk is full")
+    health.record_success(0)
+    assert health.can_append
     later(clock, APPENDS_FAIL_S)
-    assert not health.accepts
-    health.checked("")
-    assert health.accepts
+    assert not health.can_append
+    health.record_check("")
+    assert health.can_append
 
 
 async def test_readyz_says_why_nothing_is_accepted_and_what_to_do():
@@ -106,7 +106,7 @@ async def test_readyz_says_why_nothing_is_accepted_and_what_to_do():
         assert "kafka.reply_partitions" in problem["remedy"]
         health = house.service.base.submitter.gateway.appends
         health.clock = HandClock()
-        health.checked("the disk of /data is full")
+        health.record_check("the disk of /data is full")
         later(health.clock, APPENDS_FAIL_S)
         refused = await house.public.get("/readyz")
         assert (refused.status_code, refused.json()["checks"]["commands_accepted"]) == (503, False)
@@ -123,6 +123,6 @@ async def test_partitions_that_fail_beside_others_are_logged_once():
         with captured() as lines:
             for _ in range(50):
                 gateway._append_failed("unavailable", 0, Unavailable("no leader"))
-                gateway.appends.succeeded(1)
+                gateway.appends.record_success(1)
         told = [(line["message"], line["partition"]) for line in lines]
         assert told == [("appends_fail", 0)]

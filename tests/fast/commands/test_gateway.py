@@ -9,7 +9,7 @@ import pytest
 from tests.support.house import QuickLog, a_house, person, quick, strong_key, until
 from veltrix.adapters.memory import MemoryReplies, MemoryVault
 from veltrix.commands.gateway import SWEEP_S, OffsetWaiters
-from veltrix.commands.progress import Progress
+from veltrix.commands.progress import PartitionProgress
 from veltrix.domain import limits
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
 
@@ -294,11 +294,11 @@ async def test_a_directory_is_bounded():
     async with a_house() as house:
         events = [await house.open_event() for _ in range(4)]
         directory = house.service.base.event_cache
-        directory._most = 2
+        directory._max_entries = 2
         for event in events * 2:
             assert (await house.register(event)).status_code == 201
             assert len(directory) <= 4
-        directory.forget(0)
+        directory.mark_stale(0)
         assert (await house.register(events[0], person("Eve"))).status_code in (201, 409)
 
 
@@ -323,7 +323,7 @@ async def test_who_waits_no_more_is_forgotten():
         line.add(offset % 3, future)
     futures[0].cancel()
     line.sweep(2)
-    assert len(line._line) == 8
+    assert len(line._heap) == 8
     assert sum(future.done() for future in futures) == 1
     line.sweep(3)
     assert [future.done() for future in futures] == [True, True, False] * 3
@@ -331,43 +331,43 @@ async def test_who_waits_no_more_is_forgotten():
 
 def test_progress_counts_what_is_undecided():
     """Offsets only rise, whoever mentions them; places and shares follow from them."""
-    progress = Progress(0)
+    progress = PartitionProgress(0)
     for offset in (3, 1, 2, 0):
         progress.appended(offset, "a" if offset % 2 else "b")
-    assert (progress.undecided, progress.place(3), progress.place(9)) == (4, 3, 4)
+    assert (progress.undecided, progress.queue_position(3), progress.queue_position(9)) == (4, 3, 4)
     assert progress.decided(2)
     assert not progress.decided(1)
-    assert (progress.undecided, progress.place(3), progress.place(0)) == (2, 1, 0)
+    assert (progress.undecided, progress.queue_position(3), progress.queue_position(0)) == (2, 1, 0)
     progress.decided(4)
     assert progress.undecided_of("a") == progress.undecided_of("b") == progress.undecided_of("c") == 0
 
 
 def test_the_wait_is_estimated_from_the_rate():
     """The estimate is what is ahead, divided by how fast decisions came lately; unknown at first."""
-    progress = Progress(0)
+    progress = PartitionProgress(0)
     progress.appended(999)
     assert progress.estimated_wait_s(999) is None
-    progress.tidy(0.0)
+    progress.update_statistics(0.0)
     progress.decided(100)
-    progress.tidy(1.0)
+    progress.update_statistics(1.0)
     assert progress.estimated_wait_s(999) == 9.0
     assert progress.estimated_wait_s(50) == 0.0
 
 
 def test_a_slow_beginning_does_not_make_the_estimated_wait_too_long():
     """People are still being read in the first seconds. The next rush profits from the last one."""
-    progress = Progress(0)
+    progress = PartitionProgress(0)
     progress.appended(4_999)
     for half_second, decided in enumerate((0, 20, 40, 60, 300, 550, 800, 1_050)):
         progress.decided(decided)
-        progress.tidy(half_second / 2)
+        progress.update_statistics(half_second / 2)
     assert 3 < (progress.estimated_wait_s(3_049) or 0) < 5.4  # 2,000 at 500 a second
     progress.decided(5_000)
-    progress.tidy(10.0)
+    progress.update_statistics(10.0)
     progress.appended(5_999)
-    progress.tidy(20.0)
+    progress.update_statistics(20.0)
     progress.decided(5_100)
-    progress.tidy(20.5)
+    progress.update_statistics(20.5)
     # 900 at 615 a second, as fast as the last rush was, and the rest of as long a beginning.
     assert 3 < (progress.estimated_wait_s(5_999) or 0) < 4
 
@@ -375,17 +375,17 @@ def test_a_slow_beginning_does_not_make_the_estimated_wait_too_long():
 @pytest.mark.parametrize(("usual", "now"), [(400, 100), (100, 400), (0, 100), (400, 400)])
 def test_the_estimated_wait_follows_a_machine_that_is_busier(usual, now):
     """It is right within a third once a rush lasts some seconds, however fast the last one was."""
-    progress = Progress(0)
+    progress = PartitionProgress(0)
 
     def rush(begins_s, per_s):
         begin, steps = progress.next_offset, 0
         progress.appended(begin + 5_999)
         while progress.undecided:
-            progress.tidy(begins_s + steps / 4)
+            progress.update_statistics(begins_s + steps / 4)
             yield steps / 4, progress.estimated_wait_s(begin + 5_999)
             steps += 1
             progress.decided(min(begin + 6_000, begin + per_s * steps // 4))
-        progress.tidy(begins_s + steps / 4)
+        progress.update_statistics(begins_s + steps / 4)
 
     if usual:
         assert [*rush(0.0, usual)]
@@ -397,49 +397,49 @@ def test_the_estimated_wait_follows_a_machine_that_is_busier(usual, now):
 
 def test_nobody_is_told_a_time_while_the_first_rush_is_being_read():
     """What was decided before it, one by one, says nothing about its pace."""
-    progress = Progress(0)
+    progress = PartitionProgress(0)
     for second in range(4):
         progress.appended(second)
-        progress.tidy(float(second))
+        progress.update_statistics(float(second))
         progress.decided(second)
     progress.decided(4)
     progress.appended(4_999)
     for second in range(4, 10):
         progress.decided(10 * second)
-        progress.tidy(float(second), crowded=True)
+        progress.update_statistics(float(second), crowded=True)
         assert progress.estimated_wait_s(4_999) is None
 
 
 def test_no_wait_is_estimated_while_a_partition_hardly_moves():
     """The measured rate falls for as long as nothing is decided. An estimate of years means nothing."""
-    progress = Progress(0)
+    progress = PartitionProgress(0)
     progress.appended(999)
-    progress.tidy(0.0)
+    progress.update_statistics(0.0)
     progress.decided(100)
     for second in range(1, 200):
-        progress.tidy(float(second))
+        progress.update_statistics(float(second))
         wait_s = progress.estimated_wait_s(999)
         assert wait_s is None or wait_s <= limits.ESTIMATED_WAIT_MAX_S
     assert wait_s is None
     progress.decided(600)
-    progress.tidy(200.0)
+    progress.update_statistics(200.0)
     assert 2 < (progress.estimated_wait_s(999) or 0) < 4
 
 
 def test_a_partition_is_stuck_when_commands_wait_and_none_is_decided():
     """An idle one is not, and one that moves again is not either."""
-    progress = Progress(0)
-    progress.tidy(0.0)
-    progress.tidy(limits.STANDSTILL_S)
+    progress = PartitionProgress(0)
+    progress.update_statistics(0.0)
+    progress.update_statistics(limits.STANDSTILL_S)
     assert not progress.stuck
     progress.appended(0)
-    progress.tidy(limits.STANDSTILL_S + 1)
-    progress.tidy(2 * limits.STANDSTILL_S - 1)
+    progress.update_statistics(limits.STANDSTILL_S + 1)
+    progress.update_statistics(2 * limits.STANDSTILL_S - 1)
     assert not progress.stuck
-    progress.tidy(2 * limits.STANDSTILL_S)
+    progress.update_statistics(2 * limits.STANDSTILL_S)
     assert progress.stuck
     progress.decided(1)
-    progress.tidy(2 * limits.STANDSTILL_S + 1)
+    progress.update_statistics(2 * limits.STANDSTILL_S + 1)
     assert not progress.stuck
 
 

@@ -1,6 +1,6 @@
 """Single-use codes: computed, never stored, and recognized however people type them."""
 
-from veltrix.commands.single_use_codes import NUMBERS_MAX, codes_of, find_code
+from veltrix.commands.single_use_codes import NUMBERS_MAX, derive_batch_codes, find_code
 from veltrix.domain.event import AccessCode, CodeBatch
 from veltrix.encoding.encryption import KeyedHashes
 
@@ -11,7 +11,7 @@ PRESS = CodeBatch("press", 500, AccessCode("", uses=1))
 
 def test_every_code_of_a_batch_is_its_own():
     """Codes differ, and each names its batch and number."""
-    codes = list(codes_of(HASHES, SPEAKERS))
+    codes = list(derive_batch_codes(HASHES, SPEAKERS))
     assert len(set(codes)) == 500
     found = [find_code(HASHES, (PRESS, SPEAKERS), code) for code in codes]
     assert found == [f"speakers/{number}" for number in range(500)]
@@ -19,14 +19,14 @@ def test_every_code_of_a_batch_is_its_own():
 
 def test_codes_are_read_as_people_type_them():
     """Lower case, spaces and letters that look like digits are fine."""
-    code = next(each for each in codes_of(HASHES, SPEAKERS) if "0" in each and "1" in each)
+    code = next(each for each in derive_batch_codes(HASHES, SPEAKERS) if "0" in each and "1" in each)
     typed = code.lower().replace("-", " ").replace("0", "o").replace("1", "l")
     assert find_code(HASHES, (SPEAKERS,), f" {typed} ") == find_code(HASHES, (SPEAKERS,), code) is not None
 
 
 def test_other_codes_are_unknown():
     """A code of another event, of a batch that was removed, beyond its count, or mistyped is in no batch."""
-    code = next(iter(codes_of(HASHES, SPEAKERS)))
+    code = next(iter(derive_batch_codes(HASHES, SPEAKERS)))
     assert find_code(KeyedHashes(b"o" * 32), (SPEAKERS,), code) is None
     assert find_code(HASHES, (PRESS,), code) is None
     assert find_code(HASHES, (CodeBatch("speakers", 0, SPEAKERS.effect),), code) is None

@@ -25,9 +25,9 @@ from veltrix.ports.access import Scope
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.members import Role
 from veltrix.printing.typesetting import write_pdf
-from veltrix.site.common.pages import FORM
+from veltrix.site.common.pages import FORM_MEDIA_TYPES
 from veltrix.web.authentication import has_scope, new_api_key
-from veltrix.web.authorization import Who
+from veltrix.web.authorization import Audience
 from veltrix.web.operations import Operation
 
 pytestmark = pytest.mark.timeout(300)  # so that this long file begins early
@@ -60,7 +60,7 @@ class Visitor:
     """Somebody who tries everything. `knows`: the names in what they may see. `places`: the parameters of
     paths that they know; of others they only guess."""
 
-    who: Who = Who.NOBODY
+    who: Audience = Audience.NOBODY
     scopes: frozenset[Scope] = frozenset()
     client: httpx.AsyncClient | None = None
     places: dict[str, str] = field(default_factory=dict)
@@ -70,16 +70,16 @@ class Visitor:
 
     def may(self, operation: Operation) -> bool | None:
         """Whether the declaration lets them in; None if that depends on what it is about."""
-        open_to = operation.open_to or Who.NOBODY
-        if Who.EVERYBODY in open_to:  # a key that does not suffice may be refused
+        open_to = operation.open_to or Audience.NOBODY
+        if Audience.EVERYBODY in open_to:  # a key that does not suffice may be refused
             return None if operation.scope is not None else True
         if self.foreign and operation.scope is not None:
             return None
-        if Who.MEMBER in open_to:
-            return Who.MEMBER in self.who and (operation.scope is None or self._has(operation.scope))
-        if operation.scope is not None and Who.MEMBER not in self.who and self._has(operation.scope):
+        if Audience.MEMBER in open_to:
+            return Audience.MEMBER in self.who and (operation.scope is None or self._has(operation.scope))
+        if operation.scope is not None and Audience.MEMBER not in self.who and self._has(operation.scope):
             return True
-        return bool((self.who | Who.FINDER) & open_to)
+        return bool((self.who | Audience.FINDER) & open_to)
 
     def _has(self, scope: Scope) -> bool:
         key, _ = new_api_key("acme", self.scopes, NoEntropy(), NoClock())
@@ -148,7 +148,9 @@ async def tried(house: House, visitor: Visitor, operation: Operation) -> httpx.R
         return await client.request(method, path)
     if operation.page:
         fields = {"csrf": visitor.csrf, "key": strong_key(), "seat": "2", "version": "2", "action": "close"}
-        return await client.post(path, content=urlencode(fields), headers={"content-type": FORM[0]})
+        return await client.post(
+            path, content=urlencode(fields), headers={"content-type": FORM_MEDIA_TYPES[0]}
+        )
     body = BODIES.get(operation.name, operation.body[0].example or {}) if operation.body else None
     headers = {"idempotency-key": strong_key()}
     return await client.request(method, path, json=body, headers=headers)
@@ -201,7 +203,7 @@ class Town:
         } | photo
         self.public = {"event": self.event} | photo
 
-    def holder(self, link: str, who: Who, *knows: str) -> Visitor:
+    def holder(self, link: str, who: Audience, *knows: str) -> Visitor:
         """Somebody with the link of a registration or ticket."""
         return Visitor(who, places=self.public | {"ref": link, "link": link, "seat": "2"}, knows={*knows})
 
@@ -217,7 +219,7 @@ class Town:
         await browser.open("/console/account")
         csrf = browser.hidden()["csrf"]
         knows = PEOPLE | ({NOTE} if role is not Role.DOOR else set())
-        return Visitor(Who.MEMBER, SCOPES[role], browser.client, self.places, knows, csrf)
+        return Visitor(Audience.MEMBER, SCOPES[role], browser.client, self.places, knows, csrf)
 
 
 def has_any(scopes: tuple[Scope, ...], *wanted: Scope) -> bool:
@@ -227,12 +229,12 @@ def has_any(scopes: tuple[Scope, ...], *wanted: Scope) -> bool:
 
 async def contact(town: Town) -> Visitor:
     """Registered everybody, and entered their names."""
-    return town.holder(town.link, Who.CONTACT, CONTACT, GUEST, OTHER_GUEST)
+    return town.holder(town.link, Audience.CONTACT, CONTACT, GUEST, OTHER_GUEST)
 
 
 async def guest(town: Town) -> Visitor:
     """Was registered by the contact, and knows nobody's data but their own."""
-    return town.holder(town.house.signer.seat_link(town.ref, 2, 1), Who.GUEST, GUEST)
+    return town.holder(town.house.signer.seat_link(town.ref, 2, 1), Audience.GUEST, GUEST)
 
 
 async def stranger(town: Town) -> Visitor:
@@ -247,13 +249,13 @@ async def passed_on(town: Town) -> Visitor:
     new = {"seat": 2, "contact": {"name": RECEIVER, "email": f"{RECEIVER}@example.org"}}
     answer = await town.house.public.post(f"/v1/registrations/{town.link}/transfer", json=new)
     assert answer.status_code == 200, answer.text
-    return town.holder(link, Who.NOBODY)
+    return town.holder(link, Audience.NOBODY)
 
 
 async def giver(town: Town) -> Visitor:
     """Has passed on a ticket. They typed the name of the receiver, who has a registration of their own."""
     await passed_on(town)
-    return town.holder(town.link, Who.CONTACT, CONTACT, GUEST, OTHER_GUEST)
+    return town.holder(town.link, Audience.CONTACT, CONTACT, GUEST, OTHER_GUEST)
 
 
 async def former_contact(town: Town) -> Visitor:
@@ -261,14 +263,14 @@ async def former_contact(town: Town) -> Visitor:
     new = {"contact": {"name": RECEIVER, "email": f"{RECEIVER}@example.org"}}
     answer = await town.house.public.post(f"/v1/registrations/{town.link}/transfer", json=new)
     assert answer.status_code == 200, answer.text
-    return town.holder(town.link, Who.NOBODY)
+    return town.holder(town.link, Audience.NOBODY)
 
 
 async def cancelled(town: Town) -> Visitor:
     """Cancelled everything, and still sees it."""
     answer = await town.house.public.post(f"/v1/registrations/{town.link}/cancel", json={})
     assert answer.status_code == 200, answer.text
-    return town.holder(town.link, Who.CONTACT, CONTACT, GUEST, OTHER_GUEST)
+    return town.holder(town.link, Audience.CONTACT, CONTACT, GUEST, OTHER_GUEST)
 
 
 async def erased(town: Town) -> Visitor:
@@ -276,7 +278,7 @@ async def erased(town: Town) -> Visitor:
     body = {"email": f"{CONTACT}@example.org"}
     answer = await town.house.organizer.post(f"/v1/events/{town.event}/erasures", json=body)
     assert answer.status_code == 200, answer.text
-    return town.holder(town.link, Who.CONTACT, GUEST, OTHER_GUEST)
+    return town.holder(town.link, Audience.CONTACT, GUEST, OTHER_GUEST)
 
 
 async def revoked(town: Town) -> Visitor:
@@ -313,7 +315,9 @@ async def signed_out(town: Town) -> Visitor:
     made = await town.member(Role.OWNER)
     cookies = dict(made.client.cookies)
     await made.client.post(
-        "/console/sign-out", content=urlencode({"csrf": made.csrf}), headers={"content-type": FORM[0]}
+        "/console/sign-out",
+        content=urlencode({"csrf": made.csrf}),
+        headers={"content-type": FORM_MEDIA_TYPES[0]},
     )
     client = town.house.client()
     client.cookies.update(cookies)
@@ -335,7 +339,7 @@ async def helper(town: Town) -> Visitor:
     await phone.open(f"/door/{town.event}/join/{town.helper_link}")
     text = await phone.send({"name": "Tom"})
     phone.client.headers["x-door"] = re.search(r"csrf&#34;: ?&#34;(\w+)|csrf&#34;:&#34;(\w+)", text)[1]
-    return Visitor(Who.DOOR, client=phone.client, places=town.places, knows=PEOPLE)
+    return Visitor(Audience.DOOR, client=phone.client, places=town.places, knows=PEOPLE)
 
 
 async def locked_out(town: Town) -> Visitor:

@@ -6,18 +6,18 @@ import re
 
 from tests.support.console.browsing import a_console
 from tests.support.docs import pages
-from veltrix.web.authorization import Who
+from veltrix.web.authorization import Audience
 from veltrix.web.operations import Operation
 
 
 def who(operation: Operation) -> str:
     """The words of the page's column `scope`."""
-    open_to = operation.open_to or Who.NOBODY
-    if operation.scope is None or Who.EVERYBODY in open_to:
+    open_to = operation.open_to or Audience.NOBODY
+    if operation.scope is None or Audience.EVERYBODY in open_to:
         return "public"
-    if "{ref}" not in operation.path or Who.GUEST in open_to:
+    if "{ref}" not in operation.path or Audience.GUEST in open_to:
         return operation.scope.value
-    return operation.scope.value + (", no guest" if Who.CONTACT in open_to else ", no link")
+    return operation.scope.value + (", no guest" if Audience.CONTACT in open_to else ", no link")
 
 
 async def test_the_tables_say_who_may_call_an_operation():

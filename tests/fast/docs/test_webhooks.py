@@ -13,7 +13,7 @@ from tests.support.docs.webhooks import code
 from tests.support.notification.stage import Dice
 from tests.support.webhook.receiver import SECRET
 from veltrix.adapters.webhook.signing import signatures
-from veltrix.messaging.webhook_endpoints import for_receiver, new_secret
+from veltrix.messaging.webhook_endpoints import new_secret, verification_key
 from veltrix.ports.notification.settings import Scheme
 
 BODY = b'{"type":"x"}'
@@ -40,7 +40,7 @@ def test_the_library_verifies_by_a_public_key():
     """The snippet for v2a returns the fact, and raises for a forged body or another endpoint's post."""
     secret = new_secret(Scheme.V2A, Dice())
     given = {
-        "public_key": for_receiver(secret),
+        "public_key": verification_key(secret),
         "endpoint": ENDPOINT,
         "body": BODY,
         "headers": signed(secret),
@@ -55,7 +55,7 @@ def test_the_library_verifies_by_a_public_key():
 def test_the_public_key_verifies():
     """The snippet for v1a accepts what was signed, and raises for a forged body."""
     secret = new_secret(Scheme.V1A, Dice())
-    public_key = for_receiver(secret)
+    public_key = verification_key(secret)
     given = {"public_key": public_key, "body": BODY, "headers": signed(secret)}
     exec(code("verify-v1a"), given)
     with pytest.raises(InvalidSignature):

@@ -1,7 +1,7 @@
 """Links and devices of helpers, and people who come without a ticket."""
 
 from tests.support.house import a_house, quick
-from veltrix.door.access import DEVICE
+from veltrix.door.access import DOOR_DEVICE_PREFIX
 
 
 async def test_a_link_makes_phones_doors_until_it_ends():
@@ -13,21 +13,21 @@ async def test_a_link_makes_phones_doors_until_it_ends():
         access = house.service.features.door_access
         entry = await house.service.base.event_cache.find(event)
         secret = made["url"].rpartition("/")[2]
-        link = await access.link(entry, secret)
-        assert await access.link(entry, secret[:-1]) is None
+        link = await access.find_link(entry, secret)
+        assert await access.find_link(entry, secret[:-1]) is None
         phones = [await access.join(entry, link, name, "Firefox") for name in ("Tom", "Eve")]
-        devices = [await access.device(entry, phone) for phone in phones]
+        devices = [await access.authenticate_device(entry, phone) for phone in phones]
         assert [device.value.name for device in devices] == ["Tom", "Eve"]
         other = await house.service.base.event_cache.find(await house.open_event())
-        assert await access.device(other, phones[0]) is None, "it is a door of one event"
+        assert await access.authenticate_device(other, phones[0]) is None, "it is a door of one event"
         assert (await house.organizer.delete(f"{path}/{devices[0].id}")).status_code == 204
-        assert [await access.device(entry, phone) is None for phone in phones] == [True, False]
+        assert [await access.authenticate_device(entry, phone) is None for phone in phones] == [True, False]
         shown = (await house.organizer.get(path)).json()
         assert {each["name"]: each["revoked"] for each in shown["devices"]} == {"Tom": True, "Eve": False}
         assert (await house.organizer.delete(f"{path}/{made['id']}")).status_code == 204
-        assert await access.device(entry, phones[1]) is None
+        assert await access.authenticate_device(entry, phones[1]) is None
         assert (await house.organizer.get(path)).json()["links"] == []
-        assert await access.link(entry, secret) is None
+        assert await access.find_link(entry, secret) is None
 
 
 async def test_a_link_is_for_lists_and_a_time_that_exist():
@@ -54,7 +54,7 @@ async def test_a_walk_in_pays_and_comes_in():
         assert second.json()["type"].endswith("full")
         rows = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert sorted(row["status"] for row in rows) == ["cancelled", "confirmed"]
-        assert DEVICE not in str(rows)
+        assert DOOR_DEVICE_PREFIX not in str(rows)
 
 
 async def test_a_walk_in_waits_for_no_confirmation():

@@ -85,10 +85,10 @@ async def test_doors_read_what_they_missed_from_the_ledger():
         door = house.client(await house.new_key("door"))
         _, cursor, _ = await tickets_after(door, event)
         await house.register(event)
-        house.service.features.door_lists.forget(0)
+        house.service.features.door_lists.reset_partition(0)
         changed, later, _ = await tickets_after(door, event, cursor)
         assert [each["name"] for each in changed.values()] == ["Ada"]
         erased = await house.organizer.post(f"/v1/events/{event}/erasures", json={"email": "ada@example.org"})
         assert erased.status_code == 200, erased.text
-        house.service.features.door_lists.forget(0)
+        house.service.features.door_lists.reset_partition(0)
         assert (await tickets_after(door, event, later))[0] is None

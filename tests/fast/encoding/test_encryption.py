@@ -14,11 +14,11 @@ from hypothesis import strategies as st
 from veltrix.encoding.encryption import (
     Attendee,
     Consent,
+    DecryptionError,
     KeyedHashes,
-    PayloadBroken,
     Person,
     decrypt_payload,
-    seal,
+    encrypt_person,
 )
 
 KEY, NONCE = b"k" * 32, b"n" * 12
@@ -37,14 +37,14 @@ ADA = Person(
 
 def test_a_box_opens_with_its_key():
     """What was sealed is what is opened."""
-    box = seal(ADA, KEY, NONCE, EVENT, COMMAND, KEY_ID, 3)
+    box = encrypt_person(ADA, KEY, NONCE, EVENT, COMMAND, KEY_ID, 3)
     assert decrypt_payload(box, EVENT, KEY) == ADA
     assert b"Ada" not in box.sealed
 
 
 def test_without_its_key_nobody_reads_a_box():
     """A destroyed key leaves nothing to read, and that is no error."""
-    assert decrypt_payload(seal(ADA, KEY, NONCE, EVENT, COMMAND, KEY_ID, 3), EVENT, None) is None
+    assert decrypt_payload(encrypt_person(ADA, KEY, NONCE, EVENT, COMMAND, KEY_ID, 3), EVENT, None) is None
 
 
 @pytest.mark.parametrize(
@@ -60,27 +60,27 @@ def test_without_its_key_nobody_reads_a_box():
 )
 def test_a_box_belongs_where_it_was_sealed(change):
     """A box that was moved to another command, key or form, or altered, does not open."""
-    box = seal(ADA, KEY, NONCE, EVENT, COMMAND, KEY_ID, 3)
-    with pytest.raises(PayloadBroken):
+    box = encrypt_person(ADA, KEY, NONCE, EVENT, COMMAND, KEY_ID, 3)
+    with pytest.raises(DecryptionError):
         decrypt_payload(replace(box, **change), EVENT, KEY)
 
 
 def test_a_box_belongs_to_one_event_and_key():
     """A box of another event, or under another key, does not open."""
-    box = seal(ADA, KEY, NONCE, EVENT, COMMAND, KEY_ID, 3)
-    with pytest.raises(PayloadBroken):
+    box = encrypt_person(ADA, KEY, NONCE, EVENT, COMMAND, KEY_ID, 3)
+    with pytest.raises(DecryptionError):
         decrypt_payload(box, "evt_" + "9" * 32, KEY)
-    with pytest.raises(PayloadBroken):
+    with pytest.raises(DecryptionError):
         decrypt_payload(box, EVENT, b"x" * 32)
 
 
 @given(st.integers(0, 200), st.integers(0, 7))
 def test_no_bit_of_a_box_can_change(position, bit):
     """Whichever bit is turned, the box does not open."""
-    box = seal(ADA, KEY, NONCE, EVENT, COMMAND, KEY_ID, 3)
+    box = encrypt_person(ADA, KEY, NONCE, EVENT, COMMAND, KEY_ID, 3)
     sealed = bytearray(box.sealed)
     sealed[position % len(sealed)] ^= 1 << bit
-    with pytest.raises(PayloadBroken):
+    with pytest.raises(DecryptionError):
         decrypt_payload(replace(box, sealed=bytes(sealed)), EVENT, KEY)
 
 

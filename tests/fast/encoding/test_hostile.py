@@ -19,9 +19,9 @@ from veltrix.encoding.wire import (
     WireError,
     decode_command,
     decode_fact,
+    describe_invalid_value,
     encode_command,
     encode_fact,
-    wrong_value,
 )
 
 DEEP = b"[" * 50_000
@@ -190,16 +190,16 @@ CHECKED_WHEN_READ = ("id", "kind", "actor", "source", "sealed")
 def test_every_text_of_a_command_is_bounded(kind: str):
     """A text that no request can lead to is readable, because old logs may have it, but named as wrong. An
     event's specification has its own limits."""
-    assert wrong_value(ENVELOPES[kind]) == ""
+    assert describe_invalid_value(ENVELOPES[kind]) == ""
     value = command_value(kind)
     most = limits.COMMAND_TEXT_MAX_CHARS
     for inner, prefix in ((value, ""), (value["body"], "body."), (value["body"].get("box", {}), "body.box.")):
         for name, text in list(inner.items()):
             if isinstance(text, str) and name not in CHECKED_WHEN_READ:
                 inner[name] = "x" * most
-                assert wrong_value(decode_command(json.dumps(value).encode())) == ""
+                assert describe_invalid_value(decode_command(json.dumps(value).encode())) == ""
                 inner[name] = "x" * (most + 1)
-                found = wrong_value(decode_command(json.dumps(value).encode()))
+                found = describe_invalid_value(decode_command(json.dumps(value).encode()))
                 assert found == f"{prefix}{name} has {most + 1} characters; at most {most} are accepted"
                 inner[name] = text
 
@@ -220,7 +220,7 @@ def test_other_values_that_no_store_expects_are_wrong(kind: str, change: dict[st
     """Keys in a list, and times that cannot be written as a date."""
     value = command_value(kind)
     value["body"].update(change)
-    assert wrong_value(decode_command(json.dumps(value).encode())).startswith(named)
+    assert describe_invalid_value(decode_command(json.dumps(value).encode())).startswith(named)
 
 
 @pytest.mark.parametrize("path", ["pools.0.capacity", "categories.1.window.opens_ms", "form.version"])

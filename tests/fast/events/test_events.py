@@ -10,7 +10,7 @@ import pytest
 from tests.support.domain.partition import event_spec
 from tests.support.house import EVENT, a_house, person, strong_key
 from veltrix.domain.identifiers import partition_of
-from veltrix.events.operations import Events
+from veltrix.events.operations import EventOperations
 from veltrix.schemas.plausibility import check_plausible
 
 
@@ -373,7 +373,7 @@ async def test_a_slug_belongs_to_whoever_had_it_also_after_partitions_were_added
     async with a_house() as house:
         first = (await house.organizer.post("/v1/events", json=EVENT)).json()
         partition = partition_of(first["id"])
-        monkeypatch.setattr(Events, "_partition", lambda *_: partition + 1)
+        monkeypatch.setattr(EventOperations, "_partition_for_slug", lambda *_: partition + 1)
         again = await house.organizer.post("/v1/events", json=EVENT)
         assert again.status_code == 409
         assert again.json()["refusal"] == "slug_taken"

@@ -17,7 +17,7 @@ from veltrix.formatting.email_addresses import (
     cleaned_email,
     mailable_email,
     same_email,
-    spellings,
+    stored_email_forms,
 )
 
 
@@ -192,7 +192,7 @@ def test_canonical_is_a_fixed_point(text):
     if canonical is not None:
         assert canonical_email(canonical) == canonical
         assert canonical_email(cleaned_email(text)) == canonical
-        assert spellings(text)[0] == canonical
+        assert stored_email_forms(text)[0] == canonical
         assert canonical.rpartition("@")[2].isascii()
 
 
@@ -247,4 +247,4 @@ def test_new_characters_never_change_a_stored_form():
 )
 def test_spellings_name_what_release_0_1_stored(text, stored):
     """The canonical form comes first, then those that the released version hashed for the same address."""
-    assert spellings(text) == stored
+    assert stored_email_forms(text) == stored

@@ -6,7 +6,14 @@ import pytest
 
 from tests.support.domain.partition import event_spec
 from veltrix.domain.event import instant_ms
-from veltrix.formatting.formats import amount, language_of, minute, money, span, zone_label
+from veltrix.formatting.formats import (
+    amount,
+    format_instant,
+    format_price,
+    format_time_span,
+    language_of,
+    zone_label,
+)
 
 
 @pytest.mark.parametrize(
@@ -26,18 +33,18 @@ from veltrix.formatting.formats import amount, language_of, minute, money, span,
 )
 def test_prices(minor, currency, english, german):
     """Minor units become the currency's own decimals, with the language's marks; nothing is 'free'."""
-    assert money(minor, currency, "en").replace("\u00a0", " ") == english
-    assert money(minor, currency, "de").replace("\u00a0", " ") == german
+    assert format_price(minor, currency, "en").replace("\u00a0", " ") == english
+    assert format_price(minor, currency, "de").replace("\u00a0", " ") == german
 
 
 def test_french_forms():
     """French has a first day, hours from one to another, and spaces between thousands."""
     at = instant_ms("2027-10-01T10:00", "Europe/Paris"), instant_ms("2027-10-01T18:00", "Europe/Paris")
     said = [
-        span(*at, "Europe/Paris", "fr"),
-        minute(at[0], "Europe/Paris", "fr"),
+        format_time_span(*at, "Europe/Paris", "fr"),
+        format_instant(at[0], "Europe/Paris", "fr"),
         amount(123456789, "EUR", "fr"),
-        money(0, "EUR", "fr"),
+        format_price(0, "EUR", "fr"),
     ]
     assert [each.replace("\u00a0", " ") for each in said] == [
         "vendredi 1er octobre 2027, de 10:00 à 18:00",
@@ -74,7 +81,7 @@ def test_a_sum_of_nothing_is_a_number():
 def test_the_time_of_an_event(language, starts, ends, expected):
     """One day is named once; an event over midnight names both."""
     at = instant_ms(starts, "Europe/Berlin"), instant_ms(ends, "Europe/Berlin")
-    assert span(*at, "Europe/Berlin", language).replace("\u00a0", " ") == expected
+    assert format_time_span(*at, "Europe/Berlin", language).replace("\u00a0", " ") == expected
 
 
 @pytest.mark.parametrize(
@@ -119,7 +126,7 @@ def test_an_event_over_a_change_of_clocks(zone, starts, ends, english, german):
     assert spec.ends_ms() > spec.starts_ms()
     when = spec.starts_ms(), spec.ends_ms(), zone
     for language, expected in (("en", english), ("de", german)):
-        assert f"{span(*when, language)} ({zone_label(*when)})".replace("\u00a0", " ") == expected
+        assert f"{format_time_span(*when, language)} ({zone_label(*when)})".replace("\u00a0", " ") == expected
 
 
 @pytest.mark.parametrize(
@@ -134,12 +141,12 @@ def test_an_event_over_a_change_of_clocks(zone, starts, ends, english, german):
 )
 def test_a_deadline_says_its_offset(zone, expected):
     """An instant is told in the event's zone with the offset of that very instant (DST began just then)."""
-    assert minute(1_806_195_659_999, zone, "en").replace("\u00a0", " ") == expected
+    assert format_instant(1_806_195_659_999, zone, "en").replace("\u00a0", " ") == expected
 
 
 def test_a_deadline_is_never_told_too_late():
     """Seconds are cut off, not rounded up."""
-    assert "01:00 (UTC)" in minute(1_806_195_659_999, "UTC", "en")
+    assert "01:00 (UTC)" in format_instant(1_806_195_659_999, "UTC", "en")
 
 
 @pytest.mark.parametrize(

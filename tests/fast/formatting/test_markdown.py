@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from veltrix.formatting.markdown import as_html, as_plain
+from veltrix.formatting.markdown import markdown_to_html, markdown_to_text
 
 LINK = 'target="_blank" rel="noopener nofollow"'
 
@@ -14,7 +14,7 @@ LINK = 'target="_blank" rel="noopener nofollow"'
 def test_everything_that_can_be_formatted():
     """As a page and as plain text."""
     text = "# Talks\nTwo **good** days,\n*all* welcome.\n\n- One\n- Two\n\n1. Come\n2. See\n\n[Map](https://example.org/map)"
-    assert as_html(text).split("\n") == [
+    assert markdown_to_html(text).split("\n") == [
         "<h3>Talks</h3>",
         "<p>Two <b>good</b> days,<br>",
         "<i>all</i> welcome.</p>",
@@ -22,7 +22,7 @@ def test_everything_that_can_be_formatted():
         "<ol><li>Come</li><li>See</li></ol>",
         f'<p><a href="https://example.org/map" {LINK}>Map</a></p>',
     ]
-    assert as_plain(text) == (
+    assert markdown_to_text(text) == (
         "Talks\n\nTwo good days,\nall welcome.\n\n- One\n- Two\n\n1. Come\n2. See\n\nMap (https://example.org/map)"
     )
 
@@ -43,9 +43,9 @@ def test_everything_that_can_be_formatted():
 )
 def test_other_text_stays_as_it_was_typed(text):
     """No mark that somebody did not mean, and no HTML."""
-    assert as_html(text).unescape() == f"<p>{text}</p>"
-    assert as_html(text).count("<") == 2
-    assert as_plain(text) == text
+    assert markdown_to_html(text).unescape() == f"<p>{text}</p>"
+    assert markdown_to_html(text).count("<") == 2
+    assert markdown_to_text(text) == text
 
 
 @pytest.mark.parametrize(
@@ -64,12 +64,12 @@ def test_other_text_stays_as_it_was_typed(text):
 )
 def test_addresses_become_links(text, address, shown, rest):
     """Without the punctuation of the sentence."""
-    assert as_html(text) == f'<p><a href="{address}" {LINK}>{shown}</a>{rest}</p>'
+    assert markdown_to_html(text) == f'<p><a href="{address}" {LINK}>{shown}</a>{rest}</p>'
 
 
 def test_links_are_safe():
     """Nobody leaves an attribute, and a link leads where it says."""
-    made = as_html('[a"b](https://x.y/"onclick=1) **[c](https://x.y)** https://x.y/"><img src=x>')
+    made = markdown_to_html('[a"b](https://x.y/"onclick=1) **[c](https://x.y)** https://x.y/"><img src=x>')
     assert "<img" not in made
     assert 'href="https://x.y/"onclick' not in made
     assert f'<b><a href="https://x.y" {LINK}>c</a></b>' in made
@@ -82,6 +82,6 @@ def test_hostile_text_takes_no_longer(part):
     """The longest description of any kind takes about as long as plain text, which is some milliseconds."""
     text = (part * 10_000)[:10_000]
     begin = time.process_time()
-    as_html(text)
-    as_plain(text)
+    markdown_to_html(text)
+    markdown_to_text(text)
     assert time.process_time() - begin < 0.5

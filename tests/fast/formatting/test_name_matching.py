@@ -7,26 +7,32 @@ from itertools import combinations
 import pytest
 
 from tests.support.names import EXAMPLES
-from veltrix.formatting.name_matching import by_last_name, folded, same, search_words, sounding
+from veltrix.formatting.name_matching import (
+    fold_name,
+    last_name_sort_key,
+    name_key,
+    phonetic_key,
+    search_words,
+)
 
 
 @pytest.mark.parametrize("names", EXAMPLES["same"], ids=lambda names: names[0])
 def test_spellings_of_a_name_are_the_same(names):
     """However a phone, a computer or a list writes it."""
-    assert len({same(name) for name in names}) == 1, list(map(same, names))
+    assert len({name_key(name) for name in names}) == 1, list(map(name_key, names))
 
 
 def test_other_names_are_different():
     """Also in scripts without case and accents."""
     first = [names[0] for names in EXAMPLES["same"]]
     for one, two in (*EXAMPLES["different"], *combinations(first, 2)):
-        assert same(one) != same(two)
+        assert name_key(one) != name_key(two)
 
 
 @pytest.mark.parametrize(("name", "text"), EXAMPLES["found"] + EXAMPLES["not found"])
 def test_a_search_finds_a_name_by_its_parts(name, text):
     """In any order, and in another spelling."""
-    written, sound = folded(name), sounding(name)
+    written, sound = fold_name(name), phonetic_key(name)
     found = all(word in written or heard in sound for word, heard in search_words(text))
     assert found == ([name, text] in EXAMPLES["found"])
 
@@ -34,7 +40,7 @@ def test_a_search_finds_a_name_by_its_parts(name, text):
 def test_names_are_sorted_by_the_last_one():
     """However they are written."""
     names = ["Zoë Adler", "Ludwig van Beethoven", "Anne von der Heydebrand und der Lasa", "Hans Jäger Jr."]
-    assert sorted([*names, "Wolf, Sarah", "ada lovelace", "王小明"], key=by_last_name) == [
+    assert sorted([*names, "Wolf, Sarah", "ada lovelace", "王小明"], key=last_name_sort_key) == [
         *names,
         "ada lovelace",
         "Wolf, Sarah",

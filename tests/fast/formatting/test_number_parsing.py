@@ -5,8 +5,14 @@ import random
 import pytest
 
 from veltrix.domain.currencies import MINOR_DIGITS
-from veltrix.formatting.formats import amount, money, percent, plain_amount
-from veltrix.formatting.number_parsing import Unread, decimal_sign, read_amount, read_percent, read_whole
+from veltrix.formatting.formats import amount, format_amount_input, format_percent, format_price
+from veltrix.formatting.number_parsing import (
+    ParseFailure,
+    detect_decimal_separator,
+    parse_amount,
+    parse_count,
+    parse_percent,
+)
 from veltrix.texts import LANGUAGES
 
 
@@ -45,7 +51,7 @@ from veltrix.texts import LANGUAGES
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_an_amount_is_read_in_every_way_of_writing_it(text, minor, language):
     """Where only one amount can be meant, the language does not matter."""
-    assert read_amount(text, "EUR", language) == minor
+    assert parse_amount(text, "EUR", language) == minor
 
 
 @pytest.mark.parametrize(
@@ -67,7 +73,7 @@ def test_an_amount_is_read_in_every_way_of_writing_it(text, minor, language):
 )
 def test_the_language_and_the_currency_decide_about_thousands(text, language, currency, minor):
     """A sign before three digits means thousands if the language writes them so."""
-    assert read_amount(text, currency, language) == minor
+    assert parse_amount(text, currency, language) == minor
 
 
 @pytest.mark.parametrize(
@@ -91,17 +97,17 @@ def test_the_language_and_the_currency_decide_about_thousands(text, language, cu
 )
 def test_what_is_unclear_is_never_guessed(text, language, code):
     """The answer says what is wrong."""
-    found = read_amount(text, "EUR", language)
-    assert isinstance(found, Unread)
+    found = parse_amount(text, "EUR", language)
+    assert isinstance(found, ParseFailure)
     assert found.code == code
 
 
 def test_a_question_says_how_to_type_each_amount():
     """Either answer is then read as promised."""
-    asked = read_amount("1.250", "EUR", "en")
+    asked = parse_amount("1.250", "EUR", "en")
     assert asked.params["large_amount"] == "€1,250.00"
     assert asked.params["small_amount"] == "€1.25"
-    assert [read_amount(asked.params[name], "EUR", "en") for name in ("large", "small")] == [125000, 125]
+    assert [parse_amount(asked.params[name], "EUR", "en") for name in ("large", "small")] == [125000, 125]
 
 
 def test_what_we_print_can_be_typed():
@@ -110,22 +116,28 @@ def test_what_we_print_can_be_typed():
     for currency in MINOR_DIGITS:
         for language in LANGUAGES:
             for minor in (0, 1, 1250, 125000, 1250000, draw.randrange(10**12)):
-                for shown in (amount, money, plain_amount):
+                for shown in (amount, format_price, format_amount_input):
                     text = shown(minor, currency, language)
-                    assert read_amount(text, currency, language) == minor, (text, currency, language)
+                    assert parse_amount(text, currency, language) == minor, (text, currency, language)
     for language in LANGUAGES:
-        assert [read_percent(percent(share, language), language) for share in range(10_001)] == list(
+        assert [parse_percent(format_percent(share, language), language) for share in range(10_001)] == list(
             range(10_001)
         )
 
 
 def test_percentages_and_counts():
     """7.5 percent are 7.5 percent, and a count has no fractions."""
-    assert [read_percent(text, "en") for text in ("7.5", "7,5 %", "10 %", "7.500", "100")] == [
+    assert [parse_percent(text, "en") for text in ("7.5", "7,5 %", "10 %", "7.500", "100")] == [
         *(750, 750, 1000, 750, 10000)
     ]
-    assert [read_whole(text) for text in ("100", "1.000", "1,000", " 25 ", "-1")] == [100, 1000, 1000, 25, -1]
-    assert [read_whole(text).code for text in ("ten", "1.5", "25 €", "")] == ["no_whole"] * 4
+    assert [parse_count(text) for text in ("100", "1.000", "1,000", " 25 ", "-1")] == [
+        100,
+        1000,
+        1000,
+        25,
+        -1,
+    ]
+    assert [parse_count(text).code for text in ("ten", "1.5", "25 €", "")] == ["no_whole"] * 4
 
 
 @pytest.mark.parametrize(
@@ -143,4 +155,4 @@ def test_percentages_and_counts():
 )
 def test_all_amounts_of_a_file_decide_about_its_decimal_sign(texts, digits, point):
     """One amount that can only be read in one way settles the others."""
-    assert decimal_sign(texts, digits) == point
+    assert detect_decimal_separator(texts, digits) == point

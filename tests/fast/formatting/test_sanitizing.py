@@ -13,12 +13,12 @@ from veltrix.formatting.sanitizing import (
     code_spellings,
     code_variants,
     composed,
-    folded,
-    is_broken,
+    fold_case,
+    has_encoding_error,
+    has_visible_text,
     is_clean_json,
-    line,
-    prose,
-    shows,
+    sanitize_line,
+    sanitize_multiline,
 )
 
 INVISIBLE = (
@@ -52,7 +52,7 @@ BREAKS = re.compile("[\t\n\r\x0b\x0c\x85\u2028\u2029]")
 )
 def test_what_came_along_with_a_copy_is_removed(sent, kept):
     """Nobody sees these and nobody meant them; none of them becomes a space, and line ends do."""
-    assert line(sent) == kept
+    assert sanitize_line(sent) == kept
 
 
 @pytest.mark.parametrize(
@@ -84,17 +84,17 @@ def test_what_came_along_with_a_copy_is_removed(sent, kept):
 )
 def test_what_has_a_meaning_stays(text):
     """Joiners of emoji and scripts, variants of signs, marks beside right-to-left text: all stay."""
-    assert line(text) == prose(text) == text
+    assert sanitize_line(text) == sanitize_multiline(text) == text
 
 
 @given(TEXTS, st.booleans())
 def test_cleaning_once_is_enough(text, hyphens):
     """What is clean stays as it is, as one line and as several, and one line is one."""
-    for clean in (line, prose):
+    for clean in (sanitize_line, sanitize_multiline):
         once = clean(text, hyphens=hyphens)
         assert clean(once, hyphens=hyphens) == once
         assert clean(once) == clean(text)
-    assert not BREAKS.search(line(text))
+    assert not BREAKS.search(sanitize_line(text))
 
 
 @given(TEXTS)
@@ -102,33 +102,33 @@ def test_cleaning_once_is_enough(text, hyphens):
 def test_cleaning_takes_nothing_that_shows_and_adds_nothing(text):
     """What can be seen stays in its order, and what is left was there (but for the kind of space)."""
     for cleaned, before in (
-        (line(text), BREAKS.sub(" ", text)),
-        (prose(text), LINE_ENDS.sub("\n", text)),
+        (sanitize_line(text), BREAKS.sub(" ", text)),
+        (sanitize_multiline(text), LINE_ENDS.sub("\n", text)),
     ):
         assert [char for char in cleaned if char in SEEN] == [char for char in text if char in SEEN]
         rest = iter(before)
         assert all(char in rest for char in cleaned)
-    assert shows(text) == any(char in SEEN for char in text)
+    assert has_visible_text(text) == any(char in SEEN for char in text)
 
 
 @given(st.text(max_size=40))
 def test_any_text_can_be_cleaned(text):
     """No text raises anything, and words are never parted: there are at most as many as before."""
-    assert len(line(text).split()) <= len(text.split())
-    assert line(line(text)) == line(text)
+    assert len(sanitize_line(text).split()) <= len(text.split())
+    assert sanitize_line(sanitize_line(text)) == sanitize_line(text)
     composed(text)
-    assert folded(folded(text)) == folded(text)
+    assert fold_case(fold_case(text)) == fold_case(text)
     assert code_spellings(text)
 
 
 def test_lines_of_a_text_end_alike():
     """Whatever ends a line becomes a line feed; tabs and indents stay."""
-    assert prose("a\r\nb\rc\x0bd\u2028e\n\n\tf ") == "a\nb\nc\nd\ne\n\n\tf "
+    assert sanitize_multiline("a\r\nb\rc\x0bd\u2028e\n\n\tf ") == "a\nb\nc\nd\ne\n\n\tf "
 
 
 def test_soft_hyphens_stay_where_they_are_wanted():
     """An organizer's word may be parted on narrow screens, and only inside of a word."""
-    assert line("\u00adDampf\u00adschiff\u00ad \u00ad!", hyphens=True) == "Dampf\u00adschiff !"
+    assert sanitize_line("\u00adDampf\u00adschiff\u00ad \u00ad!", hyphens=True) == "Dampf\u00adschiff !"
 
 
 @pytest.mark.parametrize(
@@ -136,12 +136,17 @@ def test_soft_hyphens_stay_where_they_are_wanted():
 )
 def test_what_shows_nothing(text):
     """Text of invisible characters alone is blank."""
-    assert not shows(text)
+    assert not has_visible_text(text)
 
 
 def test_broken_text():
     """NUL and half of a surrogate pair are in no text; a whole pair is one character."""
-    assert [is_broken(text) for text in ("a\0", "\ud83d", "😀", "\x01")] == [True, True, False, False]
+    assert [has_encoding_error(text) for text in ("a\0", "\ud83d", "😀", "\x01")] == [
+        True,
+        True,
+        False,
+        False,
+    ]
 
 
 @pytest.mark.parametrize(
@@ -158,15 +163,19 @@ def test_a_copied_code_is_recognized(copied):
 
 def test_folding_does_not_depend_on_the_unicode_tables():
     """Letters that came with Unicode 16 have lower case in Python 3.14 alone; older ones fold everywhere."""
-    assert folded("\U00010d50") == "\U00010d50"
-    assert [folded(text) for text in ("STRASSE", "Straße", "E\u0301T\u00c9")] == ["strasse", "strasse", "été"]
+    assert fold_case("\U00010d50") == "\U00010d50"
+    assert [fold_case(text) for text in ("STRASSE", "Straße", "E\u0301T\u00c9")] == [
+        "strasse",
+        "strasse",
+        "été",
+    ]
 
 
 @given(st.lists(TEXTS, max_size=3))
 def test_texts_in_clean_json_would_not_change(texts):
     """So a request that passes this quick check needs no cleaning."""
     if is_clean_json(msgspec.json.encode(texts)):
-        assert [line(text) for text in texts] == texts
+        assert [sanitize_line(text) for text in texts] == texts
 
 
 @pytest.mark.parametrize("text", ["Ada Lovelace", "Zoë Śliwińska", "Ада Иванова", "山田 太郎", "김 민준"])

@@ -4,7 +4,7 @@ from zoneinfo import available_timezones
 
 import pytest
 
-from veltrix.formatting.time_zones import time_zone_of
+from veltrix.formatting.time_zones import resolve_time_zone
 
 
 @pytest.mark.parametrize(
@@ -23,9 +23,9 @@ from veltrix.formatting.time_zones import time_zone_of
 )
 def test_a_zone_is_found_however_it_is_written(text, name):
     """Without regard to capitals and underscores; by its city where that is clear."""
-    assert time_zone_of(text) == name
+    assert resolve_time_zone(text) == name
 
 
 def test_every_zone_keeps_its_name():
     """Those that the system knows are what they are."""
-    assert {name for name in available_timezones() if time_zone_of(name) != name} == set()
+    assert {name for name in available_timezones() if resolve_time_zone(name) != name} == set()

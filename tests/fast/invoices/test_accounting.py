@@ -12,7 +12,7 @@ from veltrix.domain import limits
 from veltrix.domain.event import EventStatus
 from veltrix.domain.money.invoicing import open_invoice
 from veltrix.invoices.content import owed_minor
-from veltrix.invoices.monthly_report import Month
+from veltrix.invoices.monthly_report import MonthlyReport
 from veltrix.ports.queries import Filter
 
 SEEDS = 5
@@ -77,7 +77,7 @@ class Office:
     async def books(self):
         """This month."""
         found, base = await self.registrations(), self.house.service.base
-        month = Month(found[0].invoices[0].date[:7])
+        month = MonthlyReport(found[0].invoices[0].date[:7])
         for each in found:
             month.add(
                 (await base.event_cache.latest(each.event)).event, each, [None] * len(each.invoices or ()), ()

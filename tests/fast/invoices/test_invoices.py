@@ -31,7 +31,7 @@ from veltrix.adapters.system import SystemClock
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, AdoptRules, Envelope
 from veltrix.domain.identifiers import received_id
-from veltrix.formatting.formats import calendar_day
+from veltrix.formatting.formats import format_day
 from veltrix.invoices import number_prefixes
 from veltrix.invoices.content import read_wish
 from veltrix.invoices.layout import sheet_of
@@ -103,7 +103,7 @@ async def test_a_receipt_says_what_is_a_gift():
         assert (receipt["receipt"], receipt["electronic"]) == (True, False)
         base = f"/v1/registrations/{link}/invoices/{receipt['id']}"
         shown = words((await house.public.get(f"{base}/pdf")).content)
-        paid_on = calendar_day(local_today(), "en")
+        paid_on = format_day(local_today(), "en")
         assert f"Paid on {paid_on}".replace("\xa0", " ") in " ".join(shown.split())
         documents, *_, sums, _ = await sheets_of_month(house)
         assert (documents[0][7], sums[-1]) == (170.0, ["Gifts, less cancellations", "USD", 170.0])

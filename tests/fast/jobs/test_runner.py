@@ -9,7 +9,7 @@ import pytest
 
 from tests.support.house import a_house, until
 from veltrix.domain import limits
-from veltrix.jobs.runner import JobKind, Jobs, JobStatus
+from veltrix.jobs.runner import JobKind, JobRunner, JobStatus
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.errors import Unavailable
 from veltrix.web.problems import Problem
@@ -37,7 +37,7 @@ def kind_with(step):
 UNREGISTERED = kind_with(None)
 
 
-async def ended(jobs: Jobs, job: str):
+async def ended(jobs: JobRunner, job: str):
     """The job, once it has ended."""
     async with asyncio.timeout(30):
         while True:
@@ -68,8 +68,12 @@ async def test_another_process_continues_after_the_last_saved_step(monkeypatch):
 
     async with a_house(deciding=False) as house:
         first, second = (
-            Jobs(house.service.base.ports, house.service.base.signer, house.service.base.submitter.gateway),
-            Jobs(house.service.base.ports, house.service.base.signer, house.service.base.submitter.gateway),
+            JobRunner(
+                house.service.base.ports, house.service.base.signer, house.service.base.submitter.gateway
+            ),
+            JobRunner(
+                house.service.base.ports, house.service.base.signer, house.service.base.submitter.gateway
+            ),
         )
         first.register(kind := kind_with(steps("first", 2)))
         second.register(kind_with(steps("second", None)))
@@ -148,15 +152,15 @@ async def test_jobs_wait_while_many_requests_are_open():
     """Their own requests do not count."""
     async with a_house(deciding=False) as house:
         jobs, gateway = house.service.jobs, house.service.base.submitter.gateway
-        give_way = jobs.courtesy()
-        jobs.requests = gateway.held = 5
+        give_way = jobs.create_throttle()
+        jobs.open_requests = gateway.held = 5
         await give_way()
         gateway.held += limits.CROWD_HELD
         waiting = asyncio.create_task(give_way())
         for _ in range(100):
             await asyncio.sleep(0)
         assert not waiting.done()
-        gateway.held = jobs.requests = 0
+        gateway.held = jobs.open_requests = 0
         await waiting
 
 
@@ -177,12 +181,12 @@ async def test_expired_documents_are_deleted():
         job = (await house.service.jobs.start(KEY, UNREGISTERED, Params())).value
         old = records.new("acme", "old", job, 1, expires_ms=1)
         await records.add(old)
-        house.service.jobs._expired_s = -1e9
+        house.service.jobs._last_expiry_s = -1e9
         house.service.jobs._wake.set()
         await until(lambda: ("acme", "job", "old") not in house.documents._documents)
 
 
-async def stored_by_another_release(jobs: Jobs, **fields) -> str:
+async def stored_by_another_release(jobs: JobRunner, **fields) -> str:
     """The id of a due job with this stored `order` or `state`."""
     record = await jobs.start(KEY, UNREGISTERED, Params())
     await jobs.records.change(record, msgspec.structs.replace(record.value, **fields), due_ms=1)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from tests.support.house import a_house
-from veltrix.commands.submitter import canonical
+from veltrix.commands.submitter import canonical_json
 from veltrix.jobs.runner import Job
 from veltrix.ports.access import ApiKey, Scope
 
@@ -116,7 +116,7 @@ OLDER = [
 
 def stored(struct: msgspec.Struct) -> bytes:
     """The JSON of params or progress, with sorted keys."""
-    return canonical(msgspec.to_builtins(struct))
+    return canonical_json(msgspec.to_builtins(struct))
 
 
 async def test_every_kind_reads_and_stores_the_json_of_releases():
@@ -127,13 +127,13 @@ async def test_every_kind_reads_and_stores_the_json_of_releases():
         for name, kind in kinds.items():
             for order, state in STORED[name]:
                 job = Job(name, order, KEY.id, [], state=state)
-                assert stored(kind.params_of(job)) == canonical(order), name
-                assert stored(kind.progress_of(job)) == canonical(state), name
+                assert stored(kind.params_of(job)) == canonical_json(order), name
+                assert stored(kind.progress_of(job)) == canonical_json(state), name
             assert stored(kind.progress_type()) == b"{}", name
         for name, order, state in OLDER:
             job = Job(name, order, KEY.id, [], state=state)
             assert msgspec.to_builtins(kinds[name].params_of(job)).items() >= order.items(), name
-            assert stored(kinds[name].progress_of(job)) == canonical(state), name
+            assert stored(kinds[name].progress_of(job)) == canonical_json(state), name
 
 
 async def test_params_have_the_hash_that_releases_gave_them():

@@ -16,7 +16,13 @@ from hypothesis import strategies as st
 from tests.support.messaging.bounces import NOTICE, arf, dsn, failed
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.messaging.bounce_parser import Fault, Report, Said, Unusable, read_report
+from veltrix.messaging.bounce_parser import (
+    BounceReport,
+    ReportFault,
+    Said,
+    UnusableReport,
+    parse_bounce_report,
+)
 
 SIGNER = Signer(b"s" * 32)
 TOKEN = SIGNER.bounce(NOTICE)
@@ -53,21 +59,21 @@ TOKEN = SIGNER.bounce(NOTICE)
 )
 def test_what_a_delivery_status_says(group, said, status):
     """Only what says that the mailbox does not exist is hard; full, refused for policy, or late is not."""
-    assert read_report(dsn(group)) == Report(said, status, (), (NOTICE,))
+    assert parse_bounce_report(dsn(group)) == BounceReport(said, status, (), (NOTICE,))
 
 
 def test_several_recipients_are_hard_together_or_not_at_all():
     """An address that forwards to several, one of which is gone, is not gone itself."""
-    assert read_report(dsn(failed("5.1.1"), failed("5.1.2"))).said is Said.HARD
-    assert read_report(dsn(failed("5.1.1"), failed("4.2.2"))).said is Said.SOFT
-    assert read_report(dsn(failed("5.1.1"), failed("2.0.0", "delivered"))).said is Said.DELIVERED
+    assert parse_bounce_report(dsn(failed("5.1.1"), failed("5.1.2"))).said is Said.HARD
+    assert parse_bounce_report(dsn(failed("5.1.1"), failed("4.2.2"))).said is Said.SOFT
+    assert parse_bounce_report(dsn(failed("5.1.1"), failed("2.0.0", "delivered"))).said is Said.DELIVERED
 
 
 @pytest.mark.parametrize("address", [f"bounces+{TOKEN}@t.example", f"Bounces+{TOKEN.upper()}@t.example"])
 def test_the_envelope_sender_names_the_notice(address):
     """A report that came to the address that the mail was sent from needs nothing else, whatever its case."""
-    report = read_report(dsn(failed(), to=address, back=False))
-    assert report == Report(Said.HARD, "5.1.1", (TOKEN,), ())
+    report = parse_bounce_report(dsn(failed(), to=address, back=False))
+    assert report == BounceReport(Said.HARD, "5.1.1", (TOKEN,), ())
     assert SIGNER.read_bounce(report.tokens[0]) == NOTICE
 
 
@@ -76,7 +82,7 @@ def test_the_envelope_sender_names_the_notice(address):
 @pytest.mark.parametrize("pipe", [b"", b"From MAILER-DAEMON Mon Jan  1 00:00:00 2027\n"])
 def test_as_pipes_hand_it_over(policy, whole, pipe):
     """Line ends of either kind, whole mails or headers alone, with or without a mailbox file's first line."""
-    assert read_report(pipe + dsn(failed(), whole=whole, policy=policy)).notices == (NOTICE,)
+    assert parse_bounce_report(pipe + dsn(failed(), whole=whole, policy=policy)).notices == (NOTICE,)
 
 
 def test_a_transfer_encoding_is_undone():
@@ -87,7 +93,7 @@ def test_a_transfer_encoding_is_undone():
     _, _, tail = rest.partition(b"\r\n--")
     encoded = b"Content-Transfer-Encoding: base64\r\n\r\n" + base64.encodebytes(fields)
     made = head + b"Content-Type: message/delivery-status\r\n" + encoded + b"\r\n--" + tail
-    assert read_report(made) == Report(Said.HARD, "5.1.1", (), (NOTICE,))
+    assert parse_bounce_report(made) == BounceReport(Said.HARD, "5.1.1", (), (NOTICE,))
 
 
 @pytest.mark.parametrize(
@@ -101,38 +107,44 @@ def test_a_transfer_encoding_is_undone():
 )
 def test_a_complaint_is_one_unless_it_says_the_contrary(kind, said):
     """ARF: whoever pressed the spam button does not want our mail; one that is no spam is no complaint."""
-    report = read_report(arf(kind))
+    report = parse_bounce_report(arf(kind))
     assert (report.said, report.notices) == (said, (NOTICE,))
 
 
 @pytest.mark.parametrize(
     ("raw", "fault"),
     [
-        (b"", Fault.EMPTY),
-        (b"\r\n\r\n", Fault.EMPTY),
-        (dsn(failed()).replace(b"Hello", b"Hello\r\n" * (limits.REPORT_MAX_BYTES // 6)), Fault.TOO_LARGE),
-        (b"a" * (limits.REPORT_HEADERS_MAX_BYTES + 10), Fault.TOO_LARGE),
-        (b"Subject: hello\r\n\r\nYour mail could not be delivered\r\n", Fault.NO_REPORT),
-        (b"Content-Type: multipart/report\r\n\r\n--x\r\n", Fault.BROKEN),
-        (b"Content-Type: multipart/report; boundary=" + b"b" * 71 + b"\r\n\r\n", Fault.BROKEN),
-        (b"Content-Type: multipart/report; boundary=b\r\n\r\n--b\r\n\r\ntext\r\n--b--\r\n", Fault.NO_STATUS),
-        (dsn(), Fault.NO_STATUS),
-        (dsn(*[failed()] * (limits.REPORT_RECIPIENTS_MAX + 1)), Fault.TOO_MANY),
-        (dsn(failed(), back=False), Fault.NO_NOTICE),
+        (b"", ReportFault.EMPTY),
+        (b"\r\n\r\n", ReportFault.EMPTY),
+        (
+            dsn(failed()).replace(b"Hello", b"Hello\r\n" * (limits.REPORT_MAX_BYTES // 6)),
+            ReportFault.TOO_LARGE,
+        ),
+        (b"a" * (limits.REPORT_HEADERS_MAX_BYTES + 10), ReportFault.TOO_LARGE),
+        (b"Subject: hello\r\n\r\nYour mail could not be delivered\r\n", ReportFault.NO_REPORT),
+        (b"Content-Type: multipart/report\r\n\r\n--x\r\n", ReportFault.BROKEN),
+        (b"Content-Type: multipart/report; boundary=" + b"b" * 71 + b"\r\n\r\n", ReportFault.BROKEN),
+        (
+            b"Content-Type: multipart/report; boundary=b\r\n\r\n--b\r\n\r\ntext\r\n--b--\r\n",
+            ReportFault.NO_STATUS,
+        ),
+        (dsn(), ReportFault.NO_STATUS),
+        (dsn(*[failed()] * (limits.REPORT_RECIPIENTS_MAX + 1)), ReportFault.TOO_MANY),
+        (dsn(failed(), back=False), ReportFault.NO_NOTICE),
     ],
 )
 def test_what_cannot_be_used_says_why(raw, fault):
     """Each kind of useless report is refused with its reason."""
-    with pytest.raises(Unusable) as caught:
-        read_report(raw)
+    with pytest.raises(UnusableReport) as caught:
+        parse_bounce_report(raw)
     assert caught.value.fault is fault
 
 
 @given(raw=st.binary(max_size=2_000))
 def test_no_bytes_do_harm(raw):
     """Whatever is handed over is a report, or refused."""
-    with pytest.raises(Unusable):
-        read_report(raw)
+    with pytest.raises(UnusableReport):
+        parse_bounce_report(raw)
 
 
 @given(data=st.data())
@@ -150,8 +162,8 @@ def test_no_damage_does_harm(data):
             )
         )
     try:
-        report = read_report(bytes(raw))
-    except Unusable:
+        report = parse_bounce_report(bytes(raw))
+    except UnusableReport:
         return
     assert report.tokens or report.notices
     assert all(len(token) == len(TOKEN) for token in report.tokens)
@@ -180,8 +192,8 @@ HOSTILE = {
 def test_hostile_reports_cost_little(name):
     """What is made to cost time or stack is refused, within a small part of a second of work."""
     began_s = time.process_time()
-    with pytest.raises(Unusable):
-        read_report(HOSTILE[name])
+    with pytest.raises(UnusableReport):
+        parse_bounce_report(HOSTILE[name])
     assert time.process_time() - began_s < 1.0
 
 
@@ -193,7 +205,7 @@ def test_hostile_reports_cost_little(name):
 def test_every_report_of_a_server_is_read(status, text, notice):
     """Whatever a server says in words: the notice is found, and hard is only what the status calls so."""
     raw = dsn(failed(status, diagnostic=f"x; {text}")).replace(NOTICE.encode(), notice.encode())
-    report = read_report(raw)
+    report = parse_bounce_report(raw)
     assert report.notices == (notice,)
     if status.startswith("5.1.") and status not in ("5.1.0", "5.1.7", "5.1.8"):
         assert report.said is Said.HARD
@@ -205,6 +217,6 @@ def test_a_report_in_the_report_is_not_believed():
     """Somebody who quotes a report in a mail of another kind says nothing."""
     wrapped = MIMEMultipart("mixed")
     wrapped.attach(MIMEMessage(email.message_from_bytes(dsn(failed()))))
-    with pytest.raises(Unusable) as caught:
-        read_report(wrapped.as_bytes())
-    assert caught.value.fault is Fault.NO_REPORT
+    with pytest.raises(UnusableReport) as caught:
+        parse_bounce_report(wrapped.as_bytes())
+    assert caught.value.fault is ReportFault.NO_REPORT

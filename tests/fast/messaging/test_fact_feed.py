@@ -16,7 +16,7 @@ from veltrix.domain.facts import FactKind
 from veltrix.domain.limits import FACTS_CURSOR_MAX_CHARS, PARTITIONS_MAX
 from veltrix.encoding.public_facts import PUBLIC_KINDS, CloudEvent, encode_public_fact, public_fact
 from veltrix.encoding.wire import encode_fact
-from veltrix.messaging.fact_feed import Place, read_place, write_place
+from veltrix.messaging.fact_feed import FeedPosition, decode_feed_cursor, encode_feed_cursor
 from veltrix.web.problems import Problem
 
 PRIVATE = ("person", "box", "hash_key", "sealed", "key_id", "access_code", "fingerprint")
@@ -133,7 +133,7 @@ def test_rules_are_nobody_s_fact():
 @given(st.integers(0, PARTITIONS_MAX - 1), st.lists(st.integers(0, 2**63 - 1), max_size=64))
 def test_a_place_is_read_as_it_was_written(turn, seqs):
     """A cursor gives back the place that it was made of."""
-    place = read_place(write_place(Place(turn, seqs)))
+    place = decode_feed_cursor(encode_feed_cursor(FeedPosition(turn, seqs)))
     assert (place.turn, place.seqs) == (turn, seqs)
 
 
@@ -141,7 +141,7 @@ def test_a_place_is_read_as_it_was_written(turn, seqs):
 def test_a_forged_cursor_is_refused_or_a_place(text):
     """Whatever is sent as a cursor is a place or the problem that says it is none, and never an error."""
     try:
-        place = read_place(text)
+        place = decode_feed_cursor(text)
     except Problem as problem:
         assert problem.code == "bad_cursor"
     else:
@@ -151,7 +151,12 @@ def test_a_forged_cursor_is_refused_or_a_place(text):
 async def test_cursors_of_no_use_are_refused():
     """A cursor that is too long, of more partitions than there are, or garbage is a problem."""
     async with a_house(deciding=False) as house:
-        for after in ("A" * (FACTS_CURSOR_MAX_CHARS + 1), write_place(Place(0, [1] * 9)), "!", "_w"):
+        for after in (
+            "A" * (FACTS_CURSOR_MAX_CHARS + 1),
+            encode_feed_cursor(FeedPosition(0, [1] * 9)),
+            "!",
+            "_w",
+        ):
             answer = await house.organizer.get("/v1/facts", params={"after": after})
             assert answer.status_code == 400
             assert answer.json()["type"].endswith("bad_cursor")

@@ -13,7 +13,7 @@ import pytest
 from tests.support.house import House, a_house
 from veltrix.domain import limits
 from veltrix.domain.notices import TEMPLATED
-from veltrix.encoding.encryption import open_secret
+from veltrix.encoding.encryption import decrypt_secret
 from veltrix.ports.notification.admin_actions import AdminActionKind
 
 ONE = "/v1/templates/reminder/en"
@@ -143,7 +143,7 @@ async def test_a_test_mail_goes_to_the_domains_ascii_form(house: House):
     answer = await house.organizer.post(f"{ONE}/test", json=TEXT | {"to": "Me <me@straße.de>"})
     assert answer.status_code in (200, 202)
     [action] = await house.notification_settings.actions(0, 10)
-    opened = open_secret(action.payload, b"t" * 32, "acme", "test_mail")
+    opened = decrypt_secret(action.payload, b"t" * 32, "acme", "test_mail")
     to, _ = msgspec.msgpack.decode(opened, type=tuple[str, bytes])
     assert to == "me@xn--strae-oqa.de"
 
@@ -159,7 +159,7 @@ async def test_a_test_mail_is_ordered_once_and_sealed(house: House):
     [action] = await house.notification_settings.actions(0, 10)
     assert action.kind is AdminActionKind.TEST_MAIL
     assert b"example.org" not in action.payload
-    opened = open_secret(action.payload, b"t" * 32, "acme", "test_mail")
+    opened = decrypt_secret(action.payload, b"t" * 32, "acme", "test_mail")
     to, raw = msgspec.msgpack.decode(opened, type=tuple[str, bytes])
     assert to == "me@example.org"
     mail: Any = message_from_bytes(raw, policy=policy.default)

@@ -10,7 +10,7 @@ from tests.support.messaging.office import NOW, WORDS, Office, an_office
 from veltrix.commands import rules_versions
 from veltrix.domain import limits
 from veltrix.domain.seating import TICKETING
-from veltrix.jobs.runner import Jobs
+from veltrix.jobs.runner import JobRunner
 from veltrix.ports.errors import Unavailable
 
 pytestmark = pytest.mark.usefixtures("frequent_polls")
@@ -261,7 +261,7 @@ async def test_a_message_goes_on_where_it_was(monkeypatch):
     """In portions, in order of arrival. A step that was not saved is repeated; nobody gets a second mail."""
     monkeypatch.setattr(limits, "MESSAGE_PORTION_MIN", 1)
     monkeypatch.setattr(limits, "MESSAGE_PORTION_MAX", 2)
-    save, lost = Jobs._stepped, []
+    save, lost = JobRunner._save_step, []
 
     async def dies(self, record, running, due_ms, *, last):
         if running.job.done == 3 and not lost:
@@ -269,7 +269,7 @@ async def test_a_message_goes_on_where_it_was(monkeypatch):
             raise Unavailable("the process dies before it saves the step")
         return await save(self, record, running, due_ms, last=last)
 
-    monkeypatch.setattr(Jobs, "_stepped", dies)
+    monkeypatch.setattr(JobRunner, "_save_step", dies)
     monkeypatch.setattr(limits, "JOB_RETRY_MAX_S", 0.01)
     async with an_office(pools=[{"key": "main", "capacity": 9}]) as office:
         names = ["Ada", "Bob", "Cem", "Dan", "Eve"]

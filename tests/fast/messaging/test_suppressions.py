@@ -22,7 +22,7 @@ MULTIPART = b'--x\r\nContent-Disposition: form-data; name="List-Unsubscribe"\r\n
 
 def hashed(house: House, email: str = "ada@example.org", organizer: str = "acme") -> str:
     """What stands for an address."""
-    return AddressHashes.under(house.signer.secret).of(organizer, email)
+    return AddressHashes.from_secret(house.signer.secret).of(organizer, email)
 
 
 @asynccontextmanager

@@ -12,7 +12,7 @@ from tests.support.house import a_house
 from veltrix.adapters.webhook import WebhookDestinations
 from veltrix.domain import limits
 from veltrix.domain.identifiers import notice_id
-from veltrix.encoding.encryption import open_secret
+from veltrix.encoding.encryption import decrypt_secret
 from veltrix.ports.notification.admin_actions import AdminActionKind
 from veltrix.ports.notification.notice_partitions import ACTION_PARTITION
 from veltrix.ports.notification.notices import WEBHOOK
@@ -52,7 +52,7 @@ async def test_an_endpoint_is_made_with_a_secret_that_is_shown_once(house):
     assert endpoint["contact"]["state"] == "closed"
     (stored,) = await house.notification_settings.secrets([endpoint["id"]])
     assert secret.encode() not in stored.sealed
-    assert open_secret(stored.sealed, b"t" * 32, endpoint["id"], stored.id).decode() == secret
+    assert decrypt_secret(stored.sealed, b"t" * 32, endpoint["id"], stored.id).decode() == secret
     for path in ("/v1/endpoints", f"/v1/endpoints/{endpoint['id']}"):
         assert "whsec_" not in (await house.organizer.get(path)).text
 

@@ -15,7 +15,7 @@ from veltrix.notification.stores import OptionalStores
 from veltrix.ports.notification.notices import NoticeStatus
 from veltrix.ports.notification.settings import Reason, Suppression
 
-HASHES = AddressHashes.under(SIGNER.secret)
+HASHES = AddressHashes.from_secret(SIGNER.secret)
 
 
 async def test_who_does_not_exist_gets_nothing_more():

@@ -96,7 +96,7 @@ def test_only_what_one_can_do_without_can_be_unsubscribed_from(kind):
     assert url in parsed.text
     assert url in parsed.html
     address = SIGNER.read_choice(url.rpartition("/")[2], "org_1", category_of(kind))
-    assert address == AddressHashes.under(SIGNER.secret).of("org_1", "ada@example.org")
+    assert address == AddressHashes.from_secret(SIGNER.secret).of("org_1", "ada@example.org")
 
 
 def test_every_ticket_is_a_picture_too():

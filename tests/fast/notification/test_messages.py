@@ -13,7 +13,7 @@ from tests.support.notification.stage import ORGANIZER, SENDER, SIGNER, TEXTS, S
 from tests.support.webhook.delivering import KEY
 from veltrix.adapters.memory import MemoryNotificationSettings
 from veltrix.domain.notices import NoticeKind
-from veltrix.encoding.encryption import AddressHashes, seal_secret
+from veltrix.encoding.encryption import AddressHashes, encrypt_secret
 from veltrix.notification.admin_actions import AdminActionRunner
 from veltrix.notification.mail.branding import MailBrandings
 from veltrix.notification.mail.messages import MessageTexts
@@ -52,7 +52,7 @@ class Post:
     async def begin(self, texts: tuple[MessageText, ...] = WORDS, expires_ms: int = 0) -> int:
         """Begin a message; returns its number."""
         content = msgspec.msgpack.encode(MessageContent(texts, expires_ms))
-        payload = seal_secret(content, KEY, b"n" * 12, ORGANIZER, AdminActionKind.MESSAGE)
+        payload = encrypt_secret(content, KEY, b"n" * 12, ORGANIZER, AdminActionKind.MESSAGE)
         action = AdminAction(
             AdminActionKind.MESSAGE, ORGANIZER, self.stage.clock.ms, Wanted(event=self.event), payload=payload
         )
@@ -128,7 +128,7 @@ async def test_who_wants_no_messages_gets_none(post):
     ada = await post.stage.register(post.event, "Ada")
     number = await post.begin()
     await post.plan(number, {"Ada": ada.id})
-    address = AddressHashes.under(SIGNER.secret).of(ORGANIZER, address_of("Ada"))
+    address = AddressHashes.from_secret(SIGNER.secret).of(ORGANIZER, address_of("Ada"))
     await post.settings.suppress([Suppression(ORGANIZER, address, "message", Reason.UNSUBSCRIBE, 1)])
     assert await post.sent() == {}
     assert await post.statuses(number) == {NoticeStatus.SUPPRESSED: 1}

@@ -7,7 +7,7 @@ from dataclasses import replace
 import msgspec
 
 from veltrix.adapters.memory import MemoryNotificationSettings
-from veltrix.encoding.encryption import seal_secret
+from veltrix.encoding.encryption import encrypt_secret
 from veltrix.notification.mail.one_off_mails import is_test_mail, notice_for_test_mail, open_test_mail
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
 from veltrix.ports.notification.notices import INVITATION, SIGN_IN
@@ -18,7 +18,7 @@ KEY = b"s" * 32
 async def test_an_order_of_release_0_1_reaches_the_right_domain():
     """It holds the address as it was typed; the mail server gets the domain in ASCII."""
     content = msgspec.msgpack.encode(("me@straße.de", b"Subject: x\r\n\r\n"))
-    payload = seal_secret(content, KEY, b"n" * 12, "acme", AdminActionKind.TEST_MAIL)
+    payload = encrypt_secret(content, KEY, b"n" * 12, "acme", AdminActionKind.TEST_MAIL)
     notification_settings, action = (
         MemoryNotificationSettings(),
         AdminAction(AdminActionKind.TEST_MAIL, "acme", 1, payload=payload),

@@ -295,7 +295,7 @@ async def test_suppressions_are_heeded_when_a_mail_is_sent():
         await webhooks.stage.register(webhooks.event, name)
     await webhooks.stage.publish()
     await webhooks.parts.plan()
-    hashes = AddressHashes.under(SIGNER.secret)
+    hashes = AddressHashes.from_secret(SIGNER.secret)
     ada, bob = (hashes.of(webhooks.organizer, f"{name}@example.org") for name in ("ada", "bob"))
     await webhooks.notification_settings.suppress(
         [
@@ -315,7 +315,7 @@ async def test_suppressions_are_heeded_when_a_mail_is_sent():
 async def test_an_old_spelling_keeps_only_what_people_decided():
     """A suppression under the spelling of release 0.1 holds; a bounce there was about another mailbox."""
     webhooks = await WebhookStage.build(lambda post: OK)
-    hashes = AddressHashes.under(SIGNER.secret)
+    hashes = AddressHashes.from_secret(SIGNER.secret)
     for name, reason in (("ada", Reason.MANUAL), ("bob", Reason.BOUNCE), ("cleo", Reason.COMPLAINT)):
         await webhooks.stage.register(webhooks.event, name, email=f"{name}@straße.de")
         old = hashes.of(webhooks.organizer, f"{name}@strasse.de")

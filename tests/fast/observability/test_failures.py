@@ -242,7 +242,7 @@ async def answer(failure: Failure) -> tuple[int, dict[str, Any]]:
     async with a_house(settings) as house:
         gateway, clock = house.service.base.submitter.gateway, HandClock()
         gateway.appends.clock = clock
-        gateway.appends.checked(problem)
+        gateway.appends.record_check(problem)
         clock.ms += round(limits.APPENDS_FAIL_S * 1000)
         if failure.no_keys:
             house.service.base.submitter.reserve._keys.clear()

@@ -144,13 +144,13 @@ async def test_without_a_preview_money_goes_back_to_those_who_change_meanwhile(m
         ada = f"/v1/registrations/{made}"
         await house.organizer.post(f"{ada}/payments", json={"amount_minor": 500})
         await house.organizer.post(f"/v1/events/{event}/cancel")
-        plan = BulkActions._plan
+        plan = BulkActions._plan_chunk
 
         async def changed_before(self, running):
             assert (await house.organizer.post(f"{ada}/payments", json={"amount_minor": 100})).is_success
             return await plan(self, running)
 
-        monkeypatch.setattr(BulkActions, "_plan", changed_before)
+        monkeypatch.setattr(BulkActions, "_plan_chunk", changed_before)
         order = {"action": "return_money", "at_once": at_once}
         job = (await house.organizer.post(f"/v1/events/{event}/actions", json=order)).json()["id"]
         if not at_once:
@@ -293,7 +293,9 @@ async def test_a_refund_comes_although_its_process_dies(why):
             return (await records.get("acme", payment)).document.due_ms > house.clock.now_ms() + 3_600_000
 
         await eventually(rests)
-        house.service.features.online_payments.learn = lambda fact: None
+        follower, learn = house.service._facts, house.service.features.online_payments.learn
+        assert learn in follower._on_fact
+        follower._on_fact = [each for each in follower._on_fact if each != learn]
         if why == "given back":
             answer = await give_back(house, link)
         else:

@@ -24,7 +24,7 @@ LONG_FUNCTIONS: dict[str, str] = {}
 # Files and folders where callables may be set after construction, and why. An entry that is not needed fails.
 LATE_BINDING = {
     "src/veltrix/lab/simulator/": "observers and faults attach themselves to simulated machines",
-    "src/veltrix/web/requests.py": "`Call.still` is a result of authenticating one request, like `Call.key`",
+    "src/veltrix/web/requests.py": "`HttpRequest.still` comes from authenticating a request, like its `key`",
 }
 
 

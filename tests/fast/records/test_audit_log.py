@@ -73,7 +73,7 @@ async def test_changes_are_kept_while_the_store_is_away(monkeypatch):
     """They are stored later, once; if too many wait, the oldest are dropped."""
     async with a_house() as house:
         log, add = house.service.base.audit_log, house.documents.add
-        await log.store()
+        await log.flush()
 
         async def lost(documents):
             await add(documents)
@@ -85,7 +85,7 @@ async def test_changes_are_kept_while_the_store_is_away(monkeypatch):
             for _ in range(3):
                 await house.open_event()
             with suppress(Unavailable):
-                await log.store()
+                await log.flush()
         assert [each["operation"] for each in await changes(house)] == ["openEvent", "createEvent"]
 
 

@@ -15,7 +15,7 @@ from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.ports.errors import Unavailable
 from veltrix.records import locks
-from veltrix.records.locks import Turns
+from veltrix.records.locks import Locks
 
 
 @pytest.fixture
@@ -23,7 +23,7 @@ def processes(monkeypatch):
     """Two processes with one store."""
     monkeypatch.setattr(locks, "_LOOK_AGAIN_S", 0.001)
     documents = MemoryDocuments()
-    return [Turns(documents, Signer(b"s" * 32), SystemEntropy(), SystemClock()) for _ in range(2)]
+    return [Locks(documents, Signer(b"s" * 32), SystemEntropy(), SystemClock()) for _ in range(2)]
 
 
 async def test_processes_take_turns(processes):
@@ -32,7 +32,7 @@ async def test_processes_take_turns(processes):
 
     async def work(each):
         nonlocal working, most
-        async with each.take("acme", "list") as turn:
+        async with each.hold("acme", "list") as turn:
             assert not turn.lost
             working += 1
             most = max(most, working)
@@ -46,7 +46,7 @@ async def test_processes_take_turns(processes):
 
 async def test_other_names_need_not_wait(processes):
     """Two lists are imported at once if they are for different events."""
-    async with asyncio.timeout(30), processes[0].take("acme", "a"), processes[1].take("acme", "b") as other:
+    async with asyncio.timeout(30), processes[0].hold("acme", "a"), processes[1].hold("acme", "b") as other:
         assert not other.lost
 
 
@@ -54,13 +54,13 @@ async def test_other_names_need_not_wait(processes):
 async def test_a_turn_that_nobody_renews_runs_out(processes, monkeypatch, deleted):
     """A minute later another process takes over. Whoever stood still until then notices that."""
     now_ms = SystemClock().now_ms
-    async with asyncio.timeout(30), processes[0].take("acme", "list") as first:
+    async with asyncio.timeout(30), processes[0].hold("acme", "list") as first:
         later = processes[1]
         monkeypatch.setattr(later._clock, "now_ms", lambda: now_ms() + 60_000)
         if deleted:
             assert await later._records._documents.expire(later._clock.now_ms(), 1) == 1
         monkeypatch.setattr(limits, "JOB_RENEW_S", 0.01)
-        async with later.take("acme", "list") as second:
+        async with later.hold("acme", "list") as second:
             await until(lambda: first.lost)
             assert not second.lost
 

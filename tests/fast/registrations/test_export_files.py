@@ -16,7 +16,7 @@ from python_calamine import CalamineWorkbook
 from tests.support.house import a_house, lines, person
 from tests.support.imports.sheets import XLSX
 from tests.support.payments.transfers import TERMS, paid_by_transfer
-from veltrix.spreadsheets.xlsx_writer import Column, Kind, WriteOrder, write_export
+from veltrix.spreadsheets.xlsx_writer import Column, ColumnType, SheetSpec, write_export
 
 QUESTIONS = [{"key": "phone", "label": "Phone"}, {"key": "zip", "label": "Post code"}]
 ANSWERS = {"phone": "01701234567", "zip": "01067"}
@@ -51,7 +51,9 @@ async def test_a_workbook_has_texts_times_and_prices():
 def test_amounts_are_decimal():
     """0.07 as a float would be 0.07000000000000001 in the file."""
     order, written = (
-        WriteOrder([Column("price", Kind.PRICE), Column("rate", Kind.NUMBER)], "UTC", currency="EUR"),
+        SheetSpec(
+            [Column("price", ColumnType.PRICE), Column("rate", ColumnType.NUMBER)], "UTC", currency="EUR"
+        ),
         io.BytesIO(),
     )
     rows = [order, *([cents, cents / 100] for cents in range(1000))]

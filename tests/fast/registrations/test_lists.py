@@ -12,9 +12,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.support.house import a_house, lines, person
-from veltrix.formatting.sanitizing import prose
+from veltrix.formatting.sanitizing import sanitize_multiline
 from veltrix.spreadsheets.csv_writer import csv_line
-from veltrix.web.cursors import read_cursor, write_cursor
+from veltrix.web.cursors import encode_cursor, parse_cursor
 from veltrix.web.problems import Problem
 
 BIG = {"pools": [{"key": "main", "capacity": 5}], "waitlist": {"size": 50}}
@@ -94,7 +94,7 @@ async def test_cursors_belong_to_their_list():
         for wrong in (
             f"/v1/events/{other}/registrations?cursor={cursor}",
             f"{path}?status=held&cursor={cursor}",
-            f"{path}?cursor={write_cursor('registrations', f'{event}?&', 2**63)}",
+            f"{path}?cursor={encode_cursor('registrations', f'{event}?&', 2**63)}",
         ):
             assert (await house.organizer.get(wrong)).status_code == 400
 
@@ -222,7 +222,7 @@ def test_a_line_of_csv_is_one_line_of_csv(values):
     assert len(row) == len(values)
     for cell, value in zip(row, values, strict=True):
         if isinstance(value, str):
-            shown = prose(value)
+            shown = sanitize_multiline(value)
             assert cell in (shown, f"'{shown}")
             assert cell[:1] not in ("=", "+", "-", "@", "\t", "\r", "\n")
 
@@ -239,15 +239,15 @@ async def test_faulty_exports_are_refused(query):
 def test_no_text_is_a_cursor(text):
     """A cursor that was not given out is refused, whatever it is."""
     with pytest.raises(Problem, match="bad_cursor"):
-        read_cursor({"cursor": text}, "kind", "of", int)
+        parse_cursor({"cursor": text}, "kind", "of", int)
 
 
 @given(st.integers(0, 2**60), st.text(max_size=40))
 def test_a_cursor_reads_back(after, of):
     """A cursor leads back to where it was given out, and to no other list."""
-    cursor = {"cursor": write_cursor("kind", of, after)}
-    assert read_cursor(cursor, "kind", of, int) == after
+    cursor = {"cursor": encode_cursor("kind", of, after)}
+    assert parse_cursor(cursor, "kind", of, int) == after
     with pytest.raises(Problem):
-        read_cursor(cursor, "kind", of + "x", int)
+        parse_cursor(cursor, "kind", of + "x", int)
     with pytest.raises(Problem):
-        read_cursor(cursor, "kind", of, str)
+        parse_cursor(cursor, "kind", of, str)

@@ -5,7 +5,7 @@ import pytest
 from tests.support.house import a_house, person
 from veltrix.ports.notification.notices import Notice, NoticeStatus, Planned, Result
 from veltrix.registrations.people_index import PeopleIndex
-from veltrix.registrations.selections import selected
+from veltrix.registrations.selections import select_registration_ids
 
 
 async def found(house, event, text, **query):
@@ -197,7 +197,7 @@ async def test_a_group_is_chosen_by_what_is_known_of_people():
         ):
             body = (await house.organizer.get(path, params=query)).json()
             assert sorted(each["contact"]["name"] for each in body["items"]) == names, query
-            chosen = await selected(index, house.signer, entry, query)
+            chosen = await select_registration_ids(index, house.signer, entry, query)
             ids = [each["id"] for each in made if each["id"] in chosen]
             assert list(chosen) == ids and len(ids) == len(names), query
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from veltrix.schemas.registration_requests import Buyer, check_lines
-from veltrix.schemas.vat_ids import EXAMPLES, read_vat_id
+from veltrix.schemas.registration_requests import Buyer, check_postal_address
+from veltrix.schemas.vat_ids import EXAMPLES, parse_vat_id
 
 
 @pytest.mark.parametrize(
@@ -29,7 +29,7 @@ from veltrix.schemas.vat_ids import EXAMPLES, read_vat_id
 )
 def test_what_people_type(text, country, written):
     """Spaces, dots and small letters do not matter. What cannot be judged counts as typed."""
-    assert read_vat_id(text, country) == written
+    assert parse_vat_id(text, country) == written
 
 
 @pytest.mark.parametrize(
@@ -38,7 +38,7 @@ def test_what_people_type(text, country, written):
 )
 def test_what_is_no_vat_id(text, country):
     """It has no digit, or not those that IDs of its country have."""
-    assert read_vat_id(text, country) is None
+    assert parse_vat_id(text, country) is None
 
 
 @pytest.mark.parametrize(
@@ -47,11 +47,11 @@ def test_what_is_no_vat_id(text, country):
 )
 def test_the_example_is_of_the_country(text, country, begins):
     """That of the ID if it names one, else that of the address. An unknown one has no example."""
-    [fault] = check_lines("", Buyer(vat_id=text, country=country))
+    [fault] = check_postal_address("", Buyer(vat_id=text, country=country))
     example = fault.params["example"]
     assert example.startswith(begins) and bool(example) == bool(begins)
 
 
 def test_the_examples_are_valid():
     """So that nobody copies a wrong form."""
-    assert {country: read_vat_id(each, country) for country, each in EXAMPLES.items()} == EXAMPLES
+    assert {country: parse_vat_id(each, country) for country, each in EXAMPLES.items()} == EXAMPLES

@@ -257,7 +257,7 @@ async def test_the_invoice_goes_along(monkeypatch):
 @pytest.mark.parametrize("terms", [{}, TERMS, TERMS | {"waitlist": None}])
 async def test_a_refused_date_can_be_chosen_again(monkeypatch, terms):
     """Somebody else was faster, and later gave the place back."""
-    monkeypatch.setattr(rebooking, "_fits", lambda *_: True)  # as their page said
+    monkeypatch.setattr(rebooking, "_can_take", lambda *_: True)  # as their page said
     async with a_house() as house:
         _, events = await a_course(
             house, **terms | {"pools": [{"key": "main", "capacity": 1}], "returning": True}

@@ -14,10 +14,10 @@ from tests.support.payments.shop import eventually
 from tests.support.series.series import TUESDAYS, a_series, dates, settled
 from veltrix.domain import limits
 from veltrix.domain.event import instant_ms
-from veltrix.series.occurrence_generator import extra
-from veltrix.series.records import Series, SeriesDate
-from veltrix.series.recurrence import Calendar, dates_of, faults_of
-from veltrix.series.recurrence_text import calendar_text
+from veltrix.series.occurrence_generator import unscheduled_occurrences
+from veltrix.series.records import Occurrence, Series
+from veltrix.series.recurrence import Recurrence, expand_recurrence, validate_recurrence
+from veltrix.series.recurrence_text import describe_recurrence
 from veltrix.web.problems import Problem
 
 ZONE = "Europe/Berlin"
@@ -25,9 +25,9 @@ ZONE = "Europe/Berlin"
 
 def when(rule, starts="2031-03-18T19:00", after="2031-01-01T00:00", **more):
     """The dates of a calendar, as text."""
-    calendar = Calendar(starts, rule, **more)
-    assert list(faults_of(calendar, ZONE)) == []
-    found = dates_of(calendar, ZONE, datetime.fromisoformat(after), limits.SERIES_AHEAD_DAYS)
+    calendar = Recurrence(starts, rule, **more)
+    assert list(validate_recurrence(calendar, ZONE)) == []
+    found = expand_recurrence(calendar, ZONE, datetime.fromisoformat(after), limits.SERIES_AHEAD_DAYS)
     return [f"{each:%m-%d %H:%M}" for each in found]
 
 
@@ -108,7 +108,9 @@ def test_a_series_without_an_end_has_the_dates_of_the_next_months():
 )
 def test_other_rules_are_refused(rule):
     """At once: a rule that never comes true would be searched for a long time."""
-    assert [each.field for each in faults_of(Calendar("2031-02-18T19:00", rule), ZONE)] == ["/rule"]
+    assert [each.field for each in validate_recurrence(Recurrence("2031-02-18T19:00", rule), ZONE)] == [
+        "/rule"
+    ]
 
 
 async def test_each_date_is_an_event_like_the_first():
@@ -160,7 +162,7 @@ async def test_a_process_that_dies_neither_forgets_nor_doubles_a_date(monkeypatc
     async with a_house() as house:
         requests, asked, died = (
             house.service.features.series.generator._requests,
-            house.service.features.series.generator._requests.ask,
+            house.service.features.series.generator._requests.send,
             set(),
         )
 
@@ -171,7 +173,7 @@ async def test_a_process_that_dies_neither_forgets_nor_doubles_a_date(monkeypatc
                 raise Problem("unavailable")
             return answer
 
-        monkeypatch.setattr(requests, "ask", ask)
+        monkeypatch.setattr(requests, "send", ask)
         monkeypatch.setattr(limits, "JOB_ATTEMPTS_MAX", 100)
         series = await a_series(house)
         found = await dates(house, series)
@@ -190,10 +192,11 @@ async def test_a_series_without_an_end_goes_on():
         ahead_ms = round(datetime.fromisoformat("2031-01-15T00:00+01:00").timestamp() * 1000) - now_ms()
         house.clock.now_ms = lambda: now_ms() + ahead_ms
         await asyncio.gather(
-            house.service.features.series.generator.look(), house.service.features.series.generator.look()
+            house.service.features.series.generator.process_due(),
+            house.service.features.series.generator.process_due(),
         )
         await settled(house, series)
-        await house.service.features.series.generator.look()
+        await house.service.features.series.generator.process_due()
         await settled(house, series)
         later = [each["starts_at"] for each in await dates(house, series)]
         assert [each["starts_at"] for each in first] == ["2031-01-01T10:00"]
@@ -224,9 +227,9 @@ async def test_a_date_that_leaves_the_calendar_stays_if_somebody_comes():
 def test_a_date_that_has_begun_is_still_in_the_calendar(second):
     """From its first second on."""
     at, rule = "2031-03-18T19:00", "FREQ=WEEKLY;COUNT=2"
-    series = Series({"time_zone": "UTC"}, at, Calendar(at, rule), [SeriesDate(0, at, "evt_1", "made")])
+    series = Series({"time_zone": "UTC"}, at, Recurrence(at, rule), [Occurrence(0, at, "evt_1", "made")])
     now = datetime.fromisoformat(f"{at}Z") + timedelta(seconds=second)
-    assert extra(series, round(now.timestamp() * 1000)) == []
+    assert unscheduled_occurrences(series, round(now.timestamp() * 1000)) == []
 
 
 async def test_only_the_organizer_sees_a_series():
@@ -282,8 +285,8 @@ async def test_what_is_wrong_is_named(body, field):
 )
 def test_a_calendar_is_said_in_words(rule, said):
     """What has no short name is only said to repeat."""
-    calendar = Calendar("2031-03-18T19:00", rule)
-    assert [calendar_text(calendar, language) for language in ("en", "de")] == said
+    calendar = Recurrence("2031-03-18T19:00", rule)
+    assert [describe_recurrence(calendar, language) for language in ("en", "de")] == said
 
 
 async def test_the_people_of_all_dates_are_in_one_workbook():
@@ -359,7 +362,7 @@ async def test_a_series_is_looked_at_when_a_warning_is_due():
 
         async def next_look_ms(now_ms):
             house.clock.now_ms = lambda: now_ms
-            await maker.tend(await maker.store.find("acme", series))
+            await maker.reconcile(await maker.store.find("acme", series))
             return (await maker.store.find("acme", series)).document.due_ms
 
         real, due_ms = house.clock.now_ms, instant_ms("2031-03-15T19:00", ZONE)

@@ -13,7 +13,7 @@ from tests.support.series.date_changes import registration
 from tests.support.series.priced_dates import PRICED, TIMES
 from tests.support.series.series import a_series, dates, settled
 from veltrix.domain.notices import NoticeKind, addressees, fan_out
-from veltrix.series.updates import SeriesChanges
+from veltrix.series.updates import SeriesUpdates
 from veltrix.web.problems import Problem
 
 
@@ -144,15 +144,15 @@ async def test_the_rest_of_a_series_is_cancelled_with_one_mail():
 
 async def test_online_refunds_for_the_rest_of_a_series_have_no_mail_each(monkeypatch):
     """The one mail says that the money goes back, which it also does if the first attempt breaks off."""
-    cancel, troubles = SeriesChanges._cancel, [Problem("overloaded")]
+    cancel, troubles = SeriesUpdates._cancel, [Problem("overloaded")]
 
     async def breaks_off(self, running, date, *, cancelled):
         if troubles:
-            await self._requests.ask(running, "POST", f"/v1/events/{date.event}/cancel", key="first")
+            await self._requests.send(running, "POST", f"/v1/events/{date.event}/cancel", key="first")
             raise troubles.pop()
         await cancel(self, running, date, cancelled=cancelled)
 
-    monkeypatch.setattr(SeriesChanges, "_cancel", breaks_off)
+    monkeypatch.setattr(SeriesUpdates, "_cancel", breaks_off)
     async with a_shop(**TIMES) as (house, provider, event):
         series = await a_series(house, event=event)
         events = [each["event"] for each in await dates(house, series)][3:]

@@ -16,8 +16,8 @@ from veltrix.adapters.memory import MemoryMembers
 from veltrix.domain.event import EventStatus
 from veltrix.domain.registration import SHOWN
 from veltrix.ports.registration import ConsolePorts
-from veltrix.server.openapi_examples import UNKNOWN
-from veltrix.server.openapi_schemas import CHOICES
+from veltrix.server.openapi_examples import MISSING_EXAMPLE_PREFIX
+from veltrix.server.openapi_schemas import FIELD_ENUMS
 from veltrix.web.problem_codes import STATUS
 
 DESCRIPTION = House().service.app
@@ -124,7 +124,7 @@ def test_every_success_has_a_valid_example():
                     for example in examples:
                         wrong += [f"{where}: {error.message}" for error in validator.iter_errors(example)]
     assert wrong == []
-    unknown = re.findall(f'"{UNKNOWN} ([^"]+)"', json.dumps(components["examples"]))
+    unknown = re.findall(f'"{MISSING_EXAMPLE_PREFIX} ([^"]+)"', json.dumps(components["examples"]))
     assert sorted(set(unknown)) == [], "add them to field_examples.toml"
     assert shown == set(components["examples"])
     known = tomllib.loads((files("veltrix.server") / "field_examples.toml").read_text("utf-8"))
@@ -231,7 +231,7 @@ def test_times_and_closed_sets_are_described():
             if field.endswith("_at") and not local:
                 assert [one["format"] for one in texts] == ["date-time"], (name, field)
             assert not (local and "format" in texts[0])
-    for name, field in CHOICES:
+    for name, field in FIELD_ENUMS:
         if name in schemas:
             assert schemas[name]["properties"][field]["enum"], (name, field)
     assert {*schemas["EventOut"]["properties"]["status"]["enum"]} == {*EventStatus} - {EventStatus.DELETED}

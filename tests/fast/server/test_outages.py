@@ -48,7 +48,7 @@ async def test_a_known_event_takes_registrations_while_the_ledger_is_away():
         away.away = True
         base = house.service.base
         base.event_cache._entries.pop(other, None)
-        base.event_cache.forget(0)
+        base.event_cache.mark_stale(0)
         assert (await house.register(event, person("Eve"))).status_code == 201
         refused = await house.register(other, person("Eve"))
         assert refused.status_code == 503
@@ -62,12 +62,12 @@ async def test_a_stale_event_is_read_anew_beside_the_request():
         assert (await house.register(event)).status_code == 201
         away = switch_of(house)
         directory = house.service.base.event_cache
-        directory.forget(0)
+        directory.mark_stale(0)
         answers = await asyncio.gather(*(house.register(event, person(f"P{n}")) for n in range(20)))
         assert {answer.status_code for answer in answers} <= {201, 202, 409}
         await asyncio.gather(*directory._refreshing)
         assert away.asked.count("event") == 1
-        assert not directory.known(event).stale
+        assert not directory.get_cached(event).stale
 
 
 async def test_facts_that_are_published_twice_do_no_harm():
@@ -77,7 +77,7 @@ async def test_facts_that_are_published_twice_do_no_harm():
         facts = await house.ledger.facts(0, 0, 100)
         house.service._facts._apply(Published(0, facts, 2))
         house.service._facts._apply(Published(0, facts[-1:], 2))
-        assert not house.service.base.event_cache.known(event).stale
+        assert not house.service.base.event_cache.get_cached(event).stale
         later = [fact for fact in facts if fact.seq == facts[-1].seq]
         later[0].seq += 5
         house.service._facts._apply(Published(0, later, 3))

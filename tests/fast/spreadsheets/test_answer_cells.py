@@ -11,7 +11,7 @@ from tests.support.house import a_house
 from tests.support.imports.files import people, send
 from tests.support.imports.sheets import ODS, XLSX, delimited, ods
 from veltrix.domain.event import QuestionKind
-from veltrix.spreadsheets.date_parsing import Ambiguous, DateColumn
+from veltrix.spreadsheets.date_parsing import AmbiguousDate, DateColumn
 from veltrix.spreadsheets.registration_rows import last_names_first
 
 ROOM = {"pools": [{"key": "main", "capacity": 100}]}
@@ -157,7 +157,7 @@ def test_what_is_no_day_is_none(text):
 def test_columns_that_contradict_themselves_are_doubtful():
     """Two people wrote them, so the other rows tell nothing."""
     column = DateColumn(["13/3/2031", "3/13/2031", "10/3/2031"], "")
-    with pytest.raises(Ambiguous):
+    with pytest.raises(AmbiguousDate):
         column.read("10/3/2031")
 
 

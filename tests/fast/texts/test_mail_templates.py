@@ -17,7 +17,7 @@ from veltrix.payments.online import payer_mails
 from veltrix.ports.branding import Branding
 from veltrix.series import update_mails
 from veltrix.series.bookings import mail_values as booking
-from veltrix.series.bookings.bank_transfer import TransferView
+from veltrix.series.bookings.bank_transfer import BankTransferView
 from veltrix.site.registration.email_change import AddressChangedMail, AddressConfirmationMail
 from veltrix.site.series.pass_page import PassWithdrawalMail
 from veltrix.site.tickets.my_tickets import ListedRegistration, MyTicketsMail
@@ -27,7 +27,7 @@ FOLDER = files("veltrix.texts")
 INCLUDED = {"words", "booking_details"}
 TITLE, URL, DAY, AMOUNT = "Rock & <Roll>", "https://example.org/r/1", "4 May, 10:00", "€5.00"
 ACCOUNT = BankTransfer(account_holder="Club", iban="DE02120300000000202051", bic="BYLADEM1001", days=7)
-TRANSFER = TransferView("Please pay.", ACCOUNT, ACCOUNT.iban, "RF18", "Be quick.")
+TRANSFER = BankTransferView("Please pay.", ACCOUNT, ACCOUNT.iban, "RF18", "Be quick.")
 DETAILS = booking.BookingDetails(["Hall"], True, TRANSFER, [booking.OccurrenceTerms(DAY, "No refunds.")])
 OCCURRENCE = booking.ConfirmedOccurrence(URL, DAY, TITLE, "Hall")
 REFUND = booking.RefundSummary(AMOUNT, "The rest is refunded.")

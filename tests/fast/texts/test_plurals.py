@@ -4,7 +4,7 @@ import pytest
 
 import veltrix.texts
 from veltrix.texts import texts
-from veltrix.web.problems import FaultAt, explain
+from veltrix.web.problems import FieldFault, translate_faults
 
 POLISH = """
 tickets = { 0 = "brak biletów", one = "{count} bilet", few = "{count} bilety", many = "{count} biletów", other = "{count} biletu" }
@@ -58,5 +58,7 @@ def test_zero_is_singular_in_french_only():
 
 def test_faults_have_plural_forms():
     """They are in lists, and are filled in from a mapping."""
-    explained = explain([FaultAt("/name", "too_short", {"least": least}) for least in (1, 8)], "en")
+    explained = translate_faults(
+        [FieldFault("/name", "too_short", {"least": least}) for least in (1, 8)], "en"
+    )
     assert [fault.remedy for fault in explained] == ["use at least 1 character", "use at least 8 characters"]

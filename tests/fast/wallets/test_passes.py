@@ -12,7 +12,7 @@ from veltrix.config import ConfigError
 from veltrix.domain.limits import GOOGLE_TOKEN_MAX_CHARS
 from veltrix.ports.errors import Rejected
 from veltrix.wallets.google import SAVE_URL
-from veltrix.wallets.pass_content import PassContent
+from veltrix.wallets.pass_content import WalletPassContent
 
 
 @pytest.fixture(scope="module")
@@ -25,7 +25,7 @@ def test_links_to_google_wallet_fit_and_have_the_present_date(files):
     """A usual event with a venue does not make them too long. Google changes nothing that it has, so an event
     that was moved has another id there."""
     place = "Great Hall of the Old University, Unter den Linden 6, 10117 Berlin, Germany"
-    content = PassContent(
+    content = WalletPassContent(
         f"reg_{'0' * 32}", 1, 0, f"evt_{'0' * 32}", "Annual conference of the society for old instruments",
         "Society for old instruments", place, "2031-10-04T19:00:00+02:00", "2031-10-04T22:00:00+02:00",
         "Ada Lovelace", "Members with workshop", f"https://tickets.example.org/t/{'a' * 9}", "ABCD-EFGH-JKLM",

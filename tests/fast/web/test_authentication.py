@@ -13,8 +13,8 @@ from veltrix.domain import limits
 from veltrix.ports.access import Scope
 from veltrix.web.authentication import Authenticator, new_api_key, require_scope
 from veltrix.web.problems import Problem
-from veltrix.web.rate_limits import OwnTimes, RateLimits
-from veltrix.web.requests import Call
+from veltrix.web.rate_limits import LocalBucketStore, RateLimiter
+from veltrix.web.requests import HttpRequest
 
 
 class Watch:
@@ -32,10 +32,10 @@ class Watch:
         return self.now_s
 
 
-def call_with(authorization: bytes | None) -> Call:
+def call_with(authorization: bytes | None) -> HttpRequest:
     """A call that carries a key."""
     headers = [] if authorization is None else [(b"authorization", authorization)]
-    return Call({"method": "GET", "headers": headers}, None, {})  # type: ignore[arg-type]  # no body
+    return HttpRequest({"method": "GET", "headers": headers}, None, {})  # type: ignore[arg-type]  # no body
 
 
 def a_key(*scopes: Scope):
@@ -119,7 +119,7 @@ async def test_a_revoked_key_ends_soon():
 def test_an_address_may_ask_its_rate():
     """A burst goes through, then the rate; who waits as long as told may ask again."""
     watch = Watch()
-    rates = RateLimits(watch, rate_per_s=2.0, burst=3.0, trusted=())
+    rates = RateLimiter(watch, rate_per_s=2.0, burst=3.0, trusted=())
     assert [rates.take("a") for _ in range(4)] == [0, 0, 0, 1]
     assert rates.take("b") == 0
     watch.now_s = 0.5
@@ -131,7 +131,7 @@ def test_an_address_may_ask_its_rate():
 def test_each_thing_has_tokens_of_its_own():
     """Who used up those of one event has all of another's, and a repeated mistake counts once."""
     watch = Watch()
-    rates = RateLimits(watch, rate_per_s=1.0, burst=2.0, trusted=())
+    rates = RateLimiter(watch, rate_per_s=1.0, burst=2.0, trusted=())
     assert [rates.take("a", "evt_1", once="sumer") for _ in range(5)] == [0] * 5
     assert [rates.take("a", "evt_1", once=each) for each in ("somer", "simmer", "sumer")] == [0, 1, 0]
     assert rates.wait_s("a", "evt_1") == 1
@@ -144,7 +144,7 @@ def test_each_thing_has_tokens_of_its_own():
 
 def test_the_table_of_addresses_is_bounded():
     """However many addresses ask, the table keeps the latest; one household of IPv6 is one address."""
-    rates = RateLimits(Watch(), rate_per_s=1.0, burst=1.0, trusted=(), times=OwnTimes(10))
+    rates = RateLimiter(Watch(), rate_per_s=1.0, burst=1.0, trusted=(), times=LocalBucketStore(10))
     for number in range(100):
         rates.take(f"10.0.0.{number}")
     assert len(rates) == 10
@@ -169,7 +169,7 @@ def test_the_table_of_addresses_is_bounded():
 )
 def test_only_our_own_proxies_are_believed(peer, forwarded, expected):
     """The client is the last address before our proxies; what others write into the header does not count."""
-    rates = RateLimits(Watch(), 1.0, 1.0, trusted=("10.0.0.0/8",))
+    rates = RateLimiter(Watch(), 1.0, 1.0, trusted=("10.0.0.0/8",))
     headers = {b"x-forwarded-for": forwarded.encode()} if forwarded else {}
     assert rates.address({"client": (peer, 1)}, headers) == expected
     assert rates.address({"client": None}, {}) == ""
@@ -205,7 +205,7 @@ async def test_a_door_s_key_reads_no_draft():
 
 def test_a_client_behind_a_proxy_does_not_choose_its_address():
     """A proxy that writes one of the two headers passes the other on as it came."""
-    rates = RateLimits(Watch(), 1.0, 1.0, trusted=("10.0.0.0/8",))
+    rates = RateLimiter(Watch(), 1.0, 1.0, trusted=("10.0.0.0/8",))
     scope = {"client": ("10.0.0.1", 5)}
     honest = {b"x-forwarded-for": b"198.51.100.7"}
     assert rates.address(scope, honest) == "198.51.100.7"

@@ -24,21 +24,23 @@ SHOWN = st.text(st.characters(min_codepoint=0x20, max_codepoint=0x7E), min_size=
 def test_a_key_means_the_same_bare_and_quoted(key):
     """The key in quotes (RFC 8941) is the key without them."""
     quoted = '"' + key.replace("\\", "\\\\").replace('"', '\\"') + '"'
-    assert headers.idempotency_key(key.encode()) == headers.idempotency_key(quoted.encode()) == key
+    assert (
+        headers.parse_idempotency_key(key.encode()) == headers.parse_idempotency_key(quoted.encode()) == key
+    )
 
 
 @given(SHOWN, st.sampled_from(["", ";a=1", '; b="c"']))
 def test_a_quoted_key_may_hold_any_printable_character(key, parameters):
     """An sf-string is read whole; parameters behind it do not belong to the key."""
     quoted = '"' + key.replace("\\", "\\\\").replace('"', '\\"') + '"' + parameters
-    assert headers.idempotency_key(quoted.encode()) == key
+    assert headers.parse_idempotency_key(quoted.encode()) == key
 
 
 @given(st.binary(max_size=400))
 def test_any_bytes_are_a_key_or_a_fault(value):
     """No value of the header raises anything but the fault that names it."""
     try:
-        key = headers.idempotency_key(value)
+        key = headers.parse_idempotency_key(value)
     except HeaderFault as fault:
         assert fault.code in ("key_shape", "key_length")
     else:
@@ -50,14 +52,14 @@ def test_any_bytes_are_a_key_or_a_fault(value):
 def test_faulty_keys_are_refused(value):
     """What is empty, too long, unfinished or not printable is no key."""
     with pytest.raises(HeaderFault):
-        headers.idempotency_key(value)
+        headers.parse_idempotency_key(value)
 
 
 def test_a_strong_key_has_room_for_128_bits():
     """A UUID and 22 characters of base64 will do; 21 characters will not."""
-    assert headers.is_strong("0193f6f2-6c34-7d1f-9d5a-3f6d5f1f0c11")
-    assert headers.is_strong("x" * 22)
-    assert not headers.is_strong("x" * 21)
+    assert headers.is_strong_key("0193f6f2-6c34-7d1f-9d5a-3f6d5f1f0c11")
+    assert headers.is_strong_key("x" * 22)
+    assert not headers.is_strong_key("x" * 21)
 
 
 @pytest.mark.parametrize(
@@ -80,7 +82,7 @@ def test_a_strong_key_has_room_for_128_bits():
 )
 def test_preferences_are_read_or_ignored(value, expected):
     """What RFC 7240 allows is understood, and everything else is as if it were not there."""
-    assert headers.preference(value) == expected
+    assert headers.parse_prefer(value) == expected
 
 
 @pytest.mark.parametrize(
@@ -99,7 +101,7 @@ def test_preferences_are_read_or_ignored(value, expected):
 )
 def test_the_best_language_is_chosen(value, expected):
     """Accept-Language chooses among the catalogue's languages, English where nothing fits."""
-    assert headers.language(value) == expected
+    assert headers.best_language(value) == expected
 
 
 @pytest.mark.parametrize(
@@ -128,26 +130,26 @@ def test_a_locale_comes_from_the_browser(value, expected):
 )
 def test_entity_tags_name_versions(value, expected):
     """If-Match names versions, or none in particular."""
-    assert headers.if_match(value) == expected
+    assert headers.parse_if_match(value) == expected
 
 
 @pytest.mark.parametrize("value", [b"3", b'"x"', b'"3', b"", b'"3", 4', b'"9999999999"'])
 def test_faulty_entity_tags_are_refused(value):
     """A precondition that cannot be read must not pass for none."""
     with pytest.raises(HeaderFault):
-        headers.if_match(value)
+        headers.parse_if_match(value)
 
 
 @given(st.binary(max_size=300))
 def test_no_bytes_break_the_other_headers(value):
     """Hostile bytes in any header are ignored or refused, and never raise anything else."""
-    headers.preference(value)
-    assert headers.language(value) in LANGUAGES
+    headers.parse_prefer(value)
+    assert headers.best_language(value) in LANGUAGES
     assert headers.preferred_locale(value, Text("en", {"en": "Party"}))
     forwarded_for({b"forwarded": value})
     forwarded_for({b"x-forwarded-for": value})
     try:
-        headers.if_match(value)
+        headers.parse_if_match(value)
     except HeaderFault as fault:
         assert fault.code == "etag_shape"
 

@@ -13,9 +13,9 @@ from msgspec import Meta
 import veltrix
 from veltrix.domain.outcomes import Refusal
 from veltrix.texts import LANGUAGES, texts
-from veltrix.web.problem_codes import REFUSALS, STATUS, fault_words, problem_words
+from veltrix.web.problem_codes import REFUSALS, STATUS, fault_text, problem_text
 from veltrix.web.problems import Problem
-from veltrix.web.requests import decode
+from veltrix.web.requests import decode_body
 
 PACKAGE = Path(veltrix.__file__).parent
 
@@ -31,7 +31,7 @@ def test_every_problem_has_its_words(language):
     """Each problem has a title and a whole sentence in each language."""
     assert set(texts(language, "problems")) == set(STATUS)
     for code in STATUS:
-        words = problem_words(code, language)
+        words = problem_text(code, language)
         assert words.title.strip()
         assert words.detail.endswith(".")
 
@@ -40,9 +40,9 @@ def test_every_problem_has_its_words(language):
 def test_every_fault_has_a_remedy(language):
     """Each fault says what is wrong and what to do about it, in words of that language."""
     for code in texts(language, "faults"):
-        for words in fault_words(code, language):
+        for words in fault_text(code, language):
             assert (words["other"] if isinstance(words, dict) else words).strip()
-        assert language == LANGUAGES[0] or fault_words(code, language) != fault_words(code, LANGUAGES[0])
+        assert language == LANGUAGES[0] or fault_text(code, language) != fault_text(code, LANGUAGES[0])
 
 
 def test_every_fault_in_the_code_has_its_words():
@@ -123,7 +123,7 @@ class Sized(msgspec.Struct):
 def test_sizes_are_told_in_words(field, value, told):
     """What is beyond a bound is told as people say it, with the bound."""
     with pytest.raises(Problem) as problem:
-        decode(msgspec.json.Decoder(Sized), msgspec.json.encode({field: value}))
+        decode_body(msgspec.json.Decoder(Sized), msgspec.json.encode({field: value}))
     errors = problem.value.body("en", "").errors
     assert errors
     (explained,) = errors

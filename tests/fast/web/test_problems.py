@@ -14,7 +14,7 @@ from tests.support.house import EVENT, House, a_house, person, quick, strong_key
 from tests.support.payments.refund_files import IBAN, Office
 from tests.support.payments.transfers import TERMS
 from veltrix.commands import rules_versions
-from veltrix.commands.gateway import Settled
+from veltrix.commands.gateway import DecidedCommand
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
@@ -22,12 +22,12 @@ from veltrix.lab.simulator.payment_provider import SimulatedProvider
 from veltrix.messaging.message_schemas import Message, MessageIn, MessageStatus
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
 from veltrix.ports.notification.settings import NoticeTemplate
-from veltrix.records.store import Records
+from veltrix.records.store import RecordStore
 from veltrix.server.openapi import problem_codes
 from veltrix.web import requests
-from veltrix.web.problem_codes import STATUS, problem_words
+from veltrix.web.problem_codes import STATUS, problem_text
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Call
+from veltrix.web.requests import HttpRequest
 
 PAST = {"opens_at": "2020-01-01T00:00:00Z", "closes_at": "2020-02-01T00:00:00Z"}
 FUTURE = {"opens_at": "2031-01-01T00:00:00Z"}
@@ -400,7 +400,7 @@ async def a_message(house, status, number=1):
     """An event with messages of this status, the path to them, and the body of another one."""
     event = await house.open_event()
     body = {"texts": {"en": {"subject": "Hello", "text": "Hello"}}}
-    records = Records(house.documents, house.signer, house.entropy, "message", Message)
+    records = RecordStore(house.documents, house.signer, house.entropy, "message", Message)
     message = Message(msgspec.convert(body, MessageIn), 1, status=status)
     ids = [f"msg_{each:032d}" for each in range(number)]
     await records.add(*(records.new("acme", each, message, 1, event=event) for each in ids))
@@ -529,7 +529,7 @@ async def key_reused(house):
 
 
 async def too_many_requests(house):
-    house.service._middleware.rates.limit(0.001, 1.0)
+    house.service._middleware.rates.set_limits(0.001, 1.0)
     await house.public.get("/")
     return await house.public.get("/v1/events")
 
@@ -575,7 +575,7 @@ async def stopping(house):
 
 async def too_many_streams(house):
     event = await house.open_event()
-    house.service.base.hub._most = 0
+    house.service.base.hub._max_streams = 0
     return await house.public.get(f"/v1/events/{event}/seats/stream")
 
 
@@ -764,20 +764,20 @@ async def test_every_problem_can_be_had(code):
         assert answer.headers["cache-control"] == "no-store"
         assert answer.headers["content-language"] == "de"
         assert len(answer.headers["x-trace-id"]) == 32
-        assert problem["title"] == problem_words(code, "de").title
+        assert problem["title"] == problem_text(code, "de").title
         assert (code in REFUSALS) == ("refusal" in problem and "decision" in problem) or code in EDGE_TOO
         if answer.status_code in (429, 503):
             assert int(answer.headers["retry-after"]) >= 1
         described(house, answer.request, code)
 
 
-def a_call() -> Call:
+def a_call() -> HttpRequest:
     """A call of nobody in particular."""
 
     async def receive() -> Any:
         return {"type": "http.disconnect"}
 
-    return Call({"method": "GET", "headers": []}, receive, {}, "0" * 32)
+    return HttpRequest({"method": "GET", "headers": []}, receive, {}, "0" * 32)
 
 
 # Refused by the decider, and by the edge where it has read the ledger.
@@ -798,7 +798,7 @@ async def test_what_no_request_leads_to_is_shown_all_the_same(code):
     async with a_house() as house:
         decision = Decision(0, 1, Outcome.REFUSED, 0, 1, refusal=Refusal(code))
         call = a_call()
-        problem = house.service.base.submitter.refused(call, Settled(decision, None, False))
+        problem = house.service.base.submitter.refused(call, DecidedCommand(decision, None, False))
         assert problem.body("en", "").type.endswith(code)
         assert problem.status == STATUS[code]
 
@@ -809,7 +809,7 @@ async def test_a_quarantined_command_is_answered():
         decision = Decision(0, 1, Outcome.QUARANTINED, 0, 1)
         call = a_call()
         with pytest.raises(Problem, match="quarantined"):
-            await house.service.base.submitter.decided(call, Settled(decision, None, False))
+            await house.service.base.submitter.decided(call, DecidedCommand(decision, None, False))
 
 
 async def test_what_is_too_large_for_the_log_is_refused():

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.support.house import a_house
-from veltrix.web.url_repair import parameters, repaired
+from veltrix.web.url_repair import lenient_query, repair_url
 
 HTML = {"accept": "text/html,application/xhtml+xml,*/*;q=0.8"}
 LINK = "r1mz4d2r7l3a"
@@ -21,7 +21,7 @@ TRACKING = [
 
 def means(path: str, query: str = "") -> tuple[str, str]:
     """The path and query that a request is served as."""
-    scope = repaired({"path": path, "query_string": query.encode()})
+    scope = repair_url({"path": path, "query_string": query.encode()})
     return scope["path"], scope["query_string"].decode()
 
 
@@ -79,7 +79,7 @@ def test_other_addresses_stay(path):
 )
 def test_parameters_are_read_as_they_come(query):
     """The first of each name counts, also where the query was put together badly."""
-    assert parameters({"query_string": query.encode()})["lang"] == "de"
+    assert lenient_query({"query_string": query.encode()})["lang"] == "de"
 
 
 async def test_mangled_links_open_their_pages():

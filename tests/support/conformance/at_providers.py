@@ -10,7 +10,7 @@ from tests.support.house import House
 from veltrix.adapters.payment_providers.mollie import Mollie
 from veltrix.adapters.payment_providers.stripe import Stripe
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
-from veltrix.payments.online.practice_provider import Practice
+from veltrix.payments.online.practice_provider import PracticeProvider
 from veltrix.ports.payment_provider import PaymentProvider, ProviderAccount, ProviderPaymentState
 
 
@@ -80,7 +80,7 @@ class AtDouble(AtProvider):
 class AtPractice(AtProvider):
     """The provider for practice, which never fails."""
 
-    it: Practice
+    it: PracticeProvider
     fails = False
 
     @classmethod

@@ -17,11 +17,11 @@ import msgspec
 from tests.support.house import QUICK, a_house
 from veltrix.adapters.memory import MemoryMembers
 from veltrix.console.common.sessions import Profile, SignIns
-from veltrix.encoding.encryption import open_secret
+from veltrix.encoding.encryption import decrypt_secret
 from veltrix.ports.members import Role
 from veltrix.ports.notification.admin_actions import AdminActionKind
 from veltrix.ports.registration import ConsolePorts
-from veltrix.site.common.pages import FORM
+from veltrix.site.common.pages import FORM_MEDIA_TYPES
 
 
 class Browser:
@@ -50,7 +50,7 @@ class Browser:
         data = self.hidden() | fields
         url = path or str(self.page.url.path)
         self.page = await self.client.post(
-            url, content=urlencode(data), headers={"content-type": FORM[0]}, follow_redirects=True
+            url, content=urlencode(data), headers={"content-type": FORM_MEDIA_TYPES[0]}, follow_redirects=True
         )
         self.asked = ""
         if question := re.search(
@@ -68,7 +68,7 @@ def mails(house) -> list[tuple[str, EmailMessage]]:
     for action in house.notification_settings._actions:
         key = house.notification_ports.secret_key
         recipient, raw = msgspec.msgpack.decode(
-            open_secret(action.payload, key, action.organizer, AdminActionKind.TEST_MAIL)
+            decrypt_secret(action.payload, key, action.organizer, AdminActionKind.TEST_MAIL)
         )
         found.append((recipient, BytesParser(_class=EmailMessage, policy=policy.default).parsebytes(raw)))
     return found

@@ -1,7 +1,7 @@
 """Invoices as attachments of mails."""
 
 from tests.support.payments.shop import eventually
-from veltrix.invoices.attachments import MailedInvoices
+from veltrix.invoices.attachments import InvoiceAttachments
 
 
 async def found(files, *notice):
@@ -20,6 +20,6 @@ async def files_of(house, isolation):
     """The port, with the house's stores."""
     base = house.service.base
     ports = base.ports
-    return MailedInvoices(
+    return InvoiceAttachments(
         ports.vault, ports.documents, base.stores.brandings, base.signer, ports.entropy, isolation
     )

@@ -3,18 +3,18 @@
 from msgspec import UNSET
 
 from veltrix.domain.registration import Invoice, InvoiceLine
-from veltrix.invoices.content import Account, InvoiceTexts, Party
+from veltrix.invoices.content import InvoiceBankAccount, InvoiceParty, InvoiceTexts
 
 RATES = [(0,), (1_900,), (700, 1_900), (0, 700, 1_900), (250, 810)]
-SELLER = Party("Harbour & Sons", "Quay Street 1", "20457", "Hamburg", "DE", vat_id="DE123456788")
-SMALL = Party("Small Club", "", "", "Hamburg", "DE", tax_number="22/815/08154")
+SELLER = InvoiceParty("Harbour & Sons", "Quay Street 1", "20457", "Hamburg", "DE", vat_id="DE123456788")
+SMALL = InvoiceParty("Small Club", "", "", "Hamburg", "DE", tax_number="22/815/08154")
 BUYERS = [
-    Party("Ada <Lovelace>", country="DE"),
-    Party("Example Engines Ltd", "1 Example Road", "N1 1AA", "London", "GB", order="PO 7781"),
-    Party("Example Widgets Inc.", "1 Example Street", "04101", "Portland", "US", vat_id="12-3456789"),
-    Party("王小明 🎉\u0007", city="Wien", country="AT", vat_id="ATU12345678"),
+    InvoiceParty("Ada <Lovelace>", country="DE"),
+    InvoiceParty("Example Engines Ltd", "1 Example Road", "N1 1AA", "London", "GB", order="PO 7781"),
+    InvoiceParty("Example Widgets Inc.", "1 Example Street", "04101", "Portland", "US", vat_id="12-3456789"),
+    InvoiceParty("王小明 🎉\u0007", city="Wien", country="AT", vat_id="ATU12345678"),
 ]
-ACCOUNT = Account("Harbour", "DE02 1203 0000 0000 2020 51", "BYLADEM1001", "K7WMX-3FA9T")
+ACCOUNT = InvoiceBankAccount("Harbour", "DE02 1203 0000 0000 2020 51", "BYLADEM1001", "K7WMX-3FA9T")
 
 
 def any_line(random, number, rate):

@@ -21,7 +21,7 @@ from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.registration import EncryptedPayload, Registration
 from veltrix.domain.state import PartitionState
-from veltrix.encoding.encryption import Attendee, KeyedHashes, Person, seal
+from veltrix.encoding.encryption import Attendee, KeyedHashes, Person, encrypt_person
 from veltrix.encoding.wire import encode_command
 from veltrix.notification.channels import Channels, all_channels
 from veltrix.notification.circuit_breaker import CircuitBreakers
@@ -253,7 +253,7 @@ class Stage:
         """Personal data, sealed under a key of the vault."""
         [(key_id, key)] = await self.vault.reserve(1)
         command = command_id(["stage", str(next(self.numbers))])
-        return seal(person, key, b"n" * 12, event, command, key_id, 1)
+        return encrypt_person(person, key, b"n" * 12, event, command, key_id, 1)
 
     async def register(
         self, event: str, name: str = "Ada", *categories: str, locale: str = "en", **more: Any

@@ -11,7 +11,7 @@ from veltrix.adapters.memory import MemoryNotices, MemoryNotificationSettings
 from veltrix.domain.circuit_breakers import TargetState
 from veltrix.domain.event import PoolSpec
 from veltrix.domain.facts import FactKind
-from veltrix.encoding.encryption import seal_secret
+from veltrix.encoding.encryption import encrypt_secret
 from veltrix.notification.stores import OptionalStores
 from veltrix.ports.notification.channel import Attempt, Post, Sent
 from veltrix.ports.notification.notices import Delivery, Wanted
@@ -60,7 +60,7 @@ class WebhookStage:
         organizer = stage.facts[0].fact.organizer
         for endpoint in endpoints:
             await notification_settings.put_endpoint(replace(endpoint, organizer=organizer))
-            sealed = seal_secret(b"whsec_c2VjcmV0", KEY, b"n" * 12, endpoint.id, f"sec_{endpoint.id}")
+            sealed = encrypt_secret(b"whsec_c2VjcmV0", KEY, b"n" * 12, endpoint.id, f"sec_{endpoint.id}")
             await notification_settings.add_secret(
                 SigningSecret(f"sec_{endpoint.id}", endpoint.id, Scheme.V1, sealed, 1)
             )

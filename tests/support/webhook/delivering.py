@@ -11,7 +11,7 @@ from typing import Any
 from tests.support.notification.stage import ORGANIZER, Dice, Stage, settings
 from tests.support.webhook.receiver import SECRET
 from veltrix.adapters.webhook import WebhookPoster
-from veltrix.encoding.encryption import NONCE_BYTES, seal_secret
+from veltrix.encoding.encryption import NONCE_BYTES, encrypt_secret
 from veltrix.notification.service import NotificationService
 from veltrix.notification.stores import OptionalStores
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
@@ -65,7 +65,7 @@ class Delivering:
         now_ms = self.stage.clock.now_ms()
         made = Endpoint(name, ORGANIZER, url, created_ms=now_ms, changed_ms=now_ms, **more)
         await self.notification_settings.put_endpoint(made)
-        sealed = seal_secret(SECRET.encode(), KEY, b"n" * NONCE_BYTES, name, f"sgn_{name[3:]}")
+        sealed = encrypt_secret(SECRET.encode(), KEY, b"n" * NONCE_BYTES, name, f"sgn_{name[3:]}")
         await self.notification_settings.add_secret(
             SigningSecret(f"sgn_{name[3:]}", name, Scheme.V1, sealed, now_ms)
         )

@@ -12,7 +12,7 @@ from tests.support.engines import unavailable
 from tests.support.invoices.business import words
 from tests.support.invoices.random_invoices import NAMES, SELLER, any_invoice
 from veltrix.invoices.branding import shown_of
-from veltrix.invoices.content import Party
+from veltrix.invoices.content import InvoiceParty
 from veltrix.invoices.layout import sheet_of
 from veltrix.invoices.pdf import draw_one, template
 
@@ -20,7 +20,7 @@ from veltrix.invoices.pdf import draw_one, template
 def drawn(buyer, *, fonts=True):
     """The PDF of an invoice for this buyer."""
     invoice, texts = any_invoice(Random(3))
-    texts = structs.replace(texts, seller=SELLER, buyer=Party(buyer, city="X", country="DE"))
+    texts = structs.replace(texts, seller=SELLER, buyer=InvoiceParty(buyer, city="X", country="DE"))
     compiler = typst.Compiler(ignore_system_fonts=not fonts)
     return draw_one(compiler, template(), shown_of(), sheet_of(invoice, texts))
 

@@ -15,7 +15,7 @@ from tests.support.invoices.random_invoices import NAMES, any_invoice
 from tests.support.paths import ROOT, SUPPORT
 from veltrix.formatting.formats import LANGUAGES
 from veltrix.invoices.branding import shown_of
-from veltrix.invoices.content import Party
+from veltrix.invoices.content import InvoiceParty
 from veltrix.invoices.layout import sheet_of
 from veltrix.invoices.pdf import draw_one, template
 
@@ -55,7 +55,7 @@ def test_verapdf_finds_nothing(tmp_path):
         for _ in range(EACH):
             invoice, texts = any_invoice(random)
             name = f"{random.choice([*NAMES.values()])} 🎉"
-            texts = structs.replace(texts, buyer=Party(name, city="Wien", country="AT"))
+            texts = structs.replace(texts, buyer=InvoiceParty(name, city="Wien", country="AT"))
             sheet = sheet_of(replace(invoice, language=language), texts)
             files.append(tmp_path / f"{language}-{len(files)}.pdf")
             files[-1].write_bytes(draw_one(compiler, template(), shown_of(), sheet))

@@ -61,9 +61,9 @@ def request_body(shape: type[Any], values: dict[str, Any]) -> Any:
     import msgspec
 
     from veltrix.web.problems import invalid_body
-    from veltrix.web.requests import fault_of
+    from veltrix.web.requests import parse_msgspec_error
 
     try:
         return msgspec.convert(values, shape)
     except msgspec.ValidationError as error:
-        raise invalid_body(fault_of(str(error))) from None
+        raise invalid_body(parse_msgspec_error(str(error))) from None

@@ -9,10 +9,10 @@ from veltrix.console.access.identities import Identities
 from veltrix.console.access.passkeys import Passkeys
 from veltrix.console.common.pages import ANY_ROLE, ConsolePages, Visitor, console_page, signed_in
 from veltrix.domain import limits
-from veltrix.formatting.sanitizing import line
+from veltrix.formatting.sanitizing import sanitize_line
 from veltrix.ports.members import Session
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer
+from veltrix.web.requests import HttpResponse
 
 _BROWSERS: Final = (  # many name others too, to get their pages
     ("Edg", "Edge"), ("OPR/", "Opera"), ("SamsungBrowser/", "Samsung Internet"), ("Firefox/", "Firefox"),
@@ -48,13 +48,13 @@ class AccountPages:
 
     @console_page("GET", "/account", "account", ANY_ROLE)
     @signed_in
-    async def account(self, visitor: Visitor) -> Answer:
+    async def account(self, visitor: Visitor) -> HttpResponse:
         """The member's sessions and passkeys."""
         return await self._page(visitor)
 
     @console_page("POST", "/account/sessions", "endSessions", ANY_ROLE)
     @signed_in
-    async def end(self, visitor: Visitor) -> Answer:
+    async def end(self, visitor: Visitor) -> HttpResponse:
         """End one other session, or all."""
         fields = await visitor.form()
         if "session" not in fields:
@@ -64,16 +64,16 @@ class AccountPages:
 
     @console_page("GET", "/account/passkey", "passkeyOptions", ANY_ROLE)
     @signed_in
-    async def passkey_options(self, visitor: Visitor) -> Answer:
+    async def passkey_options(self, visitor: Visitor) -> HttpResponse:
         """What the browser needs to make a passkey."""
-        return Answer(200, (await self._passkeys.options_to_add(visitor.member)).encode())
+        return HttpResponse(200, (await self._passkeys.options_to_add(visitor.member)).encode())
 
     @console_page("POST", "/account/passkey", "passkeyForm", ANY_ROLE)
     @signed_in
-    async def passkey(self, visitor: Visitor) -> Answer:
+    async def passkey(self, visitor: Visitor) -> HttpResponse:
         """Add, rename or remove a passkey."""
         fields, member = await visitor.form(), visitor.member
-        name = line(fields.get("name", ""))[: limits.NAME_MAX_CHARS]
+        name = sanitize_line(fields.get("name", ""))[: limits.NAME_MAX_CHARS]
         try:
             if fields.get("action") == "remove":
                 await self._passkeys.remove(member, fields.get("passkey", ""))
@@ -86,7 +86,7 @@ class AccountPages:
             return await self._page(visitor, problem)
         return visitor.go("/console/account", "passkey_added")
 
-    async def _page(self, visitor: Visitor, problem: Problem | None = None) -> Answer:
+    async def _page(self, visitor: Visitor, problem: Problem | None = None) -> HttpResponse:
         sessions = await self.console.sign_ins.sessions(visitor.member.id)
         return visitor.page(
             "account.html",

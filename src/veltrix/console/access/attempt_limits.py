@@ -11,7 +11,7 @@ import msgspec
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.ports.registration import Ports
-from veltrix.records.store import Record, Records
+from veltrix.records.store import Record, RecordStore
 
 _EVERYBODY: Final = "-"  # no organizer has this name
 _TRIES: Final = 10
@@ -30,7 +30,7 @@ class Attempts:
     def __init__(self, ports: Ports, signer: Signer) -> None:
         self._clock = ports.clock
         self._key = hashlib.blake2b(signer.secret, digest_size=32, person=b"veltrix-attempts").digest()
-        self._records = Records(ports.documents, signer, ports.entropy, "attempts", Recent)
+        self._records = RecordStore(ports.documents, signer, ports.entropy, "attempts", Recent)
 
     async def take(self, *limited: tuple[str, int]) -> int:
         """Count an attempt under each of these names, with the number that each may have.

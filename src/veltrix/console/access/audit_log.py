@@ -10,8 +10,8 @@ from veltrix.organizers.audit_log import AuditPage
 from veltrix.ports.access import Scope
 from veltrix.schemas.events import EventPage
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer
-from veltrix.web.url_repair import parameters
+from veltrix.web.requests import HttpResponse
+from veltrix.web.url_repair import lenient_query
 
 _FILTERS: Final = ("by", "event", "operation")
 _PAGE: Final = 50
@@ -26,9 +26,9 @@ class AuditPages:
 
     @console_page("GET", "/changes", "changes", Scope.WRITE)
     @signed_in
-    async def listed(self, visitor: Visitor) -> Answer:
+    async def listed(self, visitor: Visitor) -> HttpResponse:
         """Changes by filters, which stay in the address."""
-        given = parameters(visitor.call.scope)
+        given = lenient_query(visitor.call.scope)
         chosen = {name: given[name] for name in _FILTERS if given.get(name)}
         problem: Problem | None = None
         page = AuditPage([], None)

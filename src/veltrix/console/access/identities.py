@@ -16,7 +16,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.ports.identity import Identity
 from veltrix.ports.members import Member
 from veltrix.ports.registration import Ports
-from veltrix.records.store import Record, Records
+from veltrix.records.store import Record, RecordStore
 
 _EVERYBODY: Final = "-"  # no organizer has this name
 _LINKED_MAX: Final = 50
@@ -36,8 +36,8 @@ class Identities:
     def __init__(self, ports: Ports, signer: Signer, sign_ins: SignIns) -> None:
         self._sign_ins = sign_ins
         self._clock = ports.clock
-        self._records = Records(ports.documents, signer, ports.entropy, "identity", Linked)
-        self._index = Records(ports.documents, signer, ports.entropy, "identity-member", str)
+        self._records = RecordStore(ports.documents, signer, ports.entropy, "identity", Linked)
+        self._index = RecordStore(ports.documents, signer, ports.entropy, "identity-member", str)
 
     async def of(self, member: Member) -> list[Record[Linked]]:
         """The accounts that a member is linked with."""

@@ -9,7 +9,7 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.console.access.sign_in_mails import SignInMails
 from veltrix.console.common.sessions import SignIns
 from veltrix.domain.event import Text
-from veltrix.formatting.formats import day_and_time, language_of
+from veltrix.formatting.formats import format_local_datetime, language_of
 from veltrix.messaging.direct_mail_rendering import DirectMail
 from veltrix.ports.members import Role
 from veltrix.ports.notification.notices import LETTER
@@ -38,7 +38,7 @@ class SeriesWarnings:
         """Warn everybody who can decide whether these dates take place."""
         language = language_of(title.default)
         url = f"{self._settings.current.base_url}/console/series/{series}"
-        days = [day_and_time(view.event.spec.starts_local, language) for view in dates]
+        days = [format_local_datetime(view.event.spec.starts_local, language) for view in dates]
         mail = LowBookingsMail(language, title.best(language), days, url)
         once = f"few {series} {' '.join(each.event.id for each in dates)}"
         for member in await self._sign_ins.members.members(organizer):

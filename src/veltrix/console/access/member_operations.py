@@ -20,10 +20,10 @@ from veltrix.ports.access import Scope
 from veltrix.ports.members import Member, Role
 from veltrix.ports.registration import Ports
 from veltrix.schemas.registration_requests import Email, Name, check_email, check_line
-from veltrix.schemas.registration_responses import time_of
-from veltrix.web.operations import TEAM, Operation, Shape
-from veltrix.web.problems import FaultAt, Problem, invalid_body
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.schemas.registration_responses import format_timestamp
+from veltrix.web.operations import TEAM, BodySchema, Operation
+from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 _Ids = Annotated[
     list[Annotated[str, Meta(max_length=64)]], Meta(description="Only these events and series; empty for all")
@@ -105,13 +105,13 @@ class MemberHandlers:
         "List your team",
         TEAM,
         scope=Scope.READ,
-        answers={200: Shape(MemberPage, meaning="All members")},
+        answers={200: BodySchema(MemberPage, meaning="All members")},
     )
-    async def listed(self, call: Call) -> Answer:
+    async def listed(self, call: HttpRequest) -> HttpResponse:
         """All members of the organizer."""
         call.query()
         found = await self._sign_ins.members.members(call.organizer_key.organizer)
-        return json_answer(MemberPage([await self._shown(each) for each in found]))
+        return json_response(MemberPage([await self._shown(each) for each in found]))
 
     @Operation(
         "POST",
@@ -121,11 +121,13 @@ class MemberHandlers:
         TEAM,
         "The answer has a link for them too, in case the mail does not arrive.",
         scope=Scope.ADMIN,
-        body=(Shape(MemberIn, example={"name": "Grace", "email": "grace@example.org", "role": "manager"}),),
-        answers={201: Shape(SignInLink, meaning="The member, and a link")},
+        body=(
+            BodySchema(MemberIn, example={"name": "Grace", "email": "grace@example.org", "role": "manager"}),
+        ),
+        answers={201: BodySchema(SignInLink, meaning="The member, and a link")},
         problems=("already_member", "too_many_members", "unknown_event"),
     )
-    async def invite(self, call: Call) -> Answer:
+    async def invite(self, call: HttpRequest) -> HttpResponse:
         """Add a member, and invite them by mail."""
         call.query()
         body = await call.json(_new, self._settings.current.body_max_bytes)
@@ -147,7 +149,7 @@ class MemberHandlers:
         await self._sign_ins.members.save(made)
         if body.email:
             await self._mails.invite(made, call.language)
-        return json_answer(
+        return json_response(
             await self._link(call, made), 201, [(b"location", f"/v1/members/{made.id}".encode())]
         )
 
@@ -158,13 +160,13 @@ class MemberHandlers:
         "Read a member",
         TEAM,
         scope=Scope.READ,
-        answers={200: Shape(MemberOut, meaning="The member")},
+        answers={200: BodySchema(MemberOut, meaning="The member")},
         problems=("unknown_member",),
     )
-    async def read(self, call: Call) -> Answer:
+    async def read(self, call: HttpRequest) -> HttpResponse:
         """One member."""
         call.query()
-        return json_answer(await self._shown(await self._member(call)))
+        return json_response(await self._shown(await self._member(call)))
 
     @Operation(
         "PATCH",
@@ -173,11 +175,11 @@ class MemberHandlers:
         "Change a member's role or events",
         TEAM,
         scope=Scope.ADMIN,
-        body=(Shape(MemberChange, example={"role": "viewer"}),),
-        answers={200: Shape(MemberOut, meaning="The member after the change")},
+        body=(BodySchema(MemberChange, example={"role": "viewer"}),),
+        answers={200: BodySchema(MemberOut, meaning="The member after the change")},
         problems=("unknown_member", "unknown_event", "last_owner"),
     )
-    async def change(self, call: Call) -> Answer:
+    async def change(self, call: HttpRequest) -> HttpResponse:
         """Change a member, with immediate effect."""
         call.query()
         body = await call.json(_change, self._settings.current.body_max_bytes)
@@ -189,7 +191,7 @@ class MemberHandlers:
             max(limits.EVENTS_PER_MEMBER_MAX, len(member.events)),
         )
         if len(events) > most:
-            faults.append(FaultAt("/events", "too_many", {"most": most}))
+            faults.append(FieldFault("/events", "too_many", {"most": most}))
         if faults:
             raise invalid_body(*faults)
         await self._check_events(member.organizer, [each for each in events if each not in member.events])
@@ -197,7 +199,7 @@ class MemberHandlers:
             await self._keep_an_owner(member)
         changed = replace(member, role=role, events=tuple(dict.fromkeys(events)))
         await self._sign_ins.members.save(changed)
-        return json_answer(await self._shown(changed))
+        return json_response(await self._shown(changed))
 
     @Operation(
         "DELETE",
@@ -210,7 +212,7 @@ class MemberHandlers:
         answers={204: None},
         problems=("unknown_member", "last_owner"),
     )
-    async def remove(self, call: Call) -> Answer:
+    async def remove(self, call: HttpRequest) -> HttpResponse:
         """Remove a member with everything that signs them in."""
         call.query()
         member = await self._member(call)
@@ -218,7 +220,7 @@ class MemberHandlers:
         await self._sign_ins.members.remove(member.id)
         await self._mails.forget(member)
         await self._ports.documents.forget(member.organizer, member.id)
-        return Answer(204)
+        return HttpResponse(204)
 
     @Operation(
         "POST",
@@ -228,22 +230,22 @@ class MemberHandlers:
         TEAM,
         "It works once, for 15 minutes, while the member who made it is an owner.",
         scope=Scope.ADMIN,
-        answers={200: Shape(SignInLink, meaning="The member, and a link")},
+        answers={200: BodySchema(SignInLink, meaning="The member, and a link")},
         problems=("unknown_member",),
     )
-    async def link(self, call: Call) -> Answer:
+    async def link(self, call: HttpRequest) -> HttpResponse:
         """Make a link to hand over."""
         call.query()
-        await call.no_body(self._settings.current.body_max_bytes)
-        return json_answer(await self._link(call, await self._member(call)))
+        await call.discard_body(self._settings.current.body_max_bytes)
+        return json_response(await self._link(call, await self._member(call)))
 
-    async def _link(self, call: Call, member: Member) -> SignInLink:
+    async def _link(self, call: HttpRequest, member: Member) -> SignInLink:
         token = await self._sign_ins.link_by(call.organizer_key.id, member)
         expires_ms = self._ports.clock.now_ms() + limits.SIGN_IN_LINK_S * 1000
         url = f"{self._settings.current.base_url}/console/sign-in/{token}"
-        return SignInLink(await self._shown(member), url, time_of(expires_ms))
+        return SignInLink(await self._shown(member), url, format_timestamp(expires_ms))
 
-    async def _member(self, call: Call) -> Member:
+    async def _member(self, call: HttpRequest) -> Member:
         found = await self._sign_ins.members.member(call.params["member"])
         if found is None or found.organizer != call.organizer_key.organizer:
             raise Problem("unknown_member")
@@ -257,7 +259,7 @@ class MemberHandlers:
 
     async def _check_events(self, organizer: str, events: list[str]) -> None:
         """Raise `Problem` if one is not the organizer's."""
-        series = set((await self._series_reader.dates(organizer)).values())
+        series = set((await self._series_reader.series_ids_by_event(organizer)).values())
         for each in events:
             if each in series:
                 continue
@@ -273,14 +275,14 @@ class MemberHandlers:
             who.email,
             member.role,
             list(member.events),
-            time_of(member.created_ms),
-            time_of(sessions[0].seen_ms) if sessions else None,
+            format_timestamp(member.created_ms),
+            format_timestamp(sessions[0].seen_ms) if sessions else None,
         )
 
 
-def _event_faults(role: Role, events: list[str]) -> Iterator[FaultAt]:
+def _event_faults(role: Role, events: list[str]) -> Iterator[FieldFault]:
     if role is Role.OWNER and events:
-        yield FaultAt("/events", "owners_have_all")
+        yield FieldFault("/events", "owners_have_all")
     for index, each in enumerate(events):
         if not (is_id(EVENT, each) or is_id(SERIES, each)):
-            yield FaultAt(f"/events/{index}", "no_id")
+            yield FieldFault(f"/events/{index}", "no_id")

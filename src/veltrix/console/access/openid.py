@@ -22,16 +22,16 @@ from veltrix.console.common.pages import (
 )
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.encoding.encryption import NONCE_BYTES, PayloadBroken, open_secret, seal_secret
+from veltrix.encoding.encryption import NONCE_BYTES, DecryptionError, decrypt_secret, encrypt_secret
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import Rejected
 from veltrix.ports.identity import Identity, IdentityProvider, Request
 from veltrix.ports.members import Member
-from veltrix.site.common.pages import SECURITY
-from veltrix.web.authorization import Who
+from veltrix.site.common.pages import SECURITY_HEADERS
+from veltrix.web.authorization import Audience
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, Call
-from veltrix.web.url_repair import parameters
+from veltrix.web.requests import HttpRequest, HttpResponse
+from veltrix.web.url_repair import lenient_query
 
 _log = get_logger("registration")
 _COOKIE: Final = "veltrix_openid"
@@ -72,15 +72,15 @@ class OpenIdPages:
         secret = signer.secret
         self._key = hashlib.blake2b(secret, digest_size=32, person=b"veltrix-openid").digest()
 
-    @open_page("GET", "/sign-in/openid/begin", "openIdBegin", Who.EVERYBODY)
-    async def begin(self, call: Call) -> Answer:
+    @open_page("GET", "/sign-in/openid/begin", "openIdBegin", Audience.EVERYBODY)
+    async def begin(self, call: HttpRequest) -> HttpResponse:
         """Lead to the provider."""
         return await self.lead(call)
 
-    @open_page("GET", "/sign-in/openid", "openIdBack", Who.EVERYBODY)
-    async def back(self, call: Call) -> Answer:
+    @open_page("GET", "/sign-in/openid", "openIdBack", Audience.EVERYBODY)
+    async def back(self, call: HttpRequest) -> HttpResponse:
         """The browser comes back from the provider: sign in, or link the account."""
-        attempt, given = self._attempt(call), parameters(call.scope)
+        attempt, given = self._attempt(call), lenient_query(call.scope)
         if attempt is None or not hmac.compare_digest(
             attempt.state.encode(), given.get("state", "").encode()
         ):
@@ -96,7 +96,7 @@ class OpenIdPages:
 
     @console_page("POST", "/account/openid", "openIdForm", ANY_ROLE)
     @signed_in
-    async def change(self, visitor: Visitor) -> Answer:
+    async def change(self, visitor: Visitor) -> HttpResponse:
         """Link an account with the member, or end a link."""
         fields = await visitor.form()
         if fields.get("action") != "remove":
@@ -104,13 +104,13 @@ class OpenIdPages:
         await self._identities.unlink(visitor.member, fields.get("account", ""))
         return visitor.go("/console/account", "openid_removed")
 
-    async def lead(self, call: Call, *, member: str = "", link: str = "") -> Answer:
+    async def lead(self, call: HttpRequest, *, member: str = "", link: str = "") -> HttpResponse:
         """A page that leads to the provider at once. Browsers refuse to follow a form to another site."""
         state, nonce, verifier = (self._random_bytes.token(_TOKEN_BYTES).hex() for _ in range(3))
         until_ms = self.console.clock.now_ms() + limits.SIGN_IN_LINK_S * 1000
         attempt = Attempt(state, nonce, verifier, until_ms, member, link)
         address = await self.provider.address(self._request(attempt))
-        sealed = seal_secret(
+        sealed = encrypt_secret(
             msgspec.json.encode(attempt), self._key, self._random_bytes.token(NONCE_BYTES), "", _COOKIE
         )
         answer = self.console.render(call, "leave.html", address=address, name=self.provider.name)
@@ -118,7 +118,7 @@ class OpenIdPages:
         answer.headers += [cookie, (b"refresh", f"0; url={address}".encode("ascii", "ignore"))]
         return answer
 
-    async def _enter(self, call: Call, attempt: Attempt, identity: Identity) -> Answer:
+    async def _enter(self, call: HttpRequest, attempt: Attempt, identity: Identity) -> HttpResponse:
         sign_ins = self.console.sign_ins
         if attempt.member:
             visit = await sign_ins.visit(call)
@@ -126,7 +126,7 @@ class OpenIdPages:
                 raise Problem("openid_refused")
             await self._identities.link(visit.member, identity)
             location = b"/console/account?done=openid_linked"
-            return Answer(303, b"", [(b"location", location), *SECURITY], HTML)
+            return HttpResponse(303, b"", [(b"location", location), *SECURITY_HEADERS], HTML)
         if attempt.link:
             link = await sign_ins.waiting(attempt.link)
             members = [] if link is None else await sign_ins.of_link(link)
@@ -141,7 +141,7 @@ class OpenIdPages:
             return await self.console.begin_session(call, members[0])
         return await self._choice(call, members)
 
-    async def _choice(self, call: Call, members: list[Member]) -> Answer:
+    async def _choice(self, call: HttpRequest, members: list[Member]) -> HttpResponse:
         """A page to choose a team. Each choice is a sign-in link."""
         links = [(each, await self.console.sign_ins.link(each.id)) for each in members]
         return self.console.render(call, "choose_team.html", links=links)
@@ -150,11 +150,11 @@ class OpenIdPages:
         back_url = f"{self.console.settings.current.base_url}{_PATH}"
         return Request(back_url, attempt.state, attempt.nonce, attempt.verifier)
 
-    def _attempt(self, call: Call) -> Attempt | None:
+    def _attempt(self, call: HttpRequest) -> Attempt | None:
         """The browser's attempt, if it has not expired."""
         try:
             sealed = bytes.fromhex(cookies_of(call).get(_COOKIE, ""))
-            attempt = msgspec.json.decode(open_secret(sealed, self._key, "", _COOKIE), type=Attempt)
-        except (ValueError, PayloadBroken):
+            attempt = msgspec.json.decode(decrypt_secret(sealed, self._key, "", _COOKIE), type=Attempt)
+        except (ValueError, DecryptionError):
             return None
         return attempt if attempt.until_ms > self.console.clock.now_ms() else None

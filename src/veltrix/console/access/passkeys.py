@@ -22,7 +22,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.observability.logging import get_logger
 from veltrix.ports.members import Member
 from veltrix.ports.registration import Ports
-from veltrix.records.store import Record, Records
+from veltrix.records.store import Record, RecordStore
 from veltrix.web.problems import Problem
 
 _log = get_logger("registration")
@@ -74,8 +74,8 @@ class Passkeys:
         self._sign_ins = sign_ins
         self._clock = ports.clock
         self._key = hashlib.blake2b(signer.secret, digest_size=32, person=b"veltrix-passkeys").digest()
-        self._records = Records(ports.documents, signer, ports.entropy, "passkey", Passkey)
-        self._answered = Records(ports.documents, signer, ports.entropy, "passkey-answer", bytes)
+        self._records = RecordStore(ports.documents, signer, ports.entropy, "passkey", Passkey)
+        self._answered = RecordStore(ports.documents, signer, ports.entropy, "passkey-answer", bytes)
 
     @property
     def possible(self) -> bool:

@@ -16,7 +16,7 @@ from veltrix.console.common.sessions import SignIns
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.messaging.direct_mail_rendering import DirectMail, render_mail
-from veltrix.messaging.direct_mails import Letters
+from veltrix.messaging.direct_mails import DirectMailer
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
 from veltrix.ports.members import Member
@@ -24,8 +24,8 @@ from veltrix.ports.notification.notices import INVITATION, SIGN_IN
 from veltrix.ports.registration import NotificationPorts, Ports
 from veltrix.records.brandings import BrandingStore
 from veltrix.web.problems import Problem
-from veltrix.web.rate_limits import RateLimits, household
-from veltrix.web.requests import Call
+from veltrix.web.rate_limits import RateLimiter, client_network
+from veltrix.web.requests import HttpRequest
 
 _log = get_logger("registration")
 _MAILS_AT_ONCE: Final = 100
@@ -57,7 +57,7 @@ class SignInMails:
         settings: LiveSettings,
         signer: Signer,
         random_bytes: RandomBytes,
-        code_guesses: RateLimits,
+        code_guesses: RateLimiter,
         brandings: BrandingStore,
         notification: NotificationPorts | None,
         sign_ins: SignIns,
@@ -79,12 +79,12 @@ class SignInMails:
         """Whether mail is sent at all."""
         return self._notification is not None and self._notification.previews is not None
 
-    async def ask(self, call: Call, email: str, language: str) -> None:
+    async def ask(self, call: HttpRequest, email: str, language: str) -> None:
         """Mail a sign-in link to an address, if it belongs to a member.
 
         Raises `Problem` if the address or the network asked too often, whether or not there is a member.
         """
-        network = household(self._code_guesses.address(call.scope, call.headers))
+        network = client_network(self._code_guesses.address(call.scope, call.headers))
         address = self._sign_ins.address(email)
         wait_s = await self._attempts.take(
             (f"network {network}", limits.SIGN_INS_PER_NETWORK),
@@ -126,5 +126,7 @@ class SignInMails:
             return
         profile = self._sign_ins.profile(member)
         letter, request = render_mail(mail, profile.name), f"{once} {member.id}" if once else ""
-        letters = Letters(self._ports, self._signer, self._random_bytes, self._brandings, self._notification)
+        letters = DirectMailer(
+            self._ports, self._signer, self._random_bytes, self._brandings, self._notification
+        )
         await letters.queue(member.organizer, profile.email, letter, kind, "sgi", member.address, request)

@@ -28,10 +28,10 @@ from veltrix.domain import limits
 from veltrix.ports.members import Member, Role, SignIn
 from veltrix.ports.registration import Ports
 from veltrix.schemas.registration_requests import check_email, check_line
-from veltrix.site.common.pages import FORM, SECURITY
-from veltrix.web.authorization import Who
-from veltrix.web.problems import FaultAt, Problem, invalid_body
-from veltrix.web.requests import Answer, Call, require_type
+from veltrix.site.common.pages import FORM_MEDIA_TYPES, SECURITY_HEADERS
+from veltrix.web.authorization import Audience
+from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.requests import HttpRequest, HttpResponse, require_media_type
 
 _ORGANIZER: Final = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,62}[a-z0-9])?", re.ASCII)
 _OWN_SITE: Final = frozenset({b"same-origin", b"none"})
@@ -54,13 +54,13 @@ class Welcome:
         self._passkeys = passkeys
         self._mails = mails
 
-    @open_page("GET", "/sign-in", "signInPage", Who.EVERYBODY)
-    async def ask(self, call: Call) -> Answer:
+    @open_page("GET", "/sign-in", "signInPage", Audience.EVERYBODY)
+    async def ask(self, call: HttpRequest) -> HttpResponse:
         """How to sign in."""
         return await self._page(call)
 
-    @open_page("POST", "/sign-in", "signInMail", Who.EVERYBODY)
-    async def mail(self, call: Call) -> Answer:
+    @open_page("POST", "/sign-in", "signInMail", Audience.EVERYBODY)
+    async def mail(self, call: HttpRequest) -> HttpResponse:
         """Mail a link to an address. The answer is the same whether or not it belongs to a member."""
         fields = await self._fields(call)
         email = fields.get("email", "").strip()
@@ -71,15 +71,17 @@ class Welcome:
             await self._mails.ask(call, email, self.console.language(call))
         except Problem as problem:
             return await self._page(call, problem=problem, fields=fields)
-        return Answer(303, b"", [(b"location", b"/console/sign-in?done=link_mailed"), *SECURITY], HTML)
+        return HttpResponse(
+            303, b"", [(b"location", b"/console/sign-in?done=link_mailed"), *SECURITY_HEADERS], HTML
+        )
 
-    @open_page("GET", "/sign-in/passkey", "signInOptions", Who.EVERYBODY)
-    async def passkey_options(self, _: Call) -> Answer:
+    @open_page("GET", "/sign-in/passkey", "signInOptions", Audience.EVERYBODY)
+    async def passkey_options(self, _: HttpRequest) -> HttpResponse:
         """What the browser needs to offer its passkeys."""
-        return Answer(200, self._passkeys.options_to_sign_in().encode())
+        return HttpResponse(200, self._passkeys.options_to_sign_in().encode())
 
-    @open_page("POST", "/sign-in/passkey", "signInPasskey", Who.EVERYBODY)
-    async def passkey(self, call: Call) -> Answer:
+    @open_page("POST", "/sign-in/passkey", "signInPasskey", Audience.EVERYBODY)
+    async def passkey(self, call: HttpRequest) -> HttpResponse:
         """Sign in with a passkey."""
         fields = await self._fields(call)
         try:
@@ -88,16 +90,16 @@ class Welcome:
             return await self._page(call, problem=problem)
         return await self.console.begin_session(call, member)
 
-    @open_page("GET", "/sign-in/{token}", "signInLink", Who.INVITED)
-    async def offer(self, call: Call) -> Answer:
+    @open_page("GET", "/sign-in/{token}", "signInLink", Audience.INVITED)
+    async def offer(self, call: HttpRequest) -> HttpResponse:
         """The page of a sign-in link. It only shows a button, because mail scanners open links."""
         link = await self.console.sign_ins.waiting(call.params["token"])
         answer = await self._page(call, link=link, expired=link is None)
         answer.status = 410 if link is None else 200
         return answer
 
-    @open_page("POST", "/sign-in/{token}", "signInForm", Who.INVITED)
-    async def enter(self, call: Call) -> Answer:
+    @open_page("POST", "/sign-in/{token}", "signInForm", Audience.INVITED)
+    async def enter(self, call: HttpRequest) -> HttpResponse:
         """Sign the member in, and make the first owner if there is none."""
         sign_ins, token = self.console.sign_ins, call.params["token"]
         fields = await self._fields(call)
@@ -118,7 +120,7 @@ class Welcome:
 
     @console_page("POST", "/sign-out", "signOut", ANY_ROLE)
     @signed_in
-    async def leave(self, visitor: Visitor) -> Answer:
+    async def leave(self, visitor: Visitor) -> HttpResponse:
         """End the session."""
         await visitor.form()
         await self.console.sign_ins.end(visitor.visit)
@@ -138,7 +140,7 @@ class Welcome:
         if fields.get("email", "").strip():
             faults += check_email("email", fields["email"], self.console.settings.current.private_domains)
         if not _ORGANIZER.fullmatch(organizer):
-            faults.append(FaultAt("organizer", "blank"))
+            faults.append(FieldFault("organizer", "blank"))
         if faults:
             raise invalid_body(*faults)
         profile = Profile(fields["name"].strip(), fields.get("email", "").strip())
@@ -161,23 +163,23 @@ class Welcome:
         with_events = await ports.queries.organizers(limits.ORGANIZERS_OFFERED_MAX)
         return [*with_events, *sorted(with_keys - {*with_events})][: limits.ORGANIZERS_OFFERED_MAX]
 
-    async def _fields(self, call: Call) -> Fields:
+    async def _fields(self, call: HttpRequest) -> Fields:
         """The fields of a form. Another site must not sign people in to an account that is not theirs."""
         if call.headers.get(b"sec-fetch-site", b"none") not in _OWN_SITE:
             raise Problem("form_expired")
-        require_type(call.headers.get(b"content-type"), FORM)
+        require_media_type(call.headers.get(b"content-type"), FORM_MEDIA_TYPES)
         raw = await call.body(self.console.settings.current.body_max_bytes)
         return dict(parse_qsl(raw.decode("latin-1"), keep_blank_values=True, max_num_fields=20))
 
     async def _page(
         self,
-        call: Call,
+        call: HttpRequest,
         *,
         link: SignIn | None = None,
         expired: bool = False,
         problem: Problem | None = None,
         fields: Fields | None = None,
-    ) -> Answer:
+    ) -> HttpResponse:
         console = self.console
         language = console.language(call)
         faults = {} if problem is None else faults_of(problem, language)

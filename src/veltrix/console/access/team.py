@@ -10,7 +10,7 @@ from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.ports.access import Scope
 from veltrix.ports.members import Role
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer
+from veltrix.web.requests import HttpResponse
 
 _CHOSEN: Final = "event."
 """Begins the names of the checkboxes for single events."""
@@ -24,13 +24,13 @@ class TeamPages:
 
     @console_page("GET", "/team", "team", Scope.READ)
     @signed_in
-    async def team(self, visitor: Visitor) -> Answer:
+    async def team(self, visitor: Visitor) -> HttpResponse:
         """The organizer's members."""
         return await self._team(visitor)
 
     @console_page("POST", "/team", "teamForm", Scope.ADMIN)
     @signed_in
-    async def invite(self, visitor: Visitor) -> Answer:
+    async def invite(self, visitor: Visitor) -> HttpResponse:
         """Invite somebody, or end a link for helpers."""
         fields = await visitor.form()
         if fields.get("door"):
@@ -48,13 +48,13 @@ class TeamPages:
 
     @console_page("GET", "/team/{member}", "member", Scope.ADMIN)
     @signed_in
-    async def member(self, visitor: Visitor) -> Answer:
+    async def member(self, visitor: Visitor) -> HttpResponse:
         """A member's role and events."""
         return await self._member(visitor)
 
     @console_page("POST", "/team/{member}", "memberForm", Scope.ADMIN)
     @signed_in
-    async def change(self, visitor: Visitor) -> Answer:
+    async def change(self, visitor: Visitor) -> HttpResponse:
         """Change or remove a member, or make a link for them."""
         fields, path = await visitor.form(), f"/v1/members/{visitor.call.params['member']}"
         try:
@@ -72,13 +72,13 @@ class TeamPages:
 
     @console_page("GET", "/keys", "keys", Scope.ADMIN)
     @signed_in
-    async def keys(self, visitor: Visitor) -> Answer:
+    async def keys(self, visitor: Visitor) -> HttpResponse:
         """The organizer's API keys."""
         return await self._keys(visitor)
 
     @console_page("POST", "/keys", "keysForm", Scope.ADMIN)
     @signed_in
-    async def change_keys(self, visitor: Visitor) -> Answer:
+    async def change_keys(self, visitor: Visitor) -> HttpResponse:
         """Create or revoke a key."""
         fields = await visitor.form()
         if fields.get("action") == "revoke":
@@ -95,7 +95,7 @@ class TeamPages:
 
     async def _team(
         self, visitor: Visitor, problem: Problem | None = None, fields: Fields | None = None, made: Any = None
-    ) -> Answer:
+    ) -> HttpResponse:
         members = (await visitor.api.get("/v1/members"))["items"]
         owner = visitor.api.may(Scope.ADMIN)
         form = await _form(visitor, problem, fields or {"role": Role.MANAGER.value})
@@ -113,7 +113,7 @@ class TeamPages:
 
     async def _member(
         self, visitor: Visitor, problem: Problem | None = None, fields: Fields | None = None, made: Any = None
-    ) -> Answer:
+    ) -> HttpResponse:
         shown = await visitor.api.get(f"/v1/members/{visitor.call.params['member']}")
         present = {"role": shown["role"]} | {_CHOSEN + event: "1" for event in shown["events"]}
         form = await _form(visitor, problem, fields or present)
@@ -121,7 +121,7 @@ class TeamPages:
 
     async def _keys(
         self, visitor: Visitor, problem: Problem | None = None, fields: Fields | None = None, made: Any = None
-    ) -> Answer:
+    ) -> HttpResponse:
         keys = (await visitor.api.get("/v1/keys"))["items"]
         faults = _faults(visitor, problem)
         return visitor.page(

@@ -8,12 +8,12 @@ from urllib.parse import urlencode
 
 import msgspec
 
-from veltrix.formatting.number_parsing import Unread
+from veltrix.formatting.number_parsing import ParseFailure
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.members import Member, Role
 from veltrix.web.authentication import call_as, has_scope
-from veltrix.web.problems import FaultAt, Problem, invalid_body
-from veltrix.web.requests import Answer, Call, Sendable
+from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.requests import HttpRequest, HttpResponse, Sendable
 from veltrix.web.routing import InProcessRouter
 
 SCOPES: Final[Mapping[Role, frozenset[Scope]]] = {
@@ -38,7 +38,7 @@ class MemberApi:
     `read` and `call` return the operation's response type. Prefer them to the methods that return plain JSON.
     """
 
-    def __init__(self, router: InProcessRouter, member: Member, call: Call) -> None:
+    def __init__(self, router: InProcessRouter, member: Member, call: HttpRequest) -> None:
         self._router = router
         self._call = call
         self._key = key_of(member)
@@ -96,7 +96,7 @@ class MemberApi:
             raise invalid_body(*unread)
         sent = b"" if body is None else msgspec.json.encode(body)
         answer = await self.send(method, path, sent, key=key, query=query, headers=headers)
-        if not isinstance(answer, Answer):
+        if not isinstance(answer, HttpResponse):
             raise TypeError(f"{method} {path} streams its answer; use `send`")
         if answer.status == 202:
             raise Problem("overloaded").retry_after(5)
@@ -134,14 +134,14 @@ class MemberApi:
         async def receive() -> Any:
             return messages.pop() if messages else await self._call.receive()
 
-        asked = Call(scope, receive, params, self._call.trace_id, self._call.trace)
+        asked = HttpRequest(scope, receive, params, self._call.trace_id, self._call.trace)
         return await call_as(self._key, operation, asked)
 
 
-def _unread(value: object, pointer: str = "") -> Iterator[FaultAt]:
+def _unread(value: object, pointer: str = "") -> Iterator[FieldFault]:
     """Where a body has no number, because nobody could read what was typed."""
-    if isinstance(value, Unread):
-        yield FaultAt(pointer, value.code, value.params)
+    if isinstance(value, ParseFailure):
+        yield FieldFault(pointer, value.code, value.params)
     elif isinstance(value, dict):
         for name, each in value.items():
             yield from _unread(each, f"{pointer}/{name}")

@@ -11,7 +11,7 @@ from datetime import datetime
 from typing import Any, Final
 
 from veltrix.console.common.pages import Fields, Visitor
-from veltrix.web.requests import Answer
+from veltrix.web.requests import HttpResponse
 
 _TOLD_CHANGES: Final = ("starts_at", "ends_at", "time_zone", "venue")
 _OWN: Final = ("csrf", "lang", "sure")
@@ -41,7 +41,7 @@ def ask(  # noqa: PLR0913 - each is a part of the page that some question has
     preview: Mapping[str, Any] | None = None,
     *,
     note: str = "",
-) -> Answer:
+) -> HttpResponse:
     """The page that asks the question with this name in the texts. `people` get a mail, and `money` moves.
     `choice` is something that they can have as well, which is a field and a text of this name. `later`: the
     same can happen to all later dates. `preview` has what is `new`, and for which `dates`. `note` follows the

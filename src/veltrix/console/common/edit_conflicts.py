@@ -9,7 +9,7 @@ from typing import Final
 
 from veltrix.console.common.pages import Fields, Visitor
 from veltrix.domain.outcomes import Refusal
-from veltrix.web.form_merging import Merged, merged
+from veltrix.web.form_merging import MergeResult, merge_form
 from veltrix.web.problems import Problem
 
 OUTDATED: Final = ("precondition_failed", Refusal.VERSION_CONFLICT.value)
@@ -21,15 +21,15 @@ CHANGED: Final = Problem(OUTDATED[0])
 class Contradiction(Problem):
     """Two people changed the same field. `both` has the words of this person, and those of the others."""
 
-    def __init__(self, both: Merged) -> None:
+    def __init__(self, both: MergeResult) -> None:
         super().__init__(OUTDATED[0])
         self.both = both
 
 
 def together(sent: Mapping[str, str], present: Mapping[str, str]) -> Fields:
     """The fields with the changes of both. Raises `Contradiction`."""
-    both = merged(sent, present)
-    if not both.clear:
+    both = merge_form(sent, present)
+    if not both.is_conflict_free:
         raise Contradiction(both)
     return both.fields
 
@@ -41,7 +41,7 @@ def faults_in(visitor: Visitor, problem: Problem | None) -> dict[str, str]:
     return {} if problem is None else visitor.faults(problem)
 
 
-def faults_of(visitor: Visitor, both: Merged) -> dict[str, str]:
+def faults_of(visitor: Visitor, both: MergeResult) -> dict[str, str]:
     """What to tell this person at each field: what others wrote there meanwhile."""
     words = visitor.text["merging"]
     faults = {

@@ -20,7 +20,7 @@ async def event_of(visitor: Visitor) -> dict[str, Any]:
     if event["organizer"] != visitor.member.organizer:
         raise Problem("unknown_event")
     series, reader = event["series"], visitor.console.series_reader
-    if series and not (visitor.api.sees(series) and await reader.has(event["organizer"], series)):
+    if series and not (visitor.api.sees(series) and await reader.exists(event["organizer"], series)):
         event["series"] = None
     return event
 

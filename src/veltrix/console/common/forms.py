@@ -8,8 +8,8 @@ from typing import Any, Final
 from veltrix.console.common.pages import Fields, Visitor
 from veltrix.domain import limits
 from veltrix.domain.currencies import MINOR_DIGITS
-from veltrix.formatting.name_matching import spelled_out
-from veltrix.formatting.number_parsing import Unread, read_amount, read_whole
+from veltrix.formatting.name_matching import fold_with_umlauts
+from veltrix.formatting.number_parsing import ParseFailure, parse_amount, parse_count
 
 CURRENCIES: Final = sorted(MINOR_DIGITS)
 
@@ -22,7 +22,7 @@ def new_key(visitor: Visitor) -> str:
 def price_of(fields: Fields, name: str) -> dict[str, Any]:
     """A price as people type it, in the event's currency; nothing is free."""
     currency, text = fields.get("currency", "") or "EUR", fields.get(name, "")
-    minor = read_amount(text, currency, fields.get("lang", "en")) if text.strip() else 0
+    minor = parse_amount(text, currency, fields.get("lang", "en")) if text.strip() else 0
     return {"amount_minor": minor, "currency": currency}
 
 
@@ -31,10 +31,10 @@ def hours_of(returning_until: int | None) -> str:
     return "" if returning_until is None else str(returning_until)
 
 
-def returning_until(fields: Fields) -> int | Unread | None:
+def returning_until(fields: Fields) -> int | ParseFailure | None:
     """The same, as the API has it."""
     text = fields.get("returning_until", "")
-    return read_whole(text) if text else None
+    return parse_count(text) if text else None
 
 
 def steps_of(event: dict[str, Any]) -> Fields:
@@ -49,7 +49,7 @@ def steps_of(event: dict[str, Any]) -> Fields:
 def refund_steps(fields: Fields) -> list[dict[str, Any]]:
     """The same, as the API has it. Rows without a percentage are left out."""
     rows = [
-        {name: read_whole(fields.get(f"back.{row}.{name}", "").strip(" %")) for name in ("hours", "percent")}
+        {name: parse_count(fields.get(f"back.{row}.{name}", "").strip(" %")) for name in ("hours", "percent")}
         for row in range(limits.REFUND_STEPS_MAX)
         if fields.get(f"back.{row}.percent", "").strip(" %0")
     ]
@@ -67,4 +67,4 @@ def unique(key: str, taken: set[str]) -> str:
 
 def short_name(name: str) -> str:
     """A name for addresses: `Müller & Söhne` is `mueller-soehne`."""
-    return re.sub(r"[^a-z0-9]+", "-", spelled_out(name)).strip("-")[:64].strip("-")
+    return re.sub(r"[^a-z0-9]+", "-", fold_with_umlauts(name)).strip("-")[:64].strip("-")

@@ -25,32 +25,32 @@ from veltrix.domain import limits
 from veltrix.domain.event import Text
 from veltrix.formatting.formats import (
     amount,
-    calendar_day,
-    day_and_time,
-    day_near,
+    format_amount_input,
+    format_day,
+    format_instant,
+    format_local_datetime,
+    format_percent,
+    format_relative_day,
+    format_round_amount,
+    format_short_instant,
+    format_time_span,
     language_of,
-    minute,
-    percent,
-    plain_amount,
-    round_amount,
-    short_minute,
-    span,
 )
 from veltrix.ports.access import Scope
 from veltrix.ports.members import Member
 from veltrix.ports.system import Clock
 from veltrix.records.brandings import BrandingStore
 from veltrix.schemas.payment_methods import TextOut
-from veltrix.site.common.pages import FORM, SECURITY
+from veltrix.site.common.pages import FORM_MEDIA_TYPES, SECURITY_HEADERS
 from veltrix.texts import language_names, texts
-from veltrix.web.authorization import Who
-from veltrix.web.headers import languages
+from veltrix.web.authorization import Audience
+from veltrix.web.headers import parse_accept_language
 from veltrix.web.operations import Operation, html_page
 from veltrix.web.page_files import PageFiles
-from veltrix.web.problems import Problem, ProblemBody, Sum, explain, invalid_body
-from veltrix.web.requests import Answer, Call, Sendable, require_type
+from veltrix.web.problems import MoneyParam, Problem, ProblemBody, invalid_body, translate_faults
+from veltrix.web.requests import HttpRequest, HttpResponse, Sendable, require_media_type
 from veltrix.web.routing import InProcessRouter
-from veltrix.web.url_repair import parameters
+from veltrix.web.url_repair import lenient_query
 
 HTML: Final = b"text/html; charset=utf-8"
 _CSS: Final = b"text/css; charset=utf-8"
@@ -95,7 +95,9 @@ Fields = dict[str, str]
 class Visitor:
     """A signed-in request: the member, the API as they may use it, and how to answer."""
 
-    def __init__(self, console: ConsolePages, call: Call, visit: Visit, router: InProcessRouter) -> None:
+    def __init__(
+        self, console: ConsolePages, call: HttpRequest, visit: Visit, router: InProcessRouter
+    ) -> None:
         self.console = console
         self.call = call
         self.visit = visit
@@ -118,7 +120,7 @@ class Visitor:
         if not self.api.may(scope):
             raise Problem("forbidden", params={"scope": scope.value})
 
-    def page(self, template: str, problem: Problem | None = None, **values: Any) -> Answer:
+    def page(self, template: str, problem: Problem | None = None, **values: Any) -> HttpResponse:
         """Render a page, with a problem if there was one."""
         answer = self.console.render(
             self.call,
@@ -141,10 +143,10 @@ class Visitor:
             body.title, body.detail = self.text["faulty"]["title"], self.text["faulty"]["text"]
         return body
 
-    def go(self, path: str, done: str = "") -> Answer:
+    def go(self, path: str, done: str = "") -> HttpResponse:
         """Redirect after a form; `done` names the text that confirms it."""
         location = path + (("&" if "?" in path else "?") + f"done={done}" if done else "")
-        return Answer(303, b"", [(b"location", location.encode()), *SECURITY], HTML)
+        return HttpResponse(303, b"", [(b"location", location.encode()), *SECURITY_HEADERS], HTML)
 
     async def form(self, max_bytes: int = 0) -> Fields:
         """The fields of a submitted form of ours. `lang` is the page's language, which numbers are read by.
@@ -163,9 +165,9 @@ class Visitor:
         return faults_of(problem, self.language)
 
 
-async def form_of(call: Call, max_bytes: int) -> Fields:
+async def form_of(call: HttpRequest, max_bytes: int) -> Fields:
     """The fields of a submitted form. Raises `Problem`."""
-    require_type(call.headers.get(b"content-type"), FORM)
+    require_media_type(call.headers.get(b"content-type"), FORM_MEDIA_TYPES)
     raw = await call.body(max_bytes)
     try:
         return dict(parse_qsl(raw.decode("ascii"), keep_blank_values=True, max_num_fields=_FIELDS_MAX))
@@ -177,13 +179,13 @@ def faults_of(problem: Problem, language: str) -> dict[str, str]:
     """What is wrong, by field."""
     colon, words = texts(language, "formats")["colon"], texts(language, "console")["faulty"]
     found = {}
-    for error, each in zip(problem.errors, explain(problem.errors, language), strict=True):
+    for error, each in zip(problem.errors, translate_faults(problem.errors, language), strict=True):
         found[each.field] = f"{each.fault}{colon} {each.remedy}"
         if error.code in _MISSING:
             found[each.field] = words["needed"]
         elif error.code == "wrong_sum":
             found[each.field] = words["sum"]
-        elif isinstance(error.params.get("most"), Sum):
+        elif isinstance(error.params.get("most"), MoneyParam):
             continue
         elif error.field.endswith("_minor") and _BOUNDS & error.params.keys():  # they are in cents
             found[each.field] = words["amount"]
@@ -197,12 +199,12 @@ T = TypeVar("T")
 
 def signed_in(
     method: Callable[[T, Visitor], Awaitable[Sendable]],
-) -> Callable[[T, Call], Awaitable[Sendable]]:
+) -> Callable[[T, HttpRequest], Awaitable[Sendable]]:
     """Calls a handler with the signed-in member, if the page is open to them. Everybody else signs in first,
     and then goes on here."""
 
     @wraps(method)
-    async def handler(self: T, call: Call) -> Sendable:
+    async def handler(self: T, call: HttpRequest) -> Sendable:
         console: ConsolePages = self.console  # type: ignore[attr-defined] # every class of handlers has it
         visit = await console.sign_ins.visit(call)
         if visit is None:
@@ -216,7 +218,7 @@ def signed_in(
     return handler
 
 
-async def _still_open(console: ConsolePages, call: Call) -> None:
+async def _still_open(console: ConsolePages, call: HttpRequest) -> None:
     """Raise `Problem` if the member has signed out or may not open the page any more."""
     visit = await console.sign_ins.visit(call)
     if visit is None:
@@ -227,10 +229,10 @@ async def _still_open(console: ConsolePages, call: Call) -> None:
 def console_page(method: str, path: str, name: str, scope: Scope | None) -> Operation:
     """A page of the console, or a form on one, for members with this scope, or for all. Its handler is
     `signed_in`."""
-    return replace(open_page(method, path, name, Who.MEMBER), scope=scope)
+    return replace(open_page(method, path, name, Audience.MEMBER), scope=scope)
 
 
-def open_page(method: str, path: str, name: str, open_to: Who) -> Operation:
+def open_page(method: str, path: str, name: str, open_to: Audience) -> Operation:
     """A page of the console for people who are not signed in."""
     return html_page(method, f"/console{path}", f"console_{name}", open_to)
 
@@ -267,24 +269,24 @@ class ConsolePages:
         """The templates."""
         return self._files.environment
 
-    def file(self, name: str) -> Answer:
+    def file(self, name: str) -> HttpResponse:
         """A static file, for an address of its own."""
         return self._files.file(name)
 
-    @open_page("GET", "/assets/{name}", "asset", Who.EVERYBODY)
-    async def asset(self, call: Call) -> Answer:
+    @open_page("GET", "/assets/{name}", "asset", Audience.EVERYBODY)
+    async def asset(self, call: HttpRequest) -> HttpResponse:
         """A static file. Its URL changes with its content."""
         return self._files.asset(call)
 
-    async def begin_session(self, call: Call, member: Member) -> Answer:
+    async def begin_session(self, call: HttpRequest, member: Member) -> HttpResponse:
         """Sign a member in on this browser, and lead to the events."""
         secret = await self.sign_ins.begin(member, call.headers.get(b"user-agent", b"").decode("latin-1"))
         cookie, wanted = self.cookie(COOKIE, secret, SESSION_S), unquote(cookies_of(call).get(_WANTED, ""))
         location = wanted if _OWN_PAGE.fullmatch(wanted) else "/console"
         headers = [cookie, self.cookie(_WANTED, "", 0), (b"location", location.encode())]
-        return Answer(303, b"", [*headers, *SECURITY], HTML)
+        return HttpResponse(303, b"", [*headers, *SECURITY_HEADERS], HTML)
 
-    async def sign_in_first(self, call: Call) -> Answer:
+    async def sign_in_first(self, call: HttpRequest) -> HttpResponse:
         """Lead to the sign-in page, and from there back to this page. A form is shown again to be sent after
         signing in, so that nobody loses what they typed."""
         if call.scope["method"] == "POST":
@@ -299,7 +301,7 @@ class ConsolePages:
                 return answer
         wanted = _address(call) if call.scope["method"] == "GET" else ""
         cookie = self.cookie(_WANTED, quote(wanted), limits.SIGN_IN_LINK_S if wanted else 0)
-        return Answer(303, b"", [cookie, (b"location", b"/console/sign-in"), *SECURITY], HTML)
+        return HttpResponse(303, b"", [cookie, (b"location", b"/console/sign-in"), *SECURITY_HEADERS], HTML)
 
     def cookie(self, name: str, value: str, seconds: int, *, path: str = "/console") -> tuple[bytes, bytes]:
         """A header that sets a cookie for pages of the console, or deletes it after 0 seconds."""
@@ -307,11 +309,11 @@ class ConsolePages:
         text = f"{name}={value}; Path={path}; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}"
         return b"set-cookie", text.encode()
 
-    def render(self, call: Call, template: str, **values: Any) -> Answer:
+    def render(self, call: HttpRequest, template: str, **values: Any) -> HttpResponse:
         """Render a page in the member's language."""
         language = self.language(call)
         words = texts(language, "console")
-        given, now_ms = parameters(call.scope), self.clock.now_ms()
+        given, now_ms = lenient_query(call.scope), self.clock.now_ms()
         text = self._files.environment.get_template(template).render(
             {
                 "t": words,
@@ -323,23 +325,23 @@ class ConsolePages:
                 "done": words["done"].get(given.get("done", ""), ""),
                 "path": call.scope["path"],
                 "money": lambda minor, currency="EUR": amount(minor, currency, language),
-                "round_money": lambda minor, currency: round_amount(minor, currency, language),
-                "plain_amount": lambda minor, currency: plain_amount(minor, currency, language),
-                "percent": lambda share: percent(round(share * 100), language),
+                "round_money": lambda minor, currency: format_round_amount(minor, currency, language),
+                "plain_amount": lambda minor, currency: format_amount_input(minor, currency, language),
+                "percent": lambda share: format_percent(round(share * 100), language),
                 "price": lambda it: (
                     amount(it["amount_minor"], it["currency"], language)
                     if it["amount_minor"]
                     else words["event"]["no_price"]
                 ),
-                "minute": lambda time, zone="UTC": minute(_ms(time), zone, language),
-                "short_minute": lambda time, zone="UTC": short_minute(_ms(time), zone, language),
-                "span": lambda it: span(
+                "minute": lambda time, zone="UTC": format_instant(_ms(time), zone, language),
+                "short_minute": lambda time, zone="UTC": format_short_instant(_ms(time), zone, language),
+                "span": lambda it: format_time_span(
                     _ms(it["start_time"]), _ms(it["end_time"]), it["time_zone"], language
                 ),
-                "local_time": lambda local: day_and_time(local, language),
+                "local_time": lambda local: format_local_datetime(local, language),
                 "why_failed": lambda detail: why_failed(detail, language),
-                "calendar_day": lambda day: calendar_day(date.fromisoformat(day), language),
-                "near": lambda time, zone: day_near(_ms(time), now_ms, zone, language),
+                "calendar_day": lambda day: format_day(date.fromisoformat(day), language),
+                "near": lambda time, zone: format_relative_day(_ms(time), now_ms, zone, language),
                 "sale": lambda it: sale_of(it, now_ms),
                 "words": lambda text: _in_language(text, language),
                 "problem": None,
@@ -349,16 +351,20 @@ class ConsolePages:
                 **values,
             }
         )
-        headers = [*SECURITY, (b"content-language", language.encode()), (b"vary", b"Accept-Language, Cookie")]
-        return Answer(200, text.encode(), headers, HTML)
+        headers = [
+            *SECURITY_HEADERS,
+            (b"content-language", language.encode()),
+            (b"vary", b"Accept-Language, Cookie"),
+        ]
+        return HttpResponse(200, text.encode(), headers, HTML)
 
-    def language(self, call: Call) -> str:
+    def language(self, call: HttpRequest) -> str:
         """The member's language: from the URL or the browser."""
-        asked = parameters(call.scope).get("lang", "")
-        return language_of(asked, *languages(call.headers.get(b"accept-language", b"")))
+        asked = lenient_query(call.scope).get("lang", "")
+        return language_of(asked, *parse_accept_language(call.headers.get(b"accept-language", b"")))
 
 
-def _address(call: Call) -> str:
+def _address(call: HttpRequest) -> str:
     """The path and query of a request."""
     query = call.scope["query_string"].decode("ascii", "ignore")
     return str(call.scope["path"]) + (f"?{query}" if query else "")

@@ -24,15 +24,15 @@ from veltrix.domain.identifiers import SERIES
 from veltrix.encoding.encryption import (
     NONCE_BYTES,
     AddressHashes,
-    PayloadBroken,
+    DecryptionError,
+    decrypt_secret,
+    encrypt_secret,
     members_key,
-    open_secret,
-    seal_secret,
 )
 from veltrix.formatting.email_addresses import canonical_email, mailable_email
 from veltrix.ports.members import Member, Members, Role, Session, SignIn
 from veltrix.ports.system import Clock, Entropy
-from veltrix.web.requests import Call
+from veltrix.web.requests import HttpRequest
 
 COOKIE: Final = "veltrix_console"
 SESSION_S: Final = 14 * 24 * 3600
@@ -94,7 +94,7 @@ class SignIns:
         self._clock = clock
         self._entropy = entropy
         self._key = members_key(signer.secret)
-        self._addresses = AddressHashes.under(signer.secret)
+        self._addresses = AddressHashes.from_secret(signer.secret)
         self._series_reader = series_reader
 
     def new_member(self, organizer: str, role: Role, profile: Profile) -> Member:
@@ -105,7 +105,7 @@ class SignIns:
     def with_profile(self, member: Member, profile: Profile) -> Member:
         """The member with this name and address."""
         nonce, content = self._entropy.token(NONCE_BYTES), msgspec.json.encode(profile)
-        sealed = seal_secret(content, self._key, nonce, member.organizer, member.id)
+        sealed = encrypt_secret(content, self._key, nonce, member.organizer, member.id)
         return replace(member, address=self.address(profile.email), sealed=sealed)
 
     def profile(self, member: Member) -> Profile:
@@ -113,8 +113,8 @@ class SignIns:
         if not member.sealed:
             return Profile()
         try:
-            opened = open_secret(member.sealed, self._key, member.organizer, member.id)
-        except PayloadBroken:
+            opened = decrypt_secret(member.sealed, self._key, member.organizer, member.id)
+        except DecryptionError:
             return Profile()
         return msgspec.json.decode(opened, type=Profile)
 
@@ -183,7 +183,7 @@ class SignIns:
         await self.members.add_session(Session(_hash(token), member.id, now_ms, now_ms, agent[:_AGENT_CHARS]))
         return token
 
-    async def visit(self, call: Call) -> Visit | None:
+    async def visit(self, call: HttpRequest) -> Visit | None:
         """The signed-in member of a request, if there is one."""
         token = cookies_of(call).get(COOKIE, "")
         member = await self.member_in(_hash(token), used=True) if _TOKEN.fullmatch(token) else None
@@ -205,11 +205,11 @@ class SignIns:
         series = {each for each in member.events if each.startswith(SERIES)}
         if not series or self._series_reader is None:
             return member
-        dates = await self._series_reader.dates(member.organizer)
+        dates = await self._series_reader.series_ids_by_event(member.organizer)
         theirs = [event for event, of in dates.items() if of in series]
         return replace(member, events=tuple(dict.fromkeys((*member.events, *theirs))))
 
-    async def hand_over_dates(self, organizer: str, series: str, events: Sequence[str]) -> None:
+    async def grant_occurrence_access(self, organizer: str, series: str, events: Sequence[str]) -> None:
         """Give those who have a series its events instead. Nobody is left with none, which would mean all."""
         for member in await self.members.members(organizer):
             if series in member.events and events:

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from veltrix.console.common.pages import Visitor
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, media_type
+from veltrix.web.requests import HttpResponse, media_type
 
 _BODY_TIMEOUT_S: Final = 600.0
 
@@ -51,6 +51,6 @@ async def upload_image(visitor: Visitor, content: bytes, use: str) -> str:
     except Problem as problem:
         problem.errors = [each._replace(field=f"/{use}") for each in problem.errors]
         raise
-    assert isinstance(answer, Answer), "this operation answers at once"
+    assert isinstance(answer, HttpResponse), "this operation answers at once"
     location = dict(answer.headers)[b"location"].decode("ascii")
     return location.rpartition("/")[2]

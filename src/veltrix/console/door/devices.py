@@ -15,7 +15,7 @@ from veltrix.door.access import DoorAccess, DoorDevice
 from veltrix.ports.members import Member, Role
 from veltrix.records.store import Record
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Call
+from veltrix.web.requests import HttpRequest
 
 CLOSED: Final = (b"x-door", b"closed")
 """Tells the page that this device is no door any more, so that it deletes its list."""
@@ -49,11 +49,11 @@ class Devices:
         self._console = console
         self.access = access
 
-    async def helper(self, call: Call, event: str) -> Helper | None:
+    async def helper(self, call: HttpRequest, event: str) -> Helper | None:
         """The helper who sent a request; None if this browser is no door of the event."""
         entry = await self._event_cache.find(event)
         secret = cookies_of(call).get(_name(event), "")
-        device = await self.access.device(entry, secret)
+        device = await self.access.authenticate_device(entry, secret)
         if device is None:
             return None
         organizer, created_ms = entry.event.organizer, device.document.created_ms
@@ -61,7 +61,7 @@ class Devices:
         api = MemberApi(self._console.router, member, call)
         return Helper(entry, device, secret, api, self._console.language(call))
 
-    async def required(self, call: Call) -> Helper:
+    async def required(self, call: HttpRequest) -> Helper:
         """The same for requests of the page. Raises `Problem`, also for requests of other sites."""
         helper = await self.helper(call, call.params["event"])
         if helper is None:
@@ -72,7 +72,7 @@ class Devices:
                 raise Problem("form_expired")
         return helper
 
-    def reader(self, helper: Helper, call: Call) -> MemberApi:
+    def reader(self, helper: Helper, call: HttpRequest) -> MemberApi:
         """The API as somebody who may read this event. Its handler decides what a phone gets of it."""
         event = helper.entry.event
         member = Member(helper.device.id, event.organizer, Role.VIEWER, 0, events=(event.id,))

@@ -18,18 +18,18 @@ from veltrix.domain.credentials import read_short_event, short_event
 from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.domain.event import EventStatus
 from veltrix.domain.identifiers import REGISTRATION, is_id
-from veltrix.formatting.formats import language_of, span
+from veltrix.formatting.formats import format_time_span, language_of
 from veltrix.formatting.qr_codes import qr_code
 from veltrix.ports.queries import Queries
-from veltrix.schemas.registration_responses import time_of
-from veltrix.site.common.pages import FORM, SECURITY
+from veltrix.schemas.registration_responses import format_timestamp
+from veltrix.site.common.pages import FORM_MEDIA_TYPES, SECURITY_HEADERS
 from veltrix.texts import texts
-from veltrix.web.authorization import Who
+from veltrix.web.authorization import Audience
 from veltrix.web.links import Links
 from veltrix.web.operations import Operation, html_page
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, Call, json_answer, require_type
-from veltrix.web.url_repair import parameters
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response, require_media_type
+from veltrix.web.url_repair import lenient_query
 
 _FIELDS_MAX: Final = 10
 _FOUND_MAX: Final = 50
@@ -67,14 +67,14 @@ _scans = msgspec.json.Decoder(Scans)
 _sale = msgspec.json.Decoder(Sale)
 
 
-def _page(method: str, path: str, name: str, open_to: Who) -> Operation:
+def _page(method: str, path: str, name: str, open_to: Audience) -> Operation:
     return html_page(method, path, f"door_{name}", open_to)
 
 
 def _request(method: str, path: str, name: str) -> Operation:
     """A request of the page, which is answered in JSON."""
     path = f"/door/{{event}}/{path}"
-    return Operation(method, path, f"door_{name}", name, open_to=Who.DOOR, documented=False)
+    return Operation(method, path, f"door_{name}", name, open_to=Audience.DOOR, documented=False)
 
 
 class HelperPages:
@@ -98,25 +98,25 @@ class HelperPages:
         self._devices = devices
         self._scanner = scanner
 
-    @_page("GET", "/door/worker.js", "worker", Who.EVERYBODY)
-    async def worker(self, call: Call) -> Answer:
+    @_page("GET", "/door/worker.js", "worker", Audience.EVERYBODY)
+    async def worker(self, call: HttpRequest) -> HttpResponse:
         """The script that keeps the page for times without a network. Its path decides what it may keep."""
         return self.console.file("door_worker.js")
 
-    @_page("GET", "/door/{event}/join/{secret}", "joinPage", Who.HELPER)
-    async def ask(self, call: Call) -> Answer:
+    @_page("GET", "/door/{event}/join/{secret}", "joinPage", Audience.HELPER)
+    async def ask(self, call: HttpRequest) -> HttpResponse:
         """The page of a link for helpers, which asks for a name."""
         return await self._join(call)
 
-    @_page("POST", "/door/{event}/join/{secret}", "join", Who.HELPER)
-    async def join(self, call: Call) -> Answer:
+    @_page("POST", "/door/{event}/join/{secret}", "join", Audience.HELPER)
+    async def join(self, call: HttpRequest) -> HttpResponse:
         """Make this browser a door of the event."""
         access, event = self._devices.access, call.params["event"]
-        require_type(call.headers.get(b"content-type"), FORM)
+        require_media_type(call.headers.get(b"content-type"), FORM_MEDIA_TYPES)
         raw = await call.body(self.console.settings.current.body_max_bytes)
         name = dict(parse_qsl(raw.decode("latin-1"), max_num_fields=_FIELDS_MAX)).get("name", "").strip()
         entry = await self._event_cache.find(event)
-        link = await access.link(entry, call.params["secret"])
+        link = await access.find_link(entry, call.params["secret"])
         if link is None:
             return await self._join(call)
         browser = call.headers.get(b"user-agent", b"").decode("latin-1")
@@ -126,14 +126,16 @@ class HelperPages:
             return await self._join(call, name, problem)
         return self.opened(event, secret, link.value.until_ms)
 
-    def opened(self, event: str, secret: str, until_ms: int) -> Answer:
+    def opened(self, event: str, secret: str, until_ms: int) -> HttpResponse:
         """Lead a new door to its page."""
         cookie = self._devices.cookie(event, secret, until_ms)
-        return Answer(303, b"", [cookie, (b"location", f"/door/{event}".encode()), *SECURITY], HTML)
+        return HttpResponse(
+            303, b"", [cookie, (b"location", f"/door/{event}".encode()), *SECURITY_HEADERS], HTML
+        )
 
-    async def _join(self, call: Call, name: str = "", problem: Problem | None = None) -> Answer:
+    async def _join(self, call: HttpRequest, name: str = "", problem: Problem | None = None) -> HttpResponse:
         entry = await self._event_cache.find(call.params["event"])
-        link = await self._devices.access.link(entry, call.params["secret"])
+        link = await self._devices.access.find_link(entry, call.params["secret"])
         language = self.console.language(call)
         title = entry.event.spec.title.best(language)
         faults = {} if problem is None else faults_of(problem, language)
@@ -143,8 +145,8 @@ class HelperPages:
         answer.status = 410 if link is None else 200 if problem is None else problem.status
         return answer
 
-    @_page("GET", "/door/{event}", "page", Who.DOOR)
-    async def page(self, call: Call) -> Answer:
+    @_page("GET", "/door/{event}", "page", Audience.DOOR)
+    async def page(self, call: HttpRequest) -> HttpResponse:
         """The check-in page. It has no names, so that it can be kept on the phone."""
         helper = await self._devices.helper(call, call.params["event"])
         if helper is None:
@@ -162,31 +164,31 @@ class HelperPages:
         )
 
     @_request("GET", "settings", "settings")
-    async def settings(self, call: Call) -> Answer:
+    async def settings(self, call: HttpRequest) -> HttpResponse:
         """The event's lists, and the tickets that can be sold."""
-        return json_answer(await self._settings(await self._devices.required(call), call))
+        return json_response(await self._settings(await self._devices.required(call), call))
 
     @_request("GET", "tickets", "tickets")
-    async def tickets(self, call: Call) -> Answer:
+    async def tickets(self, call: HttpRequest) -> HttpResponse:
         """All tickets, then what changes."""
         helper = await self._devices.required(call)
-        event, cursor = helper.entry.event, parameters(call.scope).get("cursor", "")
+        event, cursor = helper.entry.event, lenient_query(call.scope).get("cursor", "")
         query = {"limit": str(limits.PAGE_MAX_ROWS)} | ({"cursor": cursor} if cursor else {})
         answer = await helper.api.send("GET", f"/v1/events/{event.id}/check-ins", query=query)
-        assert isinstance(answer, Answer), "a list is answered at once"
+        assert isinstance(answer, HttpResponse), "a list is answered at once"
         # Each phone asks every second, so the list is passed on as it is.
         answer.body = answer.body[:-1] + b',"version":%d}' % event.version
         return answer
 
     @_request("POST", "scans", "scans")
-    async def scans(self, call: Call) -> Answer:
+    async def scans(self, call: HttpRequest) -> HttpResponse:
         """Check tickets in, or undo that."""
         helper = await self._devices.required(call)
         sent = await call.json(_scans, self.console.settings.current.body_max_bytes)
-        return json_answer({"results": await self._scanner.scan_all(helper, sent.scans)})
+        return json_response({"results": await self._scanner.scan_all(helper, sent.scans)})
 
     @_request("POST", "find", "find")
-    async def find(self, call: Call) -> Answer:
+    async def find(self, call: HttpRequest) -> HttpResponse:
         """The registrations with an e-mail address that has all these words. Phones keep no addresses. `gone`
         are the names of people in them who have no valid ticket any more, which explains what is found."""
         helper = await self._devices.required(call)
@@ -196,7 +198,7 @@ class HelperPages:
         found = [each for each in page["items"] if all(word in _addresses(each) for word in words)]
         gone = {each["id"]: _without_ticket(each, words) for each in page["items"]} if words else {}
         found += [each for each in page["items"] if gone.get(each["id"]) and each not in found]
-        return json_answer(
+        return json_response(
             {
                 "registrations": [each["id"] for each in found] if words else [],
                 "gone": {key: names for key, names in gone.items() if names},
@@ -204,7 +206,7 @@ class HelperPages:
         )
 
     @_request("POST", "namesakes", "namesakes")
-    async def tell_apart(self, call: Call) -> Answer:
+    async def tell_apart(self, call: HttpRequest) -> HttpResponse:
         """What tells people with the same name apart: parts of their addresses, by seat. Phones show them and
         keep none."""
         helper = await self._devices.required(call)
@@ -216,53 +218,57 @@ class HelperPages:
                 person = seat.get("attendee") or {}
                 email = person.get("email") or (found["contact"] or {}).get("email")
                 told[seat["number"]] = _hinted(email or "")
-        return json_answer({"seats": told})
+        return json_response({"seats": told})
 
     @_request("GET", "payers/{registration}", "payers")
-    async def payer(self, call: Call) -> Answer:
+    async def payer(self, call: HttpRequest) -> HttpResponse:
         """The QR code with which somebody pays by phone, as a picture."""
         helper = await self._devices.required(call)
         identity = call.params["registration"]
         found = await self._queries.registration(identity) if is_id(REGISTRATION, identity) else None
         if found is None or found.event != helper.entry.event.id:
             raise Problem("unknown_registration")
-        return Answer(200, qr_code(self._links.payer_page(found)).svg().encode(), [*SECURITY], _SVG)
+        return HttpResponse(
+            200, qr_code(self._links.payer_page(found)).svg().encode(), [*SECURITY_HEADERS], _SVG
+        )
 
     @_request("POST", "sales", "sales")
-    async def sell(self, call: Call) -> Answer:
+    async def sell(self, call: HttpRequest) -> HttpResponse:
         """Register somebody who has no ticket, and check them in; or take that back."""
         helper = await self._devices.required(call)
         sale = await call.json(_sale, self.console.settings.current.body_max_bytes)
         if not helper.may_use(sale.list):
-            return json_answer(Result(sale.scan_id, "not_on_list"))
+            return json_response(Result(sale.scan_id, "not_on_list"))
         body = msgspec.to_builtins(sale)
         try:
             made = await helper.api.post(f"/v1/events/{helper.entry.event.id}/walk-ins", body)
         except Problem as problem:
-            return json_answer(await self._scanner.refused(helper, sale.scan_id, problem))
-        return json_answer(Result(sale.scan_id, "out" if sale.undo else "in", ticket_of(made)))
+            return json_response(await self._scanner.refused(helper, sale.scan_id, problem))
+        return json_response(Result(sale.scan_id, "out" if sale.undo else "in", ticket_of(made)))
 
-    @_page("GET", "/t/{code}/{ticket}", "ticket", Who.FINDER)
-    async def ticket(self, call: Call) -> Answer:
+    @_page("GET", "/t/{code}/{ticket}", "ticket", Audience.FINDER)
+    async def ticket(self, call: HttpRequest) -> HttpResponse:
         """The page of a ticket's QR code: for helpers the check-in page, for others only event and code."""
         ticket = call.params["ticket"].upper()
         event = read_short_event(call.params["code"].upper())
         if event is None:
             raise Problem("invalid_ticket")
         if await self._devices.helper(call, event) is not None:
-            return Answer(303, b"", [(b"location", f"/door/{event}#{ticket}".encode()), *SECURITY], HTML)
+            return HttpResponse(
+                303, b"", [(b"location", f"/door/{event}#{ticket}".encode()), *SECURITY_HEADERS], HTML
+            )
         entry = await self._event_cache.find(event)
-        claim = self._links.prove_ticket(event, ticket)
+        claim = self._links.verify_ticket(event, ticket)
         if claim is None or entry.event.status is EventStatus.DRAFT:
             raise Problem("invalid_ticket")
         spec, language = entry.event.spec, self.console.language(call)
         return self.console.render(
             call, "ticket_link.html", ticket=ticket, number=claim.seat, title=spec.title.best(language),
-            time=span(spec.starts_ms(), spec.ends_ms(), spec.time_zone, language),
+            time=format_time_span(spec.starts_ms(), spec.ends_ms(), spec.time_zone, language),
             venue="" if spec.venue is None else spec.venue.best(language),
         )  # fmt: skip
 
-    async def _settings(self, helper: Helper, call: Call) -> dict[str, Any]:
+    async def _settings(self, helper: Helper, call: HttpRequest) -> dict[str, Any]:
         """What the page needs to know about the event and its device."""
         event, device, language = helper.entry.event, helper.device, self.console.language(call)
         spec = event.spec
@@ -309,7 +315,7 @@ class HelperPages:
             "sale": sale,
             "most": spec.seats_per_registration,
             "cash": spec.payment is not None and spec.payment.cash_at_door,
-            "online": await self._online_sales.takes_money(event),
+            "online": await self._online_sales.accepts_real_payments(event),
         }
 
 
@@ -337,4 +343,4 @@ def _hinted(email: str) -> str:
 
 
 def _iso(ms: int | None) -> str | None:
-    return None if ms is None else time_of(ms)
+    return None if ms is None else format_timestamp(ms)

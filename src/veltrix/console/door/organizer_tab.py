@@ -15,7 +15,7 @@ from veltrix.console.setup.event_patches import instant_of
 from veltrix.formatting.qr_codes import qr_code
 from veltrix.ports.access import Scope
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer
+from veltrix.web.requests import HttpResponse
 
 _HERE_MS: Final = 18 * 3_600_000
 
@@ -33,13 +33,13 @@ class DoorPages:
 
     @console_page("GET", "/events/{event}/door", "door", Scope.CHECK_IN)
     @signed_in
-    async def page(self, visitor: Visitor) -> Answer:
+    async def page(self, visitor: Visitor) -> HttpResponse:
         """Everything about checking in."""
         return await self._page(visitor)
 
     @console_page("POST", "/events/{event}/door", "checkTicket", Scope.CHECK_IN)
     @signed_in
-    async def check(self, visitor: Visitor) -> Answer:
+    async def check(self, visitor: Visitor) -> HttpResponse:
         """Check a ticket in, or undo that. Sending the same form again is the same scan."""
         fields = await visitor.form()
         ticket = "".join(fields.get("ticket", "").split())
@@ -55,26 +55,26 @@ class DoorPages:
 
     @console_page("POST", "/events/{event}/door/here", "openDoor", Scope.DOOR)
     @signed_in
-    async def here(self, visitor: Visitor) -> Answer:
+    async def here(self, visitor: Visitor) -> HttpResponse:
         """Open the check-in page on this device, under the member's name, until they sign out."""
         await visitor.form()
         event = await event_of(visitor)
         known = await self._devices.helper(visitor.call, event["id"])
         if known is not None:
-            await self._devices.access.tie(known.device, visitor.visit.session)
+            await self._devices.access.bind_to_session(known.device, visitor.visit.session)
             return visitor.go(f"/door/{event['id']}")
         entry = await self._event_cache.find(event["id"])
         name = self.console.sign_ins.profile(visitor.member).name or visitor.member.organizer
         until_ms = self.console.clock.now_ms() + _HERE_MS
         browser = visitor.call.headers.get(b"user-agent", b"").decode("latin-1")
-        secret = await self._devices.access.admit(
+        secret = await self._devices.access.create_device(
             entry, name, browser, until_ms, [], session=visitor.visit.session
         )
         return self._helpers.opened(event["id"], secret, until_ms)
 
     @console_page("POST", "/events/{event}/doors", "manageDoors", Scope.WRITE)
     @signed_in
-    async def manage(self, visitor: Visitor) -> Answer:
+    async def manage(self, visitor: Visitor) -> HttpResponse:
         """Make or end a link, lock out a device, or change the check-in lists."""
         fields = await visitor.form()
         event = await event_of(visitor)
@@ -92,7 +92,7 @@ class DoorPages:
             return await self._page(visitor, problem, fields=fields)
         return visitor.go(f"/console/events/{event['id']}/door", "saved")
 
-    async def _page(self, visitor: Visitor, problem: Problem | None = None, **values: object) -> Answer:
+    async def _page(self, visitor: Visitor, problem: Problem | None = None, **values: object) -> HttpResponse:
         event = await event_of(visitor)
         doors: dict[str, Any] = {"links": [], "devices": [], "conflicts": []}
         if visitor.api.may(Scope.WRITE):

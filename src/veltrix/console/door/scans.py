@@ -13,9 +13,9 @@ from veltrix.domain import limits
 from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.domain.outcomes import Refusal
 from veltrix.door.access import OfflineConflict
-from veltrix.formatting.formats import day_and_time
+from veltrix.formatting.formats import format_local_datetime
 from veltrix.ports.queries import Queries
-from veltrix.schemas.registration_requests import instant
+from veltrix.schemas.registration_requests import parse_instant
 from veltrix.web.problems import Problem
 
 AGAIN: Final = "again"
@@ -141,12 +141,12 @@ class Scanner:
         if other is not None:
             result.result, result.event = "other_event", other.title
             if other.starts_at:
-                result.event += f" · {day_and_time(other.starts_at, helper.language)}"
+                result.event += f" · {format_local_datetime(other.starts_at, helper.language)}"
         before = problem.members.get("checked_in")
         if before is not None:
             result.time = before.time
             organizer = helper.entry.event.organizer
-            result.by = await self._devices.access.name_of(organizer, before.device)
+            result.by = await self._devices.access.device_name(organizer, before.device)
         return result
 
     async def _report(self, helper: Helper, scan: Scan, problem: Problem) -> None:
@@ -164,15 +164,15 @@ class Scanner:
             scan.list or "",
             problem.code,
             helper.device.id,
-            instant(scan.scanned_at) or 0,
+            parse_instant(scan.scanned_at) or 0,
         )
         before = problem.members.get("checked_in")
         if before is not None:
-            conflict.first_device, conflict.first_ms = before.device, instant(before.time) or 0
+            conflict.first_device, conflict.first_ms = before.device, parse_instant(before.time) or 0
             if conflict.scanned_ms < conflict.first_ms:  # this phone was first, but came back later
                 conflict.device, conflict.first_device = conflict.first_device, conflict.device
                 conflict.scanned_ms, conflict.first_ms = conflict.first_ms, conflict.scanned_ms
-        await self._devices.access.report(helper.entry, scan.scan_id, conflict)
+        await self._devices.access.record_conflict(helper.entry, scan.scan_id, conflict)
 
 
 def ticket_of(answer: dict[str, Any]) -> dict[str, Any]:

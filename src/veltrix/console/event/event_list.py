@@ -10,11 +10,11 @@ from zoneinfo import ZoneInfo
 from veltrix.console.common.pages import ANY_ROLE, ConsolePages, Visitor, console_page, signed_in
 from veltrix.console.common.sale_status import Event, Room, room_of
 from veltrix.domain import limits
-from veltrix.formatting.name_matching import folded
+from veltrix.formatting.name_matching import fold_name
 from veltrix.ports.access import Scope
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer
-from veltrix.web.url_repair import parameters
+from veltrix.web.requests import HttpResponse
+from veltrix.web.url_repair import lenient_query
 
 _FILTERS: Final = ("coming", "drafts", "past", "archived")
 _EARLIER_DAYS: Final = 100
@@ -45,9 +45,9 @@ class EventListPages:
 
     @console_page("GET", "", "events", ANY_ROLE)
     @signed_in
-    async def listed(self, visitor: Visitor) -> Answer:
+    async def listed(self, visitor: Visitor) -> HttpResponse:
         """The events of one filter, in pages. A search is for all events."""
-        given, drafts = parameters(visitor.call.scope), []
+        given, drafts = lenient_query(visitor.call.scope), []
         if visitor.api.may(Scope.WRITE) and not visitor.member.events:
             drafts = (await visitor.api.get("/v1/drafts"))["items"]
         sorted_in: dict[str, list[Event]] = {name: [] for name in _FILTERS}
@@ -55,7 +55,7 @@ class EventListPages:
             sorted_in[_filter_of(event)].append(event)
         sorted_in["coming"].sort(key=lambda each: each["start_time"])
         sorted_in["past"].reverse()
-        words = folded(given.get("q", "")[: limits.SEARCH_TEXT_MAX_CHARS]).split()
+        words = fold_name(given.get("q", "")[: limits.SEARCH_TEXT_MAX_CHARS]).split()
         shown = given.get("show", "")
         if shown not in _FILTERS:
             shown = next((name for name in _FILTERS if sorted_in[name]), "coming")
@@ -163,5 +163,5 @@ def _filter_of(event: Event) -> str:
 def _matches(event: Event, words: list[str]) -> bool:
     """Whether an event's name, place, address or date has words that begin with each of these."""
     texts = [*event["title"]["values"].values(), *((event["venue"] or {}).get("values") or {}).values()]
-    known = folded(" ".join([*texts, event["slug"], event["starts_at"][:10]])).split()
+    known = fold_name(" ".join([*texts, event["slug"], event["starts_at"][:10]])).split()
     return all(any(each.startswith(word) for each in known) for word in words)

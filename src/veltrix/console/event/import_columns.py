@@ -10,7 +10,7 @@ from veltrix.console.common.forms import new_key
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.ports.access import Scope
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer
+from veltrix.web.requests import HttpResponse
 
 _KEEP: Final = "metadata"
 _KEY_MAX_CHARS: Final = 64
@@ -24,13 +24,13 @@ class ImportPages:
 
     @console_page("GET", "/events/{event}/lists/{upload}", "columns", Scope.WRITE)
     @signed_in
-    async def columns(self, visitor: Visitor) -> Answer:
+    async def columns(self, visitor: Visitor) -> HttpResponse:
         """The columns with some of their cells, and what each probably is."""
         return await self._columns(visitor)
 
     @console_page("POST", "/events/{event}/lists/{upload}", "chooseColumns", Scope.WRITE)
     @signed_in
-    async def choose(self, visitor: Visitor) -> Answer:
+    async def choose(self, visitor: Visitor) -> HttpResponse:
         """Make a preview with the chosen columns."""
         fields, event = await visitor.form(), visitor.call.params["event"]
         upload = quote(visitor.call.params["upload"])
@@ -55,7 +55,7 @@ class ImportPages:
 
     async def _columns(
         self, visitor: Visitor, fields: Fields | None = None, problem: Problem | None = None
-    ) -> Answer:
+    ) -> HttpResponse:
         event, upload = await event_of(visitor), quote(visitor.call.params["upload"])
         seen = await visitor.api.get(f"/v1/events/{event['id']}/uploads/{upload}")
         required = {f"answers.{each['key']}" for each in event["form"]["questions"] if each["required"]}

@@ -14,8 +14,8 @@ from veltrix.console.money.statement_import import ASKED
 from veltrix.organizers.bulk.job_operations import JobPage
 from veltrix.ports.access import Scope
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, Sendable
-from veltrix.web.url_repair import parameters
+from veltrix.web.requests import HttpResponse, Sendable
+from veltrix.web.url_repair import lenient_query
 
 _EXPORTS: Final = ("by", "format", "status", "payment", "category")
 _JOBS_SHOWN: Final = 10
@@ -29,7 +29,7 @@ class FilePages:
 
     @console_page("GET", "/events/{event}/files", "files", Scope.READ)
     @signed_in
-    async def page(self, visitor: Visitor) -> Answer:
+    async def page(self, visitor: Visitor) -> HttpResponse:
         """What can be uploaded and downloaded."""
         return await self._page(visitor)
 
@@ -37,13 +37,13 @@ class FilePages:
     @signed_in
     async def export(self, visitor: Visitor) -> Sendable:
         """A file with the people that the filters select."""
-        event, given = visitor.call.params["event"], parameters(visitor.call.scope)
+        event, given = visitor.call.params["event"], lenient_query(visitor.call.scope)
         query = {name: given[name] for name in _EXPORTS if given.get(name)}
         return await visitor.api.send("GET", f"/v1/events/{event}/export", query=query)
 
     @console_page("POST", "/events/{event}/files", "uploadFile", Scope.WRITE)
     @signed_in
-    async def upload(self, visitor: Visitor) -> Answer:
+    async def upload(self, visitor: Visitor) -> HttpResponse:
         """Take a list of people, or record the payments in a bank's file."""
         sent = await read_upload(visitor)
         event = visitor.call.params["event"]
@@ -57,7 +57,7 @@ class FilePages:
                     "POST", f"/v1/events/{event}/payments", sent.content,
                     query=query, headers={"content-type": "application/octet-stream"},
                 )  # fmt: skip
-                assert isinstance(answer, Answer), "this operation answers at once"
+                assert isinstance(answer, HttpResponse), "this operation answers at once"
                 return await self._page(visitor, report=msgspec.json.decode(answer.body))
             upload = await _stored(visitor, f"/v1/events/{event}/uploads", sent)
             return visitor.go(f"/console/events/{event}/lists/{upload}")
@@ -67,7 +67,7 @@ class FilePages:
                 return visitor.go(f"/console/events/{event}/payments/files/{upload}")
             return await self._page(visitor, problem)
 
-    async def _page(self, visitor: Visitor, problem: Problem | None = None, **values: Any) -> Answer:
+    async def _page(self, visitor: Visitor, problem: Problem | None = None, **values: Any) -> HttpResponse:
         event, nothing = await event_of(visitor), {"report": None, "missing": False}
         jobs = await visitor.api.read(JobPage, "/v1/jobs", event=event["id"], limit=_JOBS_SHOWN)
         return visitor.page(
@@ -81,5 +81,5 @@ async def _stored(visitor: Visitor, path: str, sent: Upload) -> str:
     answer = await visitor.api.send(
         "POST", path, sent.content, headers={"content-type": "application/octet-stream"}
     )
-    assert isinstance(answer, Answer), "this operation answers at once"
+    assert isinstance(answer, HttpResponse), "this operation answers at once"
     return str(msgspec.json.decode(answer.body)["id"])

@@ -8,15 +8,15 @@ from urllib.parse import quote, urlencode
 from veltrix.console.common.events import event_of, titles_of
 from veltrix.console.common.forms import new_key
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
-from veltrix.formatting.number_parsing import read_whole
-from veltrix.organizers.bulk.actions import ENDINGS, Action
+from veltrix.formatting.number_parsing import parse_count
+from veltrix.organizers.bulk.actions import DISCONTINUATIONS, Action
 from veltrix.organizers.bulk.job_operations import JobOut
 from veltrix.organizers.bulk.job_reports import EXPLAINED, ReportPage
 from veltrix.ports.access import Scope
 from veltrix.registrations.selections import SELECTION
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, Sendable
-from veltrix.web.url_repair import parameters
+from veltrix.web.requests import HttpResponse, Sendable
+from veltrix.web.url_repair import lenient_query
 
 _ROWS_SHOWN: Final = 100
 _GOOD: Final = frozenset({"done", "accepted", "meant"})
@@ -31,14 +31,14 @@ class JobPages:
 
     @console_page("GET", "/events/{event}/actions", "bulkAction", Scope.WRITE)
     @signed_in
-    async def choose(self, visitor: Visitor) -> Answer:
+    async def choose(self, visitor: Visitor) -> HttpResponse:
         """What to do with everybody whom the address selects. It may name an action to begin with, or
         `end_tickets` for the kinds of tickets that can be ended."""
-        return await self._choose(visitor, {"action": parameters(visitor.call.scope).get("action", "")})
+        return await self._choose(visitor, {"action": lenient_query(visitor.call.scope).get("action", "")})
 
     @console_page("POST", "/events/{event}/actions", "previewBulkAction", Scope.WRITE)
     @signed_in
-    async def preview(self, visitor: Visitor) -> Answer:
+    async def preview(self, visitor: Visitor) -> HttpResponse:
         """Make a preview, and show it."""
         fields, event = await visitor.form(), visitor.call.params["event"]
         action = fields.get("action", "")
@@ -46,7 +46,7 @@ class JobPages:
         if action in (Action.ADD_TAG, Action.REMOVE_TAG):
             body["tag"] = fields.get("tag", "")
         if action == Action.RETURN_PART and fields.get("percent", "").strip():
-            body["percent"] = read_whole(fields["percent"])
+            body["percent"] = parse_count(fields["percent"])
         try:
             job = await visitor.api.call(
                 JobOut, "POST", f"/v1/events/{event}/actions", body, key=fields.get("key", "")
@@ -55,7 +55,7 @@ class JobPages:
             return await self._choose(visitor, fields, problem)
         return visitor.go(f"/console/events/{event}/jobs/{job.id}")
 
-    async def _choose(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> Answer:
+    async def _choose(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
         event, people = await event_of(visitor), _selection(visitor)
         found = await visitor.api.get(
             f"/v1/events/{event['id']}/registrations", **{"q": " ", **people, "limit": 1}
@@ -63,13 +63,13 @@ class JobPages:
         faults = {} if problem is None else visitor.faults(problem)
         return visitor.page(
             "bulk_action.html", problem, event=event, found=found, fields=fields, key=new_key(visitor),
-            actions=[each.value for each in Action if each not in ENDINGS], back=urlencode(people),
+            actions=[each.value for each in Action if each not in DISCONTINUATIONS], back=urlencode(people),
             titles=titles_of(visitor, event), faults=faults,
         )  # fmt: skip
 
     @console_page("POST", "/events/{event}/exports", "startExport", Scope.READ)
     @signed_in
-    async def export(self, visitor: Visitor) -> Answer:
+    async def export(self, visitor: Visitor) -> HttpResponse:
         """Make a file of everybody whom the address selects. A small one is downloaded at once."""
         fields, event = await visitor.form(), visitor.call.params["event"]
         status = {"status": fields["status"]} if fields.get("status") else {}
@@ -85,13 +85,13 @@ class JobPages:
 
     @console_page("GET", "/events/{event}/jobs/{job}", "job", Scope.READ)
     @signed_in
-    async def job(self, visitor: Visitor) -> Answer:
+    async def job(self, visitor: Visitor) -> HttpResponse:
         """A preview, the progress, or the result."""
         return await self._job(visitor)
 
     @console_page("POST", "/events/{event}/jobs/{job}", "jobAction", Scope.WRITE)
     @signed_in
-    async def act(self, visitor: Visitor) -> Answer:
+    async def act(self, visitor: Visitor) -> HttpResponse:
         """Begin or stop the work."""
         fields, path = await visitor.form(), f"/v1/jobs/{quote(visitor.call.params['job'])}"
         if fields.get("action") == "begin":
@@ -115,7 +115,7 @@ class JobPages:
         path = f"/v1/jobs/{quote(visitor.call.params['job'])}/report"
         return await visitor.api.send("GET", path, query={"format": "xlsx"})
 
-    async def _job(self, visitor: Visitor) -> Answer:
+    async def _job(self, visitor: Visitor) -> HttpResponse:
         event, path = await event_of(visitor), f"/v1/jobs/{quote(visitor.call.params['job'])}"
         job = await visitor.api.read(JobOut, path)
         if job.event != event["id"]:
@@ -135,5 +135,5 @@ class JobPages:
 
 def _selection(visitor: Visitor) -> dict[str, str]:
     """The people whom the address selects, as the page of people does."""
-    given = parameters(visitor.call.scope)
+    given = lenient_query(visitor.call.scope)
     return {name: given[name] for name in SELECTION if given.get(name)}

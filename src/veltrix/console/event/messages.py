@@ -13,13 +13,13 @@ from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_
 from veltrix.console.event.past_attendees import asks_for_news, earlier_in, fields_of_earlier, reach
 from veltrix.console.people.people_list import answer_filters
 from veltrix.domain.registration import ACTIVE
-from veltrix.formatting.number_parsing import read_whole
+from veltrix.formatting.number_parsing import parse_count
 from veltrix.ports.access import Scope
 from veltrix.registrations.selections import SELECTION
 from veltrix.texts import LANGUAGES, texts
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer
-from veltrix.web.url_repair import parameters
+from veltrix.web.requests import HttpResponse
+from veltrix.web.url_repair import lenient_query
 
 _DAY_H: Final = 24
 _TITLE: Final = re.compile(r"\{\{\s*title\s*\}\}")
@@ -36,10 +36,10 @@ class MessagePages:
 
     @console_page("GET", "/events/{event}/messages", "messages", Scope.READ)
     @signed_in
-    async def listed(self, visitor: Visitor) -> Answer:
+    async def listed(self, visitor: Visitor) -> HttpResponse:
         """All messages of the event, the newest first."""
         event = await event_of(visitor)
-        cursor = parameters(visitor.call.scope).get(_CURSOR, "")
+        cursor = lenient_query(visitor.call.scope).get(_CURSOR, "")
         found = await visitor.api.get(f"/v1/events/{event['id']}/messages", limit=50, cursor=cursor)
         for each in map(_begun, found["items"]):
             each["subject"] = _words_for(visitor, event, each["texts"])["subject"]
@@ -48,9 +48,9 @@ class MessagePages:
 
     @console_page("GET", "/events/{event}/messages/new", "newMessage", Scope.WRITE)
     @signed_in
-    async def new(self, visitor: Visitor) -> Answer:
+    async def new(self, visitor: Visitor) -> HttpResponse:
         """An empty message. The address may choose the group, as that of the list of people does."""
-        event, given = await event_of(visitor), parameters(visitor.call.scope)
+        event, given = await event_of(visitor), lenient_query(visitor.call.scope)
         fields = {name: given[name] for name in SELECTION if given.get(name)}
         for locale in languages_of(event):
             fields[f"text.{locale}"] = _greeting(locale)
@@ -58,13 +58,13 @@ class MessagePages:
 
     @console_page("POST", "/events/{event}/messages/new", "writeMessage", Scope.WRITE)
     @signed_in
-    async def write(self, visitor: Visitor) -> Answer:
+    async def write(self, visitor: Visitor) -> HttpResponse:
         """Preview, test, save or send a new message."""
         return await self._act(visitor, await visitor.form(), None)
 
     @console_page("GET", "/events/{event}/messages/{message}", "message", Scope.READ)
     @signed_in
-    async def one(self, visitor: Visitor) -> Answer:
+    async def one(self, visitor: Visitor) -> HttpResponse:
         """A message: the form while it can be changed, then how its mails are doing."""
         event = await event_of(visitor)
         view = await visitor.api.get(_path(visitor))
@@ -79,7 +79,7 @@ class MessagePages:
 
     @console_page("POST", "/events/{event}/messages/{message}", "changeMessage", Scope.WRITE)
     @signed_in
-    async def change(self, visitor: Visitor) -> Answer:
+    async def change(self, visitor: Visitor) -> HttpResponse:
         """Change, send, stop or delete a message."""
         fields = await visitor.form()
         message = (await visitor.api.get(_path(visitor)))["message"]
@@ -93,7 +93,7 @@ class MessagePages:
             f"{base}/{message['id']}" if stopping else base, "message_stopped" if stopping else "deleted"
         )
 
-    async def _act(self, visitor: Visitor, fields: Fields, message: dict[str, Any] | None) -> Answer:
+    async def _act(self, visitor: Visitor, fields: Fields, message: dict[str, Any] | None) -> HttpResponse:
         event = await event_of(visitor)
         action, body = fields.get("action", ""), body_of(fields, event)
         base = f"/v1/events/{event['id']}"
@@ -129,7 +129,7 @@ class MessagePages:
         message: dict[str, Any] | None = None,
         asked: bool = False,
         tested: str = "",
-    ) -> Answer:
+    ) -> HttpResponse:
         """The form, with the size of the group and a preview as far as there is a text."""
         faults = {} if problem is None else _by_field(visitor.faults(problem))
         people: dict[str, Any] = {"items": [], "total": 0, "complete": True}
@@ -176,7 +176,7 @@ def body_of(fields: Fields, event: dict[str, Any]) -> dict[str, Any]:
     if when == "at":
         send["time"] = _instant(fields.get("time", ""), event["time_zone"])
     elif when != "now":
-        days = read_whole(fields.get(f"{when}.days", ""))
+        days = parse_count(fields.get(f"{when}.days", ""))
         send["hours"] = days * _DAY_H if isinstance(days, int) else days
     to = {name: fields[name] for name in SELECTION if fields.get(name, "").strip()}
     body = {"to": to, "guests": bool(fields.get("guests")), "texts": texts, "send": send}

@@ -22,11 +22,11 @@ from veltrix.console.event.sales_chart import HOUR_MS, Chart, Curve, chart_of, c
 from veltrix.domain import limits
 from veltrix.domain.event import EventSpec
 from veltrix.formatting.formats import amount
-from veltrix.formatting.name_matching import folded
+from veltrix.formatting.name_matching import fold_name
 from veltrix.ports.access import Scope
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer
-from veltrix.web.url_repair import parameters
+from veltrix.web.requests import HttpResponse
+from veltrix.web.url_repair import lenient_query
 
 _ACTIONS: Final = ("open", "close", "cancel", "delete")
 _CANCEL_DATE: Final = "cancel_date"
@@ -62,13 +62,13 @@ class OverviewPages:
 
     @console_page("GET", "/events/{event}", "event", Scope.READ)
     @signed_in
-    async def overview(self, visitor: Visitor) -> Answer:
+    async def overview(self, visitor: Visitor) -> HttpResponse:
         """How an event is doing, beside an earlier one if there is one like it or one was chosen."""
         return await self._overview(visitor)
 
     @console_page("GET", "/events/{event}/live", "liveView", Scope.READ)
     @signed_in
-    async def live(self, visitor: Visitor) -> Answer:
+    async def live(self, visitor: Visitor) -> HttpResponse:
         """Large numbers for the minutes after the sale opens. The page follows them by itself."""
         event = await event_of(visitor)
         seats = await visitor.api.get(f"/v1/events/{event['id']}/seats")
@@ -76,7 +76,7 @@ class OverviewPages:
 
     @console_page("POST", "/events/{event}", "eventAction", Scope.WRITE)
     @signed_in
-    async def act(self, visitor: Visitor) -> Answer:
+    async def act(self, visitor: Visitor) -> HttpResponse:
         """Open, close, cancel, archive or delete the event."""
         fields, event = await visitor.form(), visitor.call.params["event"]
         action = fields.get("action", "")
@@ -106,7 +106,7 @@ class OverviewPages:
             return visitor.go(f"/console/events/{event}/jobs/{job['id']}", done)
         return visitor.go(f"/console/events/{event}", done)
 
-    async def _archive(self, visitor: Visitor, fields: Fields, action: str) -> Answer:
+    async def _archive(self, visitor: Visitor, fields: Fields, action: str) -> HttpResponse:
         """Put an event that is over into the archive, or take it out."""
         event, change = visitor.call.params["event"], {"archived": _ARCHIVING[action]}
         try:
@@ -115,7 +115,7 @@ class OverviewPages:
             return await self._overview(visitor, problem)
         return visitor.go(f"/console/events/{event}", f"event_{action}")
 
-    async def _overview(self, visitor: Visitor, problem: Problem | None = None) -> Answer:
+    async def _overview(self, visitor: Visitor, problem: Problem | None = None) -> HttpResponse:
         event, now_ms = await event_of(visitor), self.console.clock.now_ms()
         path = f"/v1/events/{event['id']}"
         seats, totals = await visitor.api.get(f"{path}/seats"), await self._totals(visitor, event)
@@ -149,7 +149,7 @@ class OverviewPages:
             chart=await self._chart(visitor, event, ours, beside) if totals["complete"] else None,
             key=new_key(visitor),
         )
-        if "beside" in parameters(visitor.call.scope):
+        if "beside" in lenient_query(visitor.call.scope):
             value = _NONE if beside is None else beside["id"]
             page = f"/console/events/{event['id']}"
             answer.headers.append(self.console.cookie(_BESIDE, value, _BESIDE_S, path=page))
@@ -184,7 +184,7 @@ class OverviewPages:
         return chart_of(ours, theirs, now_ms, event["time_zone"], visitor.language)
 
 
-async def _ask_to_cancel(visitor: Visitor, event: Event, fields: Fields, now_ms: int) -> Answer:
+async def _ask_to_cancel(visitor: Visitor, event: Event, fields: Fields, now_ms: int) -> HttpResponse:
     """The question before a cancellation, with the money that goes back then, and what is not sent."""
     path, question = f"/v1/events/{event['id']}", _CANCEL_DATE if _is_date(event) else "cancel_event"
     people, sums = await people_of(visitor, event), (await visitor.api.get(f"{path}/summary"))["payments"]
@@ -279,7 +279,7 @@ def _lacking(event: Event) -> Iterator[str]:
 
 def _beside(visitor: Visitor, event: Event, choices: list[Event]) -> Event | None:
     """The earlier event to compare with: the chosen one, else the last one of the same name."""
-    chosen = parameters(visitor.call.scope).get("beside") or cookies_of(visitor.call).get(_BESIDE, "")
+    chosen = lenient_query(visitor.call.scope).get("beside") or cookies_of(visitor.call).get(_BESIDE, "")
     if chosen == _NONE:
         return None
     named = (each for each in choices if _name_of(each, visitor) == _name_of(event, visitor))
@@ -288,7 +288,7 @@ def _beside(visitor: Visitor, event: Event, choices: list[Event]) -> Event | Non
 
 def _name_of(event: Event, visitor: Visitor) -> str:
     """An event's name without its year."""
-    return re.sub(r"\W*\d+\W*", "", folded(best(event["title"], visitor)))
+    return re.sub(r"\W*\d+\W*", "", fold_name(best(event["title"], visitor)))
 
 
 def _own_pools(event: Event, seats: Event) -> Mapping[str, int]:

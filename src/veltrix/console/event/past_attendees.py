@@ -6,11 +6,11 @@ from typing import Any, Final
 
 from veltrix.console.common.events import event_of
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
-from veltrix.messaging.past_attendees import NEWS
+from veltrix.messaging.past_attendees import NEWS_QUESTION
 from veltrix.ports.access import Scope
 from veltrix.texts import LANGUAGES, texts
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer
+from veltrix.web.requests import HttpResponse
 
 EARLIER: Final = "earlier"
 _CHOSEN: Final = "earlier."
@@ -24,7 +24,7 @@ class NewsPages:
 
     @console_page("POST", "/events/{event}/messages/news", "askForNews", Scope.WRITE)
     @signed_in
-    async def ask(self, visitor: Visitor) -> Answer:
+    async def ask(self, visitor: Visitor) -> HttpResponse:
         """Ask everybody who registers from now on."""
         await visitor.form()
         event = await event_of(visitor)
@@ -37,7 +37,7 @@ class NewsPages:
 
 def asks_for_news(event: dict[str, Any]) -> bool:
     """Whether an event asks people whether they want to hear about others."""
-    return any(each["key"] == NEWS for each in event["form"]["questions"])
+    return any(each["key"] == NEWS_QUESTION for each in event["form"]["questions"])
 
 
 def earlier_in(fields: Fields) -> list[str]:
@@ -69,7 +69,7 @@ def _question(event: dict[str, Any]) -> dict[str, Any]:
     default = event["title"]["default"]
     values = {language: texts(language, "console")["news"]["question"] for language in LANGUAGES}
     return {
-        "key": NEWS,
+        "key": NEWS_QUESTION,
         "kind": "permission",
         "label": {"default": default if default in values else LANGUAGES[0], "values": values},
     }

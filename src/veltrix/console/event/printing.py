@@ -10,11 +10,11 @@ import msgspec
 from veltrix.console.common.events import best, event_of, titles_of
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.ports.access import Scope
-from veltrix.printing.labels import SHEETS
+from veltrix.printing.labels import LABEL_SHEETS
 from veltrix.registrations.selections import SELECTION
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, Sendable
-from veltrix.web.url_repair import parameters
+from veltrix.web.requests import HttpResponse, Sendable
+from veltrix.web.url_repair import lenient_query
 
 _SINGLE: Final = ("90x55", "86x54", "74x105", "105x148")
 _OWN: Final = "own"
@@ -47,15 +47,15 @@ class PrintPages:
 
     @console_page("GET", "/events/{event}/print", "print", Scope.READ)
     @signed_in
-    async def page(self, visitor: Visitor) -> Answer:
+    async def page(self, visitor: Visitor) -> HttpResponse:
         """One of the three kinds. A group of people may be given as in the list of people."""
-        kind = _kind(parameters(visitor.call.scope))
+        kind = _kind(lenient_query(visitor.call.scope))
         event = await event_of(visitor)
         return await self._page(visitor, event, kind, _fields(visitor, event, kind, await _design(visitor)))
 
     @console_page("POST", "/events/{event}/print", "printForm", Scope.WRITE)
     @signed_in
-    async def act(self, visitor: Visitor) -> Answer:
+    async def act(self, visitor: Visitor) -> HttpResponse:
         """Save the design, and perhaps open the file; or only show a preview."""
         fields, event = await visitor.form(), await event_of(visitor)
         kind, action = _kind(fields), fields.get("action", "")
@@ -81,7 +81,7 @@ class PrintPages:
     @signed_in
     async def file(self, visitor: Visitor) -> Sendable:
         """A PDF, or a picture of the design that the query has."""
-        name, given = visitor.call.params["name"], parameters(visitor.call.scope)
+        name, given = visitor.call.params["name"], lenient_query(visitor.call.scope)
         base = f"/v1/events/{visitor.call.params['event']}"
         if name == "preview":
             kind = _kind(given)
@@ -101,9 +101,9 @@ class PrintPages:
     @staticmethod
     async def _page(
         visitor: Visitor, event: dict[str, Any], kind: str, fields: Fields, problem: Problem | None = None
-    ) -> Answer:
+    ) -> HttpResponse:
         faults = {} if problem is None else visitor.faults(problem)
-        group, given = _group(visitor), parameters(visitor.call.scope)
+        group, given = _group(visitor), lenient_query(visitor.call.scope)
         shown = {name: text for name, text in fields.items() if name not in ("csrf", "key", "action")}
         return visitor.page(
             "print.html",
@@ -120,7 +120,7 @@ class PrintPages:
             group=group,
             address=lambda kind: urlencode({"kind": kind, **group}),
             chosen=fields.get("category") or given.get("category", ""),
-            sheets=SHEETS,
+            sheets=LABEL_SHEETS,
             single=_SINGLE,
             preview=urlencode(shown | {"kind": kind}),
             general=not visitor.member.events,
@@ -143,9 +143,9 @@ def _fields(visitor: Visitor, event: dict[str, Any], kind: str, design: dict[str
         fields |= {name: fields[name] or text for name, text in _usual(visitor, event).items()}
     if kind == "badges":
         labels = part["labels"]
-        known = labels in SHEETS or labels in _SINGLE
+        known = labels in LABEL_SHEETS or labels in _SINGLE
         fields["labels"] = labels if known else _OWN
-        fields["width"], fields["height"] = ("", "") if labels in SHEETS else labels.split("x")
+        fields["width"], fields["height"] = ("", "") if labels in LABEL_SHEETS else labels.split("x")
         fields["coloured"] = "1" if part["colours"] else ""
         usual = dict(zip(_tickets(event), _COLOURS * len(event["categories"]), strict=False))
         fields |= {f"{_COLOUR}{key}": colour for key, colour in (usual | part["colours"]).items()}
@@ -182,7 +182,7 @@ def _tickets(event: dict[str, Any]) -> list[str]:
 
 def _group(visitor: Visitor) -> Fields:
     """The people that the address selects, as the list of people does."""
-    given = parameters(visitor.call.scope)
+    given = lenient_query(visitor.call.scope)
     return {name: given[name] for name in SELECTION if given.get(name)}
 
 

@@ -7,11 +7,11 @@ from typing import Any, Final
 
 from veltrix.console.common.events import event_of, titles_of
 from veltrix.console.common.pages import ConsolePages, Visitor, console_page, signed_in
-from veltrix.formatting.formats import calendar_day
+from veltrix.formatting.formats import format_day
 from veltrix.ports.access import Scope
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, Sendable
-from veltrix.web.url_repair import parameters
+from veltrix.web.requests import HttpResponse, Sendable
+from veltrix.web.url_repair import lenient_query
 
 _CHOSEN: Final = ("choice", "multiple", "boolean")
 _LISTED: Final = (*_CHOSEN, "text", "long_text", "number")
@@ -28,9 +28,9 @@ class ReportPages:
 
     @console_page("GET", "/events/{event}/reports", "reports", Scope.READ)
     @signed_in
-    async def page(self, visitor: Visitor) -> Answer:
+    async def page(self, visitor: Visitor) -> HttpResponse:
         """All counts, or those of people with one ticket or add-on."""
-        event, chosen = await event_of(visitor), parameters(visitor.call.scope).get("category", "")
+        event, chosen = await event_of(visitor), lenient_query(visitor.call.scope).get("category", "")
         path, problem = f"/v1/events/{event['id']}/report", None
         try:
             report = await visitor.api.get(path, category=chosen)
@@ -47,14 +47,14 @@ class ReportPages:
             chosen=chosen,
             titles=titles_of(visitor, event),
             listed=[each["question"] for each in report["questions"] if each["kind"] in _LISTED],
-            day=lambda text: calendar_day(date.fromisoformat(text), visitor.language),
+            day=lambda text: format_day(date.fromisoformat(text), visitor.language),
         )
 
     @console_page("GET", "/events/{event}/reports/{name}", "reportFile", Scope.READ)
     @signed_in
     async def file(self, visitor: Visitor) -> Sendable:
         """The report as a spreadsheet, or some of its answers as PDF."""
-        name, given = visitor.call.params["name"], parameters(visitor.call.scope)
+        name, given = visitor.call.params["name"], lenient_query(visitor.call.scope)
         if name not in _FILES:
             raise Problem("not_found")
         query = {"category": given["category"]} if given.get("category") else {}

@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from typing import Any, Final, NamedTuple
 from zoneinfo import ZoneInfo
 
-from veltrix.formatting.formats import clock_time, day_near
+from veltrix.formatting.formats import format_relative_day, format_time_of_day
 
 HOUR_MS: Final = 3_600_000
 _DAY_H: Final = 24
@@ -98,11 +98,11 @@ def _times(first: int, hours: int, zone: str, language: str) -> Iterator[str]:
     for part in range(_PARTS + 1):
         time_ms = (first + hours * part // _PARTS) * HOUR_MS
         if hours <= _SHORT_H:
-            yield clock_time(time_ms, zone, language)
+            yield format_time_of_day(time_ms, zone, language)
         else:  # the clocks may have changed since the first midnight
             near = datetime.fromtimestamp(time_ms / 1000, ZoneInfo(zone)) + timedelta(hours=2)
             midnight = near.replace(hour=0, minute=0, second=0, microsecond=0)
-            yield day_near(round(midnight.timestamp() * 1000), after_ms, zone, language)
+            yield format_relative_day(round(midnight.timestamp() * 1000), after_ms, zone, language)
 
 
 def _scale(highest: int) -> list[int]:

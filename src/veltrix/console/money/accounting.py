@@ -9,8 +9,8 @@ from veltrix.console.common.events import event_of, names_of, practises
 from veltrix.console.common.pages import ConsolePages, Visitor, console_page, signed_in
 from veltrix.ports.access import Scope
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, Sendable
-from veltrix.web.url_repair import parameters
+from veltrix.web.requests import HttpResponse, Sendable
+from veltrix.web.url_repair import lenient_query
 
 _LISTED: Final = 50
 _PAYOUTS: Final = "/v1/payouts"
@@ -24,9 +24,9 @@ class BookPages:
 
     @console_page("GET", "/events/{event}/payments/online", "onlinePayments", Scope.READ)
     @signed_in
-    async def of_event(self, visitor: Visitor) -> Answer:
+    async def of_event(self, visitor: Visitor) -> HttpResponse:
         """Sums, and the payments behind them."""
-        event, cursor = await event_of(visitor), parameters(visitor.call.scope).get("cursor", "")
+        event, cursor = await event_of(visitor), lenient_query(visitor.call.scope).get("cursor", "")
         path = f"/v1/events/{event['id']}"
         listed = await visitor.api.get(f"{path}/online-payments", cursor=cursor, limit=_LISTED)
         return visitor.page(
@@ -47,9 +47,9 @@ class BookPages:
 
     @console_page("GET", "/payment-account/payouts", "payouts", Scope.READ)
     @signed_in
-    async def payouts(self, visitor: Visitor) -> Answer:
+    async def payouts(self, visitor: Visitor) -> HttpResponse:
         """The payouts, if the provider shows them."""
-        cursor = parameters(visitor.call.scope).get("cursor", "")
+        cursor = lenient_query(visitor.call.scope).get("cursor", "")
         try:
             return visitor.page("payouts.html", listed=await visitor.api.get(_PAYOUTS, cursor=cursor))
         except Problem as problem:
@@ -57,7 +57,7 @@ class BookPages:
 
     @console_page("GET", "/payment-account/payouts/{payout}", "payout", Scope.READ)
     @signed_in
-    async def payout(self, visitor: Visitor) -> Answer:
+    async def payout(self, visitor: Visitor) -> HttpResponse:
         """What a payout consists of."""
         return visitor.page("payout.html", **(await visitor.api.get(_path(visitor))))
 
@@ -74,4 +74,4 @@ def _path(visitor: Visitor) -> str:
 
 
 def _format(visitor: Visitor) -> dict[str, str]:
-    return {"format": "excel"} if parameters(visitor.call.scope).get("format") == "csv" else {}
+    return {"format": "excel"} if lenient_query(visitor.call.scope).get("format") == "csv" else {}

@@ -12,8 +12,8 @@ from veltrix.formatting.formats import amount
 from veltrix.ports.access import Scope
 from veltrix.texts import LANGUAGES, texts
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, Sendable
-from veltrix.web.url_repair import parameters
+from veltrix.web.requests import HttpResponse, Sendable
+from veltrix.web.url_repair import lenient_query
 
 _LISTED: Final = 100
 _QUESTIONS: Final = {"sent": "refunds_sent", "discard": "discard_refunds", "ask": "ask_accounts"}
@@ -27,7 +27,7 @@ class BankRefundPages:
 
     @console_page("GET", "/events/{event}/payments/refunds", "bankRefunds", Scope.READ)
     @signed_in
-    async def show(self, visitor: Visitor) -> Answer:
+    async def show(self, visitor: Visitor) -> HttpResponse:
         """Who is owed money, and the files."""
         return await self._page(visitor)
 
@@ -39,7 +39,7 @@ class BankRefundPages:
 
     @console_page("POST", "/events/{event}/payments/refunds", "changeBankRefunds", Scope.WRITE)
     @signed_in
-    async def change(self, visitor: Visitor) -> Answer:
+    async def change(self, visitor: Visitor) -> HttpResponse:
         """Make a file, say that the bank has it, discard it, or ask people for their accounts."""
         fields = await visitor.form()
         action, event = fields.get("action", ""), await event_of(visitor)
@@ -89,8 +89,8 @@ class BankRefundPages:
         message = {"to": {"registrations": people}, "texts": written, "guests": False}
         await visitor.api.post(f"/v1/events/{event['id']}/messages", message | {"send": {"when": "now"}})
 
-    async def _page(self, visitor: Visitor, problem: Problem | None = None) -> Answer:
-        event, cursor = await event_of(visitor), parameters(visitor.call.scope).get("cursor", "")
+    async def _page(self, visitor: Visitor, problem: Problem | None = None) -> HttpResponse:
+        event, cursor = await event_of(visitor), lenient_query(visitor.call.scope).get("cursor", "")
         path = f"/v1/events/{event['id']}/transfer-refunds"
         owed = await visitor.api.get(path, cursor=cursor, limit=_LISTED)
         items = owed["items"]

@@ -15,12 +15,12 @@ from veltrix.console.common.invoice_details import document_words
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.domain import limits
 from veltrix.domain.countries import WITHOUT_POSTCODES
-from veltrix.formatting.formats import calendar_day
+from veltrix.formatting.formats import format_day
 from veltrix.organizers.bulk.job_operations import JobPage, OpenInvoice
 from veltrix.ports.access import Scope
 from veltrix.schemas.countries import country_names
-from veltrix.web.problems import FaultAt, Problem, invalid_body
-from veltrix.web.requests import Answer, Sendable
+from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.requests import HttpResponse, Sendable
 
 _DETAILS: Final = "/v1/invoice-details"
 _SWITCHES: Final = ("receipts", "deductible")
@@ -43,13 +43,13 @@ class InvoicePages:
 
     @console_page("GET", "/invoices", "invoices", Scope.READ)
     @signed_in
-    async def show(self, visitor: Visitor) -> Answer:
+    async def show(self, visitor: Visitor) -> HttpResponse:
         """The organizer's data, and the books."""
         return await self._page(visitor, await self._details(visitor))
 
     @console_page("POST", "/invoices", "saveInvoices", Scope.ADMIN)
     @signed_in
-    async def save(self, visitor: Visitor) -> Answer:
+    async def save(self, visitor: Visitor) -> HttpResponse:
         """Save the data, or write the books of a month."""
         fields = await visitor.form()
         try:
@@ -66,7 +66,7 @@ class InvoicePages:
                 reason = visitor.text["invoices"]["vat_entered"].format(ticket=ticket)
                 return await self._page(visitor, fields, invalid_body(), {"receipts": reason})
             if "receipts" not in fields and _lacks_postcode(body):
-                raise invalid_body(FaultAt("/postal_code", "missing"))
+                raise invalid_body(FieldFault("/postal_code", "missing"))
             await visitor.api.ask("PUT", _DETAILS, body | {name: name in fields for name in _SWITCHES})
         except Problem as problem:
             of_books = "month" in fields
@@ -93,14 +93,14 @@ class InvoicePages:
 
     @console_page("GET", "/events/{event}/people/{registration}/invoices", "writeInvoice", Scope.WRITE)
     @signed_in
-    async def ask(self, visitor: Visitor) -> Answer:
+    async def ask(self, visitor: Visitor) -> HttpResponse:
         """The form for an invoice, with the buyer of the last one."""
         found = (await visitor.api.get(f"{_registration(visitor)}/invoices"))["items"]
         return await self._form(visitor, (found[-1]["buyer"] if found else None) or {})
 
     @console_page("POST", "/events/{event}/people/{registration}/invoices", "writeInvoiceForm", Scope.WRITE)
     @signed_in
-    async def write(self, visitor: Visitor) -> Answer:
+    async def write(self, visitor: Visitor) -> HttpResponse:
         """Write the invoice."""
         fields = await visitor.form()
         buyer = {name: fields.get(name, "").strip() for name in _BUYER}
@@ -111,7 +111,7 @@ class InvoicePages:
             return await self._form(visitor, fields, problem)
         return visitor.go(_person(visitor), "saved")
 
-    async def _form(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> Answer:
+    async def _form(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
         event, view = await event_of(visitor), await visitor.api.get(_registration(visitor))
         if view["registration"]["event"] != event["id"] or view["contact"] is None:
             raise Problem("unknown_registration")
@@ -132,14 +132,14 @@ class InvoicePages:
 
     @console_page("GET", "/events/{event}/invoice-numbers", "invoiceNumbers", Scope.WRITE)
     @signed_in
-    async def numbers(self, visitor: Visitor) -> Answer:
+    async def numbers(self, visitor: Visitor) -> HttpResponse:
         """What the numbers of the event's invoices begin with."""
         prefix = await visitor.api.get(f"/v1/events/{visitor.call.params['event']}/invoice-prefix")
         return await self._numbers(visitor, prefix)
 
     @console_page("POST", "/events/{event}/invoice-numbers", "saveInvoiceNumbers", Scope.WRITE)
     @signed_in
-    async def save_numbers(self, visitor: Visitor) -> Answer:
+    async def save_numbers(self, visitor: Visitor) -> HttpResponse:
         """Choose another beginning."""
         fields, event = await visitor.form(), visitor.call.params["event"]
         prefix = {"prefix": fields.get("prefix", "").strip()}
@@ -150,7 +150,7 @@ class InvoicePages:
         return visitor.go(f"/console/events/{event}/invoice-numbers", "saved")
 
     @staticmethod
-    async def _numbers(visitor: Visitor, fields: Fields, problem: Problem | None = None) -> Answer:
+    async def _numbers(visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
         return visitor.page(
             "invoice_numbers.html",
             problem,
@@ -183,14 +183,14 @@ class InvoicePages:
             asdict(invoice)
             | {
                 "name": names.get(invoice.registration),
-                "day": invoice.due and calendar_day(date.fromisoformat(invoice.due), visitor.language),
+                "day": invoice.due and format_day(date.fromisoformat(invoice.due), visitor.language),
             }
             for invoice in unpaid
         ]
 
     async def _page(
         self, visitor: Visitor, fields: Fields, problem: Problem | None = None, faults: Fields | None = None
-    ) -> Answer:
+    ) -> HttpResponse:
         may_save = visitor.api.may(Scope.ADMIN)
         jobs = (await visitor.api.read(JobPage, "/v1/jobs", limit=_JOBS)).items if may_save else []
         books = next((job for job in jobs if job.kind == "invoice_books"), None)

@@ -12,7 +12,7 @@ from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_
 from veltrix.console.common.provider_limits import said
 from veltrix.ports.access import Scope
 from veltrix.web.problems import Problem, invalid_body
-from veltrix.web.requests import Answer
+from veltrix.web.requests import HttpResponse
 
 _ACCOUNT: Final = "/v1/payment-account"
 _TEST_KEY: Final = re.compile(r"(?:[sr]k_)?test_")
@@ -32,7 +32,7 @@ class PaymentAccountPages:
 
     @console_page("GET", "/payment-account", "paymentAccount", Scope.READ)
     @signed_in
-    async def show(self, visitor: Visitor) -> Answer:
+    async def show(self, visitor: Visitor) -> HttpResponse:
         """The account, and the form to enter one."""
         account = await self._account(visitor)
         if account is None:
@@ -44,7 +44,7 @@ class PaymentAccountPages:
 
     @console_page("POST", "/payment-account", "savePaymentAccount", Scope.ADMIN)
     @signed_in
-    async def save(self, visitor: Visitor) -> Answer:
+    async def save(self, visitor: Visitor) -> HttpResponse:
         """Check and store the account, or remove it."""
         fields = await visitor.form()
         try:
@@ -93,7 +93,7 @@ class PaymentAccountPages:
         problem: Problem | None = None,
         refused: Sequence[tuple[dict[str, Any], str]] = (),
         selling: Sequence[dict[str, Any]] = (),
-    ) -> Answer:
+    ) -> HttpResponse:
         faults = {} if problem is None else visitor.faults(problem)
         return visitor.page(
             "payment_account.html",

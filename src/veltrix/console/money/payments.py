@@ -11,11 +11,11 @@ from veltrix.console.common.events import event_of, names_of, practises
 from veltrix.console.common.original_payers import owed_to_giver
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.formatting.formats import amount
-from veltrix.formatting.number_parsing import read_amount
+from veltrix.formatting.number_parsing import parse_amount
 from veltrix.ports.access import Scope
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer
-from veltrix.web.url_repair import parameters
+from veltrix.web.requests import HttpResponse
+from veltrix.web.url_repair import lenient_query
 
 _FOUND_SHOWN = 10
 _LISTED = 50
@@ -30,13 +30,13 @@ class PaymentPages:
 
     @console_page("GET", "/events/{event}/payments", "payments", Scope.READ)
     @signed_in
-    async def page(self, visitor: Visitor) -> Answer:
+    async def page(self, visitor: Visitor) -> HttpResponse:
         """All about money. With `payment`, one payment in question, and people to choose for it."""
         return await self._page(visitor, {})
 
     @console_page("POST", "/events/{event}/payments", "settlePayment", Scope.WRITE)
     @signed_in
-    async def settle(self, visitor: Visitor) -> Answer:
+    async def settle(self, visitor: Visitor) -> HttpResponse:
         """Record a payment as suggested or for the chosen people, or dismiss it."""
         fields = await visitor.form()
         page = f"/console/events/{visitor.call.params['event']}/payments"
@@ -64,7 +64,7 @@ class PaymentPages:
             return await self._page(visitor, fields, problem)
         return visitor.go(page, "saved")
 
-    async def _ask_returned(self, visitor: Visitor, fields: Fields) -> Answer | None:
+    async def _ask_returned(self, visitor: Visitor, fields: Fields) -> HttpResponse | None:
         """The question before failed refunds are recorded as sent. None if somebody else was faster."""
         event = await event_of(visitor)
         for each in await self._problems(visitor, event["id"]):
@@ -77,8 +77,8 @@ class PaymentPages:
                 return ask(visitor, event, fields, "returned_otherwise", people, money=money)
         return None
 
-    async def _page(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> Answer:
-        event, given = await event_of(visitor), parameters(visitor.call.scope)
+    async def _page(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
+        event, given = await event_of(visitor), lenient_query(visitor.call.scope)
         questions = (await visitor.api.get(f"/v1/events/{event['id']}/payment-questions"))["items"]
         wanted = given.get("payment", "") or (fields.get("payment", "") if problem else "")
         chosen = next((each for each in questions if each["id"] == wanted), None)
@@ -159,7 +159,7 @@ def _parts(fields: Fields, language: str) -> list[dict[str, Any]]:
     return [
         {
             "registration": name.removeprefix(_AMOUNT),
-            "amount_minor": read_amount(text, currency, language),
+            "amount_minor": parse_amount(text, currency, language),
         }
         for name, text in fields.items()
         if name.startswith(_AMOUNT) and text.strip()

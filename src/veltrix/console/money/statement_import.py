@@ -9,7 +9,7 @@ from veltrix.console.common.events import event_of
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.ports.access import Scope
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer
+from veltrix.web.requests import HttpResponse
 
 ASKED: Final = frozenset({"no_amounts", "two_readings", "unknown_direction"})
 """The faults of a file that the organizer can settle on this page."""
@@ -23,13 +23,13 @@ class BankFilePages:
 
     @console_page("GET", "/events/{event}/payments/files/{upload}", "bankColumns", Scope.WRITE)
     @signed_in
-    async def columns(self, visitor: Visitor) -> Answer:
+    async def columns(self, visitor: Visitor) -> HttpResponse:
         """The columns with some of their cells, and what each probably is."""
         return await self._page(visitor)
 
     @console_page("POST", "/events/{event}/payments/files/{upload}", "chooseBankColumns", Scope.WRITE)
     @signed_in
-    async def choose(self, visitor: Visitor) -> Answer:
+    async def choose(self, visitor: Visitor) -> HttpResponse:
         """Record the payments with the chosen columns, or only say what would happen."""
         fields = await visitor.form()
         body = {
@@ -53,7 +53,7 @@ class BankFilePages:
         fields: Fields | None = None,
         problem: Problem | None = None,
         report: dict[str, Any] | None = None,
-    ) -> Answer:
+    ) -> HttpResponse:
         seen = await visitor.api.get(_path(visitor))
         if fields is None:
             fields = {f"column.{each['column']}": each["field"] or "" for each in seen["columns"]}

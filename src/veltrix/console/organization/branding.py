@@ -10,9 +10,9 @@ from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_
 from veltrix.console.common.uploads import read_upload, upload_image
 from veltrix.domain.colours import is_colour
 from veltrix.ports.access import Scope
-from veltrix.web.form_merging import marks_of
+from veltrix.web.form_merging import field_hashes
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer
+from veltrix.web.requests import HttpResponse
 
 _USUAL_COLOUR: Final = "#3b3fb6"
 """Of pages without branding. A field for a colour always has one."""
@@ -29,14 +29,14 @@ class BrandingPages:
     @console_page("GET", "/branding", "branding", Scope.READ)
     @console_page("GET", "/events/{event}/branding", "eventBranding", Scope.READ)
     @signed_in
-    async def page(self, visitor: Visitor) -> Answer:
+    async def page(self, visitor: Visitor) -> HttpResponse:
         """The branding as it is, with a preview."""
         return await self._page(visitor, await visitor.api.get(_operation(visitor)))
 
     @console_page("POST", "/branding", "saveBranding", Scope.WRITE)
     @console_page("POST", "/events/{event}/branding", "saveEventBranding", Scope.WRITE)
     @signed_in
-    async def save(self, visitor: Visitor) -> Answer:
+    async def save(self, visitor: Visitor) -> HttpResponse:
         """Save it, with a new logo if there is one."""
         sent = await read_upload(visitor)
         before = await visitor.api.get(_operation(visitor))
@@ -66,7 +66,7 @@ class BrandingPages:
 
     async def _page(
         self, visitor: Visitor, branding: dict[str, Any], problem: Problem | None = None
-    ) -> Answer:
+    ) -> HttpResponse:
         event = await event_of(visitor) if "event" in visitor.call.params else None
         inherited = await self._inherited_colour(visitor)
         shown = await self.console.brandings.find(visitor.member.organizer, event["id"] if event else "")
@@ -79,7 +79,7 @@ class BrandingPages:
             fields=branding | {"colour": colour if is_colour(colour) else inherited},
             faults={pointer.strip("/"): text for pointer, text in faults.items()},
             own_logo=branding["logo"],
-            seen=marks_of(_shown(saved, inherited)),
+            seen=field_hashes(_shown(saved, inherited)),
             shown=shown,
         )
 

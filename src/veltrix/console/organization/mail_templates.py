@@ -9,12 +9,12 @@ from veltrix.console.common.edit_conflicts import Contradiction, faults_in, toge
 from veltrix.console.common.forms import new_key
 from veltrix.console.common.pages import HTML, ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.ports.access import Scope
-from veltrix.site.common.pages import SECURITY
+from veltrix.site.common.pages import SECURITY_HEADERS
 from veltrix.texts import LANGUAGES
-from veltrix.web.form_merging import marks_of
+from veltrix.web.form_merging import field_hashes
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer
-from veltrix.web.url_repair import parameters
+from veltrix.web.requests import HttpResponse
+from veltrix.web.url_repair import lenient_query
 
 _PARTS: Final = ("subject", "text", "html")
 _CONDITION: Final = re.compile(r"has_|single$|may_confirm$|priced$|by_(transfer|online)$|.*status$")
@@ -33,34 +33,34 @@ class MailTextPages:
 
     @console_page("GET", "/templates", "templates", Scope.READ)
     @signed_in
-    async def listed(self, visitor: Visitor) -> Answer:
+    async def listed(self, visitor: Visitor) -> HttpResponse:
         """All own texts, and a choice for a new one. That choice leads to the page of the text."""
         found = await visitor.api.get("/v1/templates")
-        given = parameters(visitor.call.scope)
+        given = lenient_query(visitor.call.scope)
         if given.get("kind") in found["kinds"] and given.get("locale"):
             return visitor.go(f"/console/templates/{given['kind']}/{given['locale'][:35]}")
         return visitor.page("templates.html", found=found, languages=LANGUAGES)
 
     @console_page("GET", "/templates/{kind}/{locale}", "template", Scope.READ)
     @signed_in
-    async def one(self, visitor: Visitor) -> Answer:
+    async def one(self, visitor: Visitor) -> HttpResponse:
         """The text, or the standard text as a preview."""
         saved = await self._saved(visitor)
         return await self._form(visitor, {name: saved.get(name, "") for name in _PARTS}, saved)
 
     @console_page("GET", "/templates/{kind}/{locale}/mail", "templateMail", Scope.READ)
     @signed_in
-    async def mail(self, visitor: Visitor) -> Answer:
+    async def mail(self, visitor: Visitor) -> HttpResponse:
         """The mail as people get it now, with logo and colour. Mails have their styles in themselves, so this
         page has a policy of its own, and runs no script."""
         preview = await visitor.api.post(f"{_operation(visitor)}/preview")
         headers = [(b"content-security-policy", _MAIL_POLICY)]
-        headers += [each for each in SECURITY if each[0] != b"content-security-policy"]
-        return Answer(200, preview["html"].encode(), headers, HTML)
+        headers += [each for each in SECURITY_HEADERS if each[0] != b"content-security-policy"]
+        return HttpResponse(200, preview["html"].encode(), headers, HTML)
 
     @console_page("POST", "/templates/{kind}/{locale}", "saveTemplate", Scope.WRITE)
     @signed_in
-    async def save(self, visitor: Visitor) -> Answer:
+    async def save(self, visitor: Visitor) -> HttpResponse:
         """Preview, test, save or delete the text."""
         fields = await visitor.form()
         action, path = fields.get("action", ""), _operation(visitor)
@@ -104,7 +104,7 @@ class MailTextPages:
         problem: Problem | None = None,
         *,
         tested: str = "",
-    ) -> Answer:
+    ) -> HttpResponse:
         preview, now = None, {name: saved.get(name, "") for name in _PARTS}
         try:
             preview = await visitor.api.post(f"{_operation(visitor)}/preview", _body(fields))
@@ -119,7 +119,7 @@ class MailTextPages:
             fields=fields,
             faults={pointer.strip("/").replace("to", "email"): text for pointer, text in faults.items()},
             saved=saved,
-            seen=fields.get("seen") if fields.get("action") in ("preview", "test") else marks_of(now),
+            seen=fields.get("seen") if fields.get("action") in ("preview", "test") else field_hashes(now),
             preview=preview,
             tested=tested,
             kind=visitor.call.params["kind"],

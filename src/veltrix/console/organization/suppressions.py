@@ -7,8 +7,8 @@ from urllib.parse import quote
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.ports.access import Scope
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer
-from veltrix.web.url_repair import parameters
+from veltrix.web.requests import HttpResponse
+from veltrix.web.url_repair import lenient_query
 
 
 class SuppressionPages:
@@ -19,13 +19,13 @@ class SuppressionPages:
 
     @console_page("GET", "/suppressions", "suppressions", Scope.READ)
     @signed_in
-    async def page(self, visitor: Visitor) -> Answer:
+    async def page(self, visitor: Visitor) -> HttpResponse:
         """Suppressed and bounced addresses, or one that is looked for."""
         return await self._page(visitor, {})
 
     @console_page("POST", "/suppressions", "changeSuppressions", Scope.WRITE)
     @signed_in
-    async def change(self, visitor: Visitor) -> Answer:
+    async def change(self, visitor: Visitor) -> HttpResponse:
         """Suppress an address, or send it mail again."""
         fields = await visitor.form()
         try:
@@ -39,8 +39,8 @@ class SuppressionPages:
             return await self._page(visitor, fields, problem)
         return visitor.go("/console/suppressions", "saved")
 
-    async def _page(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> Answer:
-        given = parameters(visitor.call.scope)
+    async def _page(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
+        given = lenient_query(visitor.call.scope)
         sought = "" if fields else given.get("find", "")
         wanted = {"email": sought, "cursor": given.get("cursor", ""), "limit": 50}
         try:

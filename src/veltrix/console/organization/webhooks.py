@@ -9,7 +9,7 @@ from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_
 from veltrix.messaging.webhook_endpoints import KNOWN_KINDS
 from veltrix.ports.access import Scope
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer
+from veltrix.web.requests import HttpResponse
 
 _ENDPOINTS: Final = "/v1/endpoints"
 _ACTIONS: Final = ("ping", "enable")
@@ -24,13 +24,13 @@ class WebhookPages:
 
     @console_page("GET", "/webhooks", "webhooks", Scope.READ)
     @signed_in
-    async def listed(self, visitor: Visitor) -> Answer:
+    async def listed(self, visitor: Visitor) -> HttpResponse:
         """All endpoints, and a form for a new one."""
         return await self._list(visitor, {})
 
     @console_page("POST", "/webhooks", "createWebhook", Scope.WRITE)
     @signed_in
-    async def create(self, visitor: Visitor) -> Answer:
+    async def create(self, visitor: Visitor) -> HttpResponse:
         """Create an endpoint, and show its secret once."""
         fields = await visitor.form()
         try:
@@ -41,13 +41,13 @@ class WebhookPages:
 
     @console_page("GET", "/webhooks/{endpoint}", "webhook", Scope.READ)
     @signed_in
-    async def one(self, visitor: Visitor) -> Answer:
+    async def one(self, visitor: Visitor) -> HttpResponse:
         """An endpoint with its state and the latest deliveries."""
         return await self._one(visitor, await visitor.api.get(_operation(visitor)))
 
     @console_page("POST", "/webhooks/{endpoint}", "changeWebhook", Scope.WRITE)
     @signed_in
-    async def change(self, visitor: Visitor) -> Answer:
+    async def change(self, visitor: Visitor) -> HttpResponse:
         """Change, test, enable or delete an endpoint, or replace its secret."""
         fields = await visitor.form()
         path, action = _operation(visitor), fields.get("action", "")
@@ -69,7 +69,7 @@ class WebhookPages:
             return await self._one(visitor, before, problem, fields)
         return visitor.go(page, "saved")
 
-    async def _list(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> Answer:
+    async def _list(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
         found = await visitor.api.get(_ENDPOINTS)
         return visitor.page(
             "webhooks.html", problem, endpoints=found["items"], fields=fields, kinds=KNOWN_KINDS,
@@ -84,7 +84,7 @@ class WebhookPages:
         fields: Fields | None = None,
         *,
         secret: str = "",
-    ) -> Answer:
+    ) -> HttpResponse:
         sent = await visitor.api.get("/v1/notices", endpoint=endpoint["id"], limit=_DELIVERIES_SHOWN)
         if fields is None:
             fields = {"url": endpoint["url"], "description": endpoint["description"]}

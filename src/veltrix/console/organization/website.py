@@ -8,7 +8,7 @@ from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_
 from veltrix.console.event.event_list import all_events, all_series
 from veltrix.ports.access import Scope
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer
+from veltrix.web.requests import HttpResponse
 
 _PUBLIC: Final = ("open", "closed")
 _WEBSITE: Final = "/v1/website"
@@ -22,14 +22,14 @@ class WebsitePages:
 
     @console_page("GET", "/website", "website", Scope.READ)
     @signed_in
-    async def page(self, visitor: Visitor) -> Answer:
+    async def page(self, visitor: Visitor) -> HttpResponse:
         """The settings as they are."""
         found = await visitor.api.get(_WEBSITE)
         return await self._page(visitor, {"sites": "\n".join(found["sites"])}, found["unlisted"])
 
     @console_page("POST", "/website", "saveWebsite", Scope.WRITE)
     @signed_in
-    async def save(self, visitor: Visitor) -> Answer:
+    async def save(self, visitor: Visitor) -> HttpResponse:
         """Save the websites, and which events are in the public list."""
         fields = await visitor.form()
         before = await visitor.api.get(_WEBSITE)
@@ -45,7 +45,7 @@ class WebsitePages:
 
     async def _page(
         self, visitor: Visitor, fields: Fields, unlisted: list[str], problem: Problem | None = None
-    ) -> Answer:
+    ) -> HttpResponse:
         events: list[dict[str, Any]] = [
             each
             for each in [*await all_events(visitor), *await all_series(visitor)]

@@ -9,7 +9,7 @@ from veltrix.console.people.edit_form import answers_in, new_parts
 from veltrix.ports.access import Scope
 from veltrix.schemas.countries import country_names
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer
+from veltrix.web.requests import HttpResponse
 
 _ADDON = "addon."
 
@@ -22,13 +22,13 @@ class AddPersonPages:
 
     @console_page("GET", "/events/{event}/add", "addPerson", Scope.WRITE)
     @signed_in
-    async def add(self, visitor: Visitor) -> Answer:
+    async def add(self, visitor: Visitor) -> HttpResponse:
         """The form to register somebody by hand."""
         return await self._form(visitor, {})
 
     @console_page("POST", "/events/{event}/add", "addPersonForm", Scope.WRITE)
     @signed_in
-    async def register(self, visitor: Visitor) -> Answer:
+    async def register(self, visitor: Visitor) -> HttpResponse:
         """Register somebody. Windows and access codes do not apply."""
         fields, event = await visitor.form(), visitor.call.params["event"]
         category = fields.get("category", "")
@@ -50,7 +50,7 @@ class AddPersonPages:
             return await self._form(visitor, fields, problem)
         return visitor.go(f"/console/events/{event}/people/{made['registration']['id']}", "added")
 
-    async def _form(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> Answer:
+    async def _form(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
         faults, event = {} if problem is None else visitor.faults(problem), await event_of(visitor)
         return visitor.page(
             "add_person.html",

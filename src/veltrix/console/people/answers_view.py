@@ -11,8 +11,8 @@ from veltrix.console.common.events import best
 from veltrix.console.common.pages import Fields, Visitor
 from veltrix.domain import limits
 from veltrix.domain.event import QuestionKind
-from veltrix.formatting.formats import amount, calendar_day, long_day, short_minute
-from veltrix.formatting.number_parsing import read_whole
+from veltrix.formatting.formats import amount, format_day, format_long_day, format_short_instant
+from veltrix.formatting.number_parsing import parse_count
 
 Answered = list[tuple[str, str]]
 """Questions with their answers as text."""
@@ -55,7 +55,9 @@ def _texts(
         permission = given.get(f"{key}.{place}" if place else key)
         if question.get("kind") == QuestionKind.PERMISSION and permission is not None:
             at = datetime.fromisoformat(permission.get("withdrawn_at") or permission["time"])
-            texts.append(short_minute(round(at.timestamp() * 1000), event["time_zone"], visitor.language))
+            texts.append(
+                format_short_instant(round(at.timestamp() * 1000), event["time_zone"], visitor.language)
+            )
         shown.append((best(question["label"], visitor) if question["label"] else key, ", ".join(texts)))
     return shown
 
@@ -81,7 +83,7 @@ def kept_of(visitor: Visitor, invoices: Sequence[dict[str, Any]]) -> list[str]:
             numbers.setdefault(each["kept_until"], []).append(each["number"])
     return [
         visitor.text["person"]["kept_until"].format(
-            numbers=", ".join(some), day=calendar_day(date.fromisoformat(until), visitor.language)
+            numbers=", ".join(some), day=format_day(date.fromisoformat(until), visitor.language)
         )
         for until, some in sorted(numbers.items())
     ]
@@ -93,7 +95,7 @@ def card_days(event: dict[str, Any], registration: dict[str, Any], language: str
         return {}
     ends = datetime.fromisoformat(registration["card"]["valid_until"]) - timedelta(seconds=1)
     last = ends.astimezone(ZoneInfo(event["time_zone"])).date()
-    return {"card_until": long_day(last, language), "card_until_day": f"{last}"}
+    return {"card_until": format_long_day(last, language), "card_until_day": f"{last}"}
 
 
 def card_change(event: dict[str, Any], registration: dict[str, Any], fields: Fields) -> dict[str, Any]:
@@ -104,7 +106,7 @@ def card_change(event: dict[str, Any], registration: dict[str, Any], fields: Fie
         for each in event["categories"]
         if each["key"] == seat["category"] and each["card"] and seat["status"] == "active"
     )
-    visits, until = read_whole(fields.get("visits", "")), fields.get("until", "")
+    visits, until = parse_count(fields.get("visits", "")), fields.get("until", "")
     body: dict[str, Any] = {"more": visits - bought if isinstance(visits, int) else visits}
     try:
         after = datetime.fromisoformat(until) + timedelta(days=1)

@@ -9,12 +9,12 @@ from zoneinfo import ZoneInfo
 
 from veltrix.console.common.events import best, event_of, titles_of
 from veltrix.console.common.pages import ConsolePages, Visitor, console_page, signed_in
-from veltrix.formatting.formats import amount, day_near
+from veltrix.formatting.formats import amount, format_relative_day
 from veltrix.ports.access import Scope
 from veltrix.registrations.selections import SELECTION
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer
-from veltrix.web.url_repair import parameters
+from veltrix.web.requests import HttpResponse
+from veltrix.web.url_repair import lenient_query
 
 _PAGE: Final = 50
 _YES_NO: Final = ("true", "false")
@@ -45,10 +45,10 @@ class PeoplePages:
 
     @console_page("GET", "/events/{event}/people", "people", Scope.READ)
     @signed_in
-    async def listed(self, visitor: Visitor) -> Answer:
+    async def listed(self, visitor: Visitor) -> HttpResponse:
         """People by a search and filters, which stay in the address."""
         event = await event_of(visitor)
-        given = parameters(visitor.call.scope)
+        given = lenient_query(visitor.call.scope)
         chosen = {name: given[name] for name in SELECTION if given.get(name)} or dict(EVERYBODY)
         addons = [each["key"] for each in event["categories"] if each["addon_to"] is not None]
         if chosen.get("category") in addons:
@@ -80,9 +80,9 @@ class PeoplePages:
 
     @console_page("POST", "/events/{event}/people", "chosenPeople", Scope.READ)
     @signed_in
-    async def act(self, visitor: Visitor) -> Answer:
+    async def act(self, visitor: Visitor) -> HttpResponse:
         """Go on with those who are ticked, or with everybody whom the address selects."""
-        fields, given = await visitor.form(), parameters(visitor.call.scope)
+        fields, given = await visitor.form(), lenient_query(visitor.call.scope)
         ticked = [name.removeprefix(_CHOSEN) for name in fields if name.startswith(_CHOSEN)]
         group = {name: given[name] for name in SELECTION if given.get(name)} or dict(EVERYBODY)
         if ticked:
@@ -159,7 +159,7 @@ def _day(visitor: Visitor, time: str, zone: str) -> str:
     """The day of a time, as people say it now."""
     last_minute = datetime.fromisoformat(time).astimezone(ZoneInfo(zone)).replace(hour=23, minute=59)
     now_ms, at_ms = visitor.console.clock.now_ms(), round(last_minute.timestamp() * 1000)
-    return day_near(at_ms, now_ms, zone, visitor.language, ends=True)
+    return format_relative_day(at_ms, now_ms, zone, visitor.language, ends=True)
 
 
 def _shortcuts(

@@ -24,14 +24,14 @@ from veltrix.console.people.edit_form import Part, changes, complete, parts_of, 
 from veltrix.console.people.people_list import standing
 from veltrix.console.people.warnings import asks_of
 from veltrix.formatting.formats import amount
-from veltrix.formatting.number_parsing import read_amount
+from veltrix.formatting.number_parsing import parse_amount
 from veltrix.ports.access import Scope
 from veltrix.schemas.countries import country_names
-from veltrix.schemas.registration_responses import time_of
+from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.texts import LANGUAGES, texts
-from veltrix.web.form_merging import SEEN, VERSION, marks_of
+from veltrix.web.form_merging import SEEN, VERSION, field_hashes
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer
+from veltrix.web.requests import HttpResponse
 
 _SIMPLE: Final = ("confirm", "release", "tickets")
 _SETTLED: Final[dict[str, tuple[str, dict[str, Any]]]] = {
@@ -63,7 +63,7 @@ def _choice(visitor: Visitor, view: dict[str, Any], fields: Fields) -> str:
     payment = registration.get("payment") or {}
     if fields["action"] != "paid" or not payment or registration["status"] not in _ACTIVE:
         return ""
-    minor = read_amount(fields.get("amount", ""), payment["currency"], visitor.language)
+    minor = parse_amount(fields.get("amount", ""), payment["currency"], visitor.language)
     return "cost_less" if isinstance(minor, int) and abs(minor) > -payment["due_minor"] else ""
 
 
@@ -74,7 +74,7 @@ def _leaves_a_rest(visitor: Visitor, view: dict[str, Any], fields: Fields) -> bo
     payment = registration.get("payment") or {}
     if not payment or registration["status"] not in _ACTIVE:
         return False
-    minor = read_amount(fields.get("amount", ""), payment["currency"], visitor.language)
+    minor = parse_amount(fields.get("amount", ""), payment["currency"], visitor.language)
     return isinstance(minor, int) and -payment["due_minor"] < abs(minor) < payment["paid_minor"]
 
 
@@ -85,14 +85,14 @@ def _typed_money(visitor: Visitor, view: dict[str, Any], fields: Fields) -> str:
     currency: str = payment.get("currency", "")
     if fields.get("action") == "cancel" and payment:
         return amount(payment["paid_minor"], currency, visitor.language)
-    minor = read_amount(typed, currency, visitor.language) if currency else None
+    minor = parse_amount(typed, currency, visitor.language) if currency else None
     return amount(abs(minor), currency, visitor.language) if isinstance(minor, int) else typed
 
 
 def _can_go_back(visitor: Visitor, view: dict[str, Any], fields: Fields) -> bool:
     """Whether so much can be given back of the chosen online payment."""
     payment = view["registration"].get("payment") or {}
-    minor = read_amount(fields.get("amount", ""), payment.get("currency", "EUR"), visitor.language)
+    minor = parse_amount(fields.get("amount", ""), payment.get("currency", "EUR"), visitor.language)
     left = [
         each["amount_minor"]
         for each in payment.get("money", ())
@@ -109,13 +109,13 @@ class PersonPages:
 
     @console_page("GET", "/events/{event}/people/{registration}", "person", Scope.READ)
     @signed_in
-    async def one(self, visitor: Visitor) -> Answer:
+    async def one(self, visitor: Visitor) -> HttpResponse:
         """Everything about one registration, and what can be done with it."""
         return await self._one(visitor, {})
 
     @console_page("POST", "/events/{event}/people/{registration}", "personAction", Scope.WRITE)
     @signed_in
-    async def act(self, visitor: Visitor) -> Answer:
+    async def act(self, visitor: Visitor) -> HttpResponse:
         """Change the registration, its note or its tags, or send its tickets again."""
         fields = await visitor.form()
         visitor.require(Scope.WRITE)
@@ -158,7 +158,7 @@ class PersonPages:
             await self._pay(visitor, base, fields)
         elif action == "give_back":
             paid = (await visitor.api.get(base))["registration"]["payment"]
-            amount = read_amount(fields.get("amount", ""), paid["currency"], visitor.language)
+            amount = parse_amount(fields.get("amount", ""), paid["currency"], visitor.language)
             back = {"payment": fields.get("payment", ""), "amount_minor": amount, "accept_less": True}
             await visitor.api.post(f"{base}/refunds", back, key=key)
         elif action in _SETTLED or action == "cancel_all":
@@ -194,7 +194,7 @@ class PersonPages:
         """Take back what was recorded last by mistake: cash at the door, or money by hand."""
         event, registration = visitor.call.params["event"], visitor.call.params["registration"]
         paid = (await visitor.api.get(f"/v1/registrations/{quote(registration)}"))["registration"]["payment"]
-        minor = read_amount(fields.get("amount", ""), paid["currency"], visitor.language)
+        minor = parse_amount(fields.get("amount", ""), paid["currency"], visitor.language)
         last = (paid.get("money") or [{"source": "at_door"}])[-1]
         if last["source"] != "at_door" and isinstance(minor, int):
             body = {"amount_minor": -minor, "source": last["source"], "mistaken": True}
@@ -208,7 +208,7 @@ class PersonPages:
     async def _pay(visitor: Visitor, base: str, fields: Fields) -> None:
         """Record a payment or a refund, or one payment for all dates that were booked together."""
         due = (await visitor.api.get(base))["registration"].get("payment") or {}
-        amount = read_amount(fields.get("amount", ""), due.get("currency", "EUR"), visitor.language)
+        amount = parse_amount(fields.get("amount", ""), due.get("currency", "EUR"), visitor.language)
         if fields.get("refund") and isinstance(amount, int):
             amount = -abs(amount)
         less = {"accept_less": "cost_less" in fields}
@@ -236,7 +236,7 @@ class PersonPages:
         path = f"/v1/events/{visitor.call.params['event']}/messages"
         await visitor.api.post(path, message | {"send": {"when": "now"}}, key=fields.get("key", ""))
 
-    async def _one(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> Answer:
+    async def _one(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
         event = await event_of(visitor)
         path = f"/v1/registrations/{quote(visitor.call.params['registration'])}"
         view = await visitor.api.get(path)
@@ -272,7 +272,7 @@ class PersonPages:
             titles=titles,
             standing=standing(visitor, event, titles, view["registration"]),
             asks=await asks_of(visitor, event, view, online["items"], together, self.console.clock.now_ms()),
-            now=time_of(self.console.clock.now_ms()),
+            now=format_timestamp(self.console.clock.now_ms()),
             **card_days(event, view["registration"], visitor.language),
             parts=parts,
             countries=country_names(visitor.language),
@@ -280,8 +280,8 @@ class PersonPages:
             answers=answers_of(visitor, event, view),
             seats=by_ticket(view["registration"]["seats"]),
             faults=faults_in(visitor, problem),
-            seen=marks_of(present(parts)),
-            seen_note=marks_of(_written(note), note["version"]),
+            seen=field_hashes(present(parts)),
+            seen_note=field_hashes(_written(note), note["version"]),
             active=view["registration"]["status"] in _ACTIVE and view["contact"] is not None,
         )
 

@@ -10,7 +10,7 @@ from veltrix.console.common.pages import ConsolePages, Visitor, console_page, si
 from veltrix.console.people.answers_view import answers_of
 from veltrix.ports.access import Scope
 from veltrix.web.requests import Sendable
-from veltrix.web.url_repair import parameters
+from veltrix.web.url_repair import lenient_query
 
 
 class PersonalDataPages:
@@ -29,7 +29,7 @@ class PersonalDataPages:
         query = {}
         if contact is not None and not visitor.member.events:
             path, query = "/v1/people", {"email": contact["email"]}
-        if parameters(visitor.call.scope).get("format") == "json":
+        if lenient_query(visitor.call.scope).get("format") == "json":
             return await visitor.api.send("GET", f"{path}/export", query=query)
         kept = await visitor.api.get(f"{path}/export", **query)
         events = [await self._of_event(visitor, each) for each in kept["events"]]

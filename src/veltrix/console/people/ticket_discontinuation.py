@@ -9,7 +9,7 @@ from veltrix.console.common.forms import new_key
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.ports.access import Scope
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer
+from veltrix.web.requests import HttpResponse
 
 
 class TicketEndingPages:
@@ -20,13 +20,13 @@ class TicketEndingPages:
 
     @console_page("GET", "/events/{event}/tickets/{category}/end", "endTickets", Scope.WRITE)
     @signed_in
-    async def choose(self, visitor: Visitor) -> Answer:
+    async def choose(self, visitor: Visitor) -> HttpResponse:
         """How many people it concerns, and what may become of their tickets."""
         return await self._page(visitor, {})
 
     @console_page("POST", "/events/{event}/tickets/{category}/end", "previewEndOfTickets", Scope.WRITE)
     @signed_in
-    async def preview(self, visitor: Visitor) -> Answer:
+    async def preview(self, visitor: Visitor) -> HttpResponse:
         """Make a preview, and show it."""
         fields, event = await visitor.form(), await event_of(visitor)
         words = {
@@ -46,7 +46,7 @@ class TicketEndingPages:
             return await self._page(visitor, fields, problem)
         return visitor.go(f"/console/events/{event['id']}/jobs/{job['id']}")
 
-    async def _page(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> Answer:
+    async def _page(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
         event, key = await event_of(visitor), visitor.call.params["category"]
         kinds: dict[str, Any] = {each["key"]: each for each in event["categories"]}
         if key not in kinds:

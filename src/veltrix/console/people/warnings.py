@@ -10,7 +10,7 @@ from urllib.parse import urlencode
 from veltrix.console.common.original_payers import owed_to_giver
 from veltrix.console.common.pages import Visitor
 from veltrix.domain.money.bank_refunds import CURRENCY
-from veltrix.formatting.formats import amount, plain_amount, short_minute
+from veltrix.formatting.formats import amount, format_amount_input, format_short_instant
 
 _ACTIVE = ("confirmed", "held", "waitlisted")
 
@@ -79,7 +79,7 @@ def _for_all_dates(visitor: Visitor, it: dict[str, Any], together: dict[str, Any
         and payment["due_minor"] >= 0
     ):
         shown = (due_minor, together["currency"], visitor.language)
-        whole = (("amount", plain_amount(*shown)), ("source", "transfer"))
+        whole = (("amount", format_amount_input(*shown)), ("source", "transfer"))
         ways = (Way(words["remind"], "remind"), Way(words["arrived_all"], "paid_all", fields=whole))
         text = f"{words['due_together']} {words['arrived_told']}"
         yield Ask(words["due"].format(amount=amount(*shown)), text, ways)
@@ -101,7 +101,7 @@ def _back_for_all_dates(
             refund["refund_minor"] - refund["keepable_minor"],
         )
     )
-    whole = ("amount", plain_amount(*owed))
+    whole = ("amount", format_amount_input(*owed))
     ways = [
         Way(words["give_online"], "return_all", fields=(whole,))
         if refund["online"]
@@ -109,7 +109,7 @@ def _back_for_all_dates(
     ]
     said = [words["due_together"], words["online_text" if refund["online"] else "give_back_text"]]
     if refund["keepable_minor"]:
-        ways.append(Way(words["keep"], "keep_all", fields=(("amount", plain_amount(*kept)),)))
+        ways.append(Way(words["keep"], "keep_all", fields=(("amount", format_amount_input(*kept)),)))
     if not refund["online"]:
         ways += _to_bank_file(visitor, event, it)
     if refund["undecided"] and refund["keepable_minor"] < refund["refund_minor"]:
@@ -131,7 +131,7 @@ def _money(
     if due_minor < 0:
         left_minor, promised_minor = payment.get("undecided_minor", 0), payment.get("promised_minor", 0)
         rest, kept = [
-            (("amount", plain_amount(minor, currency, visitor.language)),)
+            (("amount", format_amount_input(minor, currency, visitor.language)),)
             for minor in (left_minor, left_minor - promised_minor)
         ]
         keep = (Way(words["keep"], "keep", fields=kept),) if left_minor > promised_minor else ()
@@ -141,7 +141,7 @@ def _money(
             give = (Way(words["give_online"], "return", fields=rest),) if left_minor else ()
             yield Ask(title, words["online_text" if left_minor else "online_soon"] + said, (*give, *keep))
             return
-        back = (("amount", plain_amount(-due_minor, currency, visitor.language)), ("refund", "1"))
+        back = (("amount", format_amount_input(-due_minor, currency, visitor.language)), ("refund", "1"))
         given = Way(words["given_back"], "paid", fields=back)
         for giver in [each["owed_to"] for each in _failed(it, online) if each["owed_to"]][:1]:
             said += f" {owed_to_giver(visitor, giver)}"
@@ -159,9 +159,11 @@ def _money(
         text = words["arrived_told"]
         if it["hold_deadline"]:
             until_ms = round(datetime.fromisoformat(it["hold_deadline"]).timestamp() * 1000)
-            until = words["until"].format(time=short_minute(until_ms, event["time_zone"], visitor.language))
+            until = words["until"].format(
+                time=format_short_instant(until_ms, event["time_zone"], visitor.language)
+            )
             text = f"{until} {text}"
-        whole = ("amount", plain_amount(due_minor, currency, visitor.language))
+        whole = ("amount", format_amount_input(due_minor, currency, visitor.language))
         how = (("source", "transfer"),) if payment["method"] == "transfer" else ()
         paid = Way(words["arrived_all"], "paid", fields=(whole, *how))
         yield Ask(words["due"].format(amount=money(due_minor)), text, (remind, paid))

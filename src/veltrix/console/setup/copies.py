@@ -12,10 +12,10 @@ from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_
 from veltrix.console.setup.new_event import create, missing, times_of
 from veltrix.console.setup.question_rows import plain, worded
 from veltrix.domain import limits
-from veltrix.events.copies import body_of, moved, mover, planned_messages
+from veltrix.events.copies import copy_request_body, copy_scheduled_messages, instant_shifter, shift_instants
 from veltrix.ports.access import Scope
 from veltrix.web.problems import Problem, invalid_body
-from veltrix.web.requests import Answer
+from veltrix.web.requests import HttpResponse
 
 _YEAR: Final = timedelta(weeks=52)
 
@@ -28,7 +28,7 @@ class CopyPages:
 
     @console_page("GET", "/events/{event}/copy", "newCopy", Scope.WRITE)
     @signed_in
-    async def ask(self, visitor: Visitor) -> Answer:
+    async def ask(self, visitor: Visitor) -> HttpResponse:
         """What differs in the copy. The dates are as the event's, in a later year if it is over."""
         event = await event_of(visitor)
         starts, ends = next_times(event, self.console.clock.now_ms())
@@ -37,7 +37,7 @@ class CopyPages:
 
     @console_page("POST", "/events/{event}/copy", "copyEvent", Scope.WRITE)
     @signed_in
-    async def copy(self, visitor: Visitor) -> Answer:
+    async def copy(self, visitor: Visitor) -> HttpResponse:
         """Create a draft like this event, and show its settings."""
         fields, event = await visitor.form(), await event_of(visitor)
         if faults := missing(fields, visitor.text["new_event"]):
@@ -55,7 +55,7 @@ class CopyPages:
             await visitor.api.ask("PUT", f"/v1/events/{made}/branding", own)
         if fields.get("messages"):
             move = _mover(event, fields)
-            for number, message in enumerate(planned_messages(await _messages(visitor, event), move)):
+            for number, message in enumerate(copy_scheduled_messages(await _messages(visitor, event), move)):
                 await visitor.api.post(f"/v1/events/{made}/messages", message, key=f"{key}/message/{number}")
         return visitor.go(f"/console/events/{made}/settings", "copied")
 
@@ -66,8 +66,8 @@ class CopyPages:
         fields: Fields,
         problem: Problem | None = None,
         faults: dict[str, str] | None = None,
-    ) -> Answer:
-        planned = planned_messages(await _messages(visitor, event), str)
+    ) -> HttpResponse:
+        planned = copy_scheduled_messages(await _messages(visitor, event), str)
         return visitor.page(
             "copy.html", problem, event=event, fields=fields, faults=faults or {}, key=new_key(visitor),
             planned=len(planned),
@@ -85,7 +85,7 @@ def next_times(event: dict[str, Any], now_ms: int) -> tuple[datetime, datetime]:
 def copy_of(event: dict[str, Any], fields: Fields) -> dict[str, Any]:
     """The request body for the copy. Codes have the texts that were typed; those without one are left out."""
     codes = {each["id"]: fields.get(f"code.{each['id']}", "") for each in event["access_codes"]}
-    body: dict[str, Any] = moved(body_of(event, codes), _mover(event, fields))
+    body: dict[str, Any] = shift_instants(copy_request_body(event, codes), _mover(event, fields))
     title = worded(event["title"], fields["title"], event)
     same = fields["title"].strip() == plain(event["title"])
     slug = event["slug"] if same else short_name(fields["title"]) or "event"
@@ -95,7 +95,7 @@ def copy_of(event: dict[str, Any], fields: Fields) -> dict[str, Any]:
 def _mover(event: dict[str, Any], fields: Fields) -> Callable[[str], str]:
     """Moves a time by as many days as the event, at the same hour of its time zone."""
     begins = datetime.fromisoformat(fields["begins"]).date()
-    return mover(event["time_zone"], begins - datetime.fromisoformat(event["starts_at"]).date())
+    return instant_shifter(event["time_zone"], begins - datetime.fromisoformat(event["starts_at"]).date())
 
 
 async def _messages(visitor: Visitor, event: dict[str, Any]) -> list[dict[str, Any]]:

@@ -17,7 +17,7 @@ from veltrix.console.setup import question_rows
 from veltrix.console.setup.new_event import WAYS_TO_PAY, times_of
 from veltrix.console.setup.question_rows import plain, worded
 from veltrix.domain import limits
-from veltrix.formatting.number_parsing import read_whole
+from veltrix.formatting.number_parsing import parse_count
 from veltrix.texts import LANGUAGES
 
 _EVENT = dict[str, Any]
@@ -97,7 +97,7 @@ def _rules(fields: Fields, event: _EVENT) -> Patch:
     """When people can register, and what they may do."""
     zone, size = event["time_zone"], fields.get("waitlist", "").strip()
     window = {"opens_at": instant_of(fields, "opens", zone), "closes_at": instant_of(fields, "closes", zone)}
-    waitlist = (event["waitlist"] or {}) | {"size": read_whole(size)} if size and size != "0" else None
+    waitlist = (event["waitlist"] or {}) | {"size": parse_count(size)} if size and size != "0" else None
     body: dict[str, Any] = {
         "windows": [*([window] if any(window.values()) else []), *event["windows"][1:]],
         "waitlist": waitlist,
@@ -127,7 +127,7 @@ def _payment(fields: Fields, event: _EVENT) -> Patch:
 
 def _wholes(fields: Fields, usual: Mapping[str, int]) -> dict[str, Any]:
     """The numbers in some inputs, and the usual ones for those that are empty."""
-    return {name: read_whole(fields.get(name, "").strip() or str(each)) for name, each in usual.items()}
+    return {name: parse_count(fields.get(name, "").strip() or str(each)) for name, each in usual.items()}
 
 
 def _check(value: bool) -> str:

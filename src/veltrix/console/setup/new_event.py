@@ -15,13 +15,13 @@ from veltrix.console.common.forms import CURRENCIES, new_key, price_of, short_na
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.setup.event_presets import KINDS, USUAL, beginning, early_end
 from veltrix.domain import limits
-from veltrix.formatting.number_parsing import read_whole
+from veltrix.formatting.number_parsing import parse_count
 from veltrix.ports.access import Scope
 from veltrix.texts import LANGUAGES
 from veltrix.web.problems import Problem, invalid_body
 from veltrix.web.public_path import PublicPath
-from veltrix.web.requests import Answer
-from veltrix.web.url_repair import parameters
+from veltrix.web.requests import HttpResponse
+from veltrix.web.url_repair import lenient_query
 
 _TAKEN_MAX: Final = 20
 _DRAFT: Final = r"[0-9a-f]{16,64}"
@@ -54,9 +54,9 @@ class NewEventPages:
 
     @console_page("GET", "/events/new", "newEvent", Scope.WRITE)
     @signed_in
-    async def new(self, visitor: Visitor) -> Answer:
+    async def new(self, visitor: Visitor) -> HttpResponse:
         """The form for a new event, or one that somebody has begun to fill in."""
-        draft = parameters(visitor.call.scope).get("draft", "")
+        draft = lenient_query(visitor.call.scope).get("draft", "")
         if re.fullmatch(_DRAFT, draft):
             kept = (await visitor.api.get(f"/v1/drafts/{draft}"))["fields"]
             return await self._form(visitor, kept | {"draft": draft})
@@ -64,7 +64,7 @@ class NewEventPages:
 
     @console_page("POST", "/drafts", "saveDraft", Scope.WRITE)
     @signed_in
-    async def keep(self, visitor: Visitor) -> Answer:
+    async def keep(self, visitor: Visitor) -> HttpResponse:
         """Save the form while one types, or delete what was saved."""
         fields = await visitor.form()
         draft = fields.get("draft", "")
@@ -74,17 +74,17 @@ class NewEventPages:
             await visitor.api.ask("DELETE", f"/v1/drafts/{draft}")
             return visitor.go("/console", "deleted")
         await _save_draft(visitor, draft, fields)
-        return visitor.go("/console", "draft_saved") if "later" in fields else Answer(204)
+        return visitor.go("/console", "draft_saved") if "later" in fields else HttpResponse(204)
 
     @console_page("POST", "/events/new/preview", "newEventPreview", Scope.WRITE)
     @signed_in
-    async def preview(self, visitor: Visitor) -> Answer:
+    async def preview(self, visitor: Visitor) -> HttpResponse:
         """The event's page as it would be; nothing while something typed cannot be read."""
-        return await self._drawn(visitor, await visitor.form()) or Answer(204)
+        return await self._drawn(visitor, await visitor.form()) or HttpResponse(204)
 
     @console_page("POST", "/events/new", "createEvent", Scope.WRITE)
     @signed_in
-    async def create(self, visitor: Visitor) -> Answer:
+    async def create(self, visitor: Visitor) -> HttpResponse:
         """Create a draft, and show it."""
         fields = from_earlier_form(await visitor.form())
         if "look" in fields:
@@ -102,7 +102,7 @@ class NewEventPages:
     def _now(self) -> datetime:
         return datetime.fromtimestamp(self.console.clock.now_ms() / 1000, ZoneInfo("UTC"))
 
-    async def _drawn(self, visitor: Visitor, fields: Fields) -> Answer | None:
+    async def _drawn(self, visitor: Visitor, fields: Fields) -> HttpResponse | None:
         """The event's page. What is not typed yet has an example."""
         now = self._now()
         examples = {"title": visitor.text["new_event"]["unnamed"], "at_door": "1", "time_zone": "UTC"}
@@ -113,14 +113,14 @@ class NewEventPages:
             answer = await visitor.api.send("POST", "/v1/preview", body)
         except (Problem, TypeError):  # an amount that cannot be read is no JSON
             return None
-        assert isinstance(answer, Answer), "a page does not stream"
+        assert isinstance(answer, HttpResponse), "a page does not stream"
         return answer
 
     async def _inside(self, visitor: Visitor, fields: Fields) -> str:
         """The HTML of the event's page, to be shown inside another one."""
         answer = await self._drawn(visitor, fields | {"lang": visitor.language})
         public = PublicPath(self.console.settings.current.base_url)
-        return "" if answer is None else public.added(answer).body.decode()
+        return "" if answer is None else public.add_prefix(answer).body.decode()
 
     async def _form(
         self,
@@ -128,7 +128,7 @@ class NewEventPages:
         fields: Fields,
         problem: Problem | None = None,
         faults: Mapping[str, str] | None = None,
-    ) -> Answer:
+    ) -> HttpResponse:
         fields = from_earlier_form(fields)
         fields.setdefault("draft", new_key(visitor))
         return visitor.page(
@@ -178,7 +178,7 @@ def event_of(fields: Fields, now: datetime) -> dict[str, Any]:
     languages = languages_of(fields)
     kind = fields["kind"] if fields.get("kind") in KINDS else USUAL
     times, zone = times_of(fields), fields.get("time_zone", "")
-    seats = read_whole(fields["seats"]) if fields.get("seats", "").strip() else KINDS[kind].seats
+    seats = parse_count(fields["seats"]) if fields.get("seats", "").strip() else KINDS[kind].seats
     body: dict[str, Any] = {
         "slug": short_name(title) or "event",
         "title": {"default": languages[0], "values": {languages[0]: title}},

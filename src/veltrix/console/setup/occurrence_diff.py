@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple
 from veltrix.console.common.events import best
 from veltrix.console.common.pages import Visitor
 from veltrix.domain import limits
-from veltrix.formatting.formats import amount, day_and_time, minute, percent
+from veltrix.formatting.formats import amount, format_instant, format_local_datetime, format_percent
 from veltrix.texts import texts
 from veltrix.web.form_merging import merge_patch
 
@@ -68,7 +68,7 @@ class _Values:
         if not value:
             return _NOTHING
         if name in ("starts_at", "ends_at"):
-            return day_and_time(value, self._visitor.language)
+            return format_local_datetime(value, self._visitor.language)
         if isinstance(value, dict):
             return self._of_dict(name, value, other or {})
         if isinstance(value, list):
@@ -113,7 +113,7 @@ class _Values:
             elif name == "pools":
                 yield self._places(each)
             elif name == "refund_steps":
-                rate = percent(each["percent"] * 100, self._visitor.language)
+                rate = format_percent(each["percent"] * 100, self._visitor.language)
                 yield f"{rate} ({self._hours(each['hours'])})"
             elif name == "windows":
                 edges = (each["opens_at"], each["closes_at"])
@@ -128,12 +128,12 @@ class _Values:
         if not cost["amount_minor"]:
             return price
         return self.words["taxed"].format(
-            price=price, rate=percent(round(ticket["tax_percent"] * 100), language)
+            price=price, rate=format_percent(round(ticket["tax_percent"] * 100), language)
         )
 
     def _instant(self, at: str) -> str:
         ms = round(datetime.fromisoformat(at).timestamp() * 1000)
-        return minute(ms, self._zone, self._visitor.language)
+        return format_instant(ms, self._zone, self._visitor.language)
 
     def _hours(self, hours: int) -> str:
         words = self._visitor.text["returning"]

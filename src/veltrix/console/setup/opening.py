@@ -16,14 +16,14 @@ from veltrix.console.common.provider_limits import refused_price_of
 from veltrix.console.common.sale_status import sale_of
 from veltrix.console.organization.branding import branding_text
 from veltrix.console.setup.series_updates import change_dates
-from veltrix.events.copies import body_of
-from veltrix.formatting.formats import percent
-from veltrix.formatting.number_parsing import read_percent
+from veltrix.events.copies import copy_request_body
+from veltrix.formatting.formats import format_percent
+from veltrix.formatting.number_parsing import parse_percent
 from veltrix.ports.access import Scope
 from veltrix.web.problems import Problem, invalid_body
 from veltrix.web.public_path import PublicPath
-from veltrix.web.requests import Answer
-from veltrix.web.url_repair import parameters
+from veltrix.web.requests import HttpResponse
+from veltrix.web.url_repair import lenient_query
 
 SELLER: Final = ("name", "address", "imprint", "privacy", "terms")
 """What buyers must know about the organizer, by the names of the branding."""
@@ -38,13 +38,13 @@ class OpeningPages:
 
     @console_page("GET", "/events/{event}/opening", "opening", Scope.READ)
     @signed_in
-    async def page(self, visitor: Visitor) -> Answer:
+    async def page(self, visitor: Visitor) -> HttpResponse:
         """The page of the event as it will be, and what is missing."""
         return await self._page(visitor, {})
 
     @console_page("POST", "/events/{event}/opening", "openEvent", Scope.WRITE)
     @signed_in
-    async def open(self, visitor: Visitor) -> Answer:
+    async def open(self, visitor: Visitor) -> HttpResponse:
         """Save the answers, and open registration, perhaps for all drafts of a series; or only make or end
         the draft's link."""
         fields, event = await visitor.form(), await event_of(visitor)
@@ -90,7 +90,7 @@ class OpeningPages:
         fields: Fields,
         problem: Problem | None = None,
         faults: dict[str, str] | None = None,
-    ) -> Answer:
+    ) -> HttpResponse:
         event = await event_of(visitor)
         seller, provider = await _seller(visitor), await _provider(visitor, event)
         taxed, titles = _usual_tax(event), titles_of(visitor, event)
@@ -111,7 +111,8 @@ class OpeningPages:
             fields=known | fields,
             faults=faults or {},
             own_tax=", ".join(
-                f"{titles[each['key']]} ({percent(round(each['tax_percent'] * 100), visitor.language)})"
+                f"{titles[each['key']]} "
+                f"({format_percent(round(each['tax_percent'] * 100), visitor.language)})"
                 for each in event["categories"]
                 if _has_own_tax(event, each)
             ),
@@ -127,15 +128,15 @@ class OpeningPages:
 
     async def _shown(self, visitor: Visitor, event: dict[str, Any]) -> str:
         """The HTML of the event's page."""
-        body = msgspec.json.encode(body_of(event))
+        body = msgspec.json.encode(copy_request_body(event))
         answer = await visitor.api.send("POST", "/v1/preview", body)
-        assert isinstance(answer, Answer), "a page does not stream"
-        return PublicPath(self.console.settings.current.base_url).added(answer).body.decode()
+        assert isinstance(answer, HttpResponse), "a page does not stream"
+        return PublicPath(self.console.settings.current.base_url).add_prefix(answer).body.decode()
 
 
 async def _drafts(visitor: Visitor, event: dict[str, Any], fields: Fields) -> dict[str, Any] | None:
     """The drafts of the event's series, if all are to open."""
-    if not event["series"] or not (parameters(visitor.call.scope) | fields).get("all"):
+    if not event["series"] or not (lenient_query(visitor.call.scope) | fields).get("all"):
         return None
     path = f"/v1/series/{event['series']}/changes"
     found: dict[str, Any] = await visitor.api.get(path, event=event["id"], what="open")
@@ -226,7 +227,7 @@ def _taxed(event: dict[str, Any], category: dict[str, Any], rate: object) -> dic
 
 def _changes(event: dict[str, Any], fields: Fields) -> dict[str, Any]:
     """The merge patch with the tax of everything that costs money, and whether tickets can be given back."""
-    hundredths = read_percent(fields.get("percent", ""), fields["lang"]) if fields["tax"] == _TAX else 0
+    hundredths = parse_percent(fields.get("percent", ""), fields["lang"]) if fields["tax"] == _TAX else 0
     rate = hundredths / 100 if isinstance(hundredths, int) else hundredths
     returning = fields["returning"] == "yes"
     return {

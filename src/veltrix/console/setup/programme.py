@@ -12,7 +12,7 @@ from veltrix.console.setup.question_rows import plain, worded
 from veltrix.domain import limits
 from veltrix.ports.access import Scope
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer
+from veltrix.web.requests import HttpResponse
 
 _EMPTY_ROWS: Final = 6
 _NAMES: Final = ("time", "title", "details")
@@ -28,14 +28,14 @@ class ProgrammePages:
 
     @console_page("GET", "/events/{event}/programme", "programme", Scope.READ)
     @signed_in
-    async def page(self, visitor: Visitor) -> Answer:
+    async def page(self, visitor: Visitor) -> HttpResponse:
         """The programme as it is."""
         event = await event_of(visitor)
         return self._page(visitor, event, fields_of(event), len(event["programme"]) + _EMPTY_ROWS)
 
     @console_page("POST", "/events/{event}/programme", "saveProgramme", Scope.WRITE)
     @signed_in
-    async def save(self, visitor: Visitor) -> Answer:
+    async def save(self, visitor: Visitor) -> HttpResponse:
         """Save it, or show more rows. Rows without any text are left out."""
         fields, event = await visitor.form(), await event_of(visitor)
         rows = min(limits.PROGRAMME_MAX, sum(name.endswith(".title") for name in fields))
@@ -62,7 +62,7 @@ class ProgrammePages:
         rows: int,
         problem: Problem | None = None,
         places: list[int] | None = None,
-    ) -> Answer:
+    ) -> HttpResponse:
         faults: dict[str, str] = {}
         for pointer, text in ({} if problem is None else visitor.faults(problem)).items():
             _, _, index, name, *_ = [*pointer.split("/"), "", ""]

@@ -10,7 +10,14 @@ from typing import Any, Final, NamedTuple
 
 from veltrix.console.common.pages import Fields
 from veltrix.domain import limits
-from veltrix.series.recurrence import LOCAL, Calendar, dates_of, faults_of, local, read_rule
+from veltrix.series.recurrence import (
+    LOCAL_TIME_FORMAT,
+    Recurrence,
+    expand_recurrence,
+    parse_local_time,
+    parse_rule,
+    validate_recurrence,
+)
 from veltrix.series.recurrence_text import DAYS
 
 _BOX: Final = "on."
@@ -28,10 +35,10 @@ class Planned(NamedTuple):
     faults: list[str]
 
 
-def fields_of(calendar: Calendar, zone: str) -> Fields:
+def fields_of(calendar: Recurrence, zone: str) -> Fields:
     """The form for a calendar. A rule that it cannot show is kept as it is."""
     starts = datetime.fromisoformat(calendar.starts)
-    rule = read_rule(calendar.rule, starts, zone) if calendar.rule else None
+    rule = parse_rule(calendar.rule, starts, zone) if calendar.rule else None
     parts = {} if rule is None else dict(rule.parts)
     fields = {"rule": calendar.rule, "every": parts.get("INTERVAL", "1"), "repeat": "none"}
     if "COUNT" in parts:
@@ -94,7 +101,7 @@ def _ending(rule: str, fields: Fields) -> str:
 
 
 def planned(
-    fields: Fields, calendar: Calendar, zone: str, now: datetime, words: Mapping[str, str], moved: timedelta
+    fields: Fields, calendar: Recurrence, zone: str, now: datetime, words: Mapping[str, str], moved: timedelta
 ) -> Planned:
     """What a form says about a series that takes place as `calendar` says now. `now` is local. New dates
     begin later than it says by `moved`, so one that is added is planned that much earlier."""
@@ -106,16 +113,18 @@ def planned(
         return Planned({"rule": rule}, [], [words["no_rule"]])
     earlier = set(_times(calendar.starts, before, zone, now) or ())
     further = [each for each in (*calendar.further, *boxes) if each not in earlier and boxes.get(each, "1")]
-    if added := local(fields.get("add", "")):
+    if added := parse_local_time(fields.get("add", "")):
         with suppress(OverflowError):  # such as in the year 1, which was mistyped
-            further.append(f"{added - moved:{LOCAL}}")
+            further.append(f"{added - moved:{LOCAL_TIME_FORMAT}}")
     further = [each for each in dict.fromkeys(further) if each not in by_rule]
     off = {each for each, on in boxes.items() if not on} if boxes else set(calendar.without)
     without = [each for each in by_rule if each in off or each[:10] in off]
-    old = [each for each in calendar.without if each < f"{now:{LOCAL}}"]  # those that are over stay
+    old = [
+        each for each in calendar.without if each < f"{now:{LOCAL_TIME_FORMAT}}"
+    ]  # those that are over stay
     body = {"rule": rule, "dates": further, "without": list(dict.fromkeys([*old, *without]))}
-    shown = sorted({*by_rule, *(each for each in further if each > f"{now:{LOCAL}}")})
-    faults = list(faults_of(Calendar(calendar.starts, rule, tuple(further)), zone))
+    shown = sorted({*by_rule, *(each for each in further if each > f"{now:{LOCAL_TIME_FORMAT}}")})
+    faults = list(validate_recurrence(Recurrence(calendar.starts, rule, tuple(further)), zone))
     return Planned(
         body, [(each, each not in without) for each in shown], [words["no_rule"]] if faults else []
     )
@@ -123,10 +132,13 @@ def planned(
 
 def _times(starts: str, rule: str, zone: str, now: datetime) -> list[str] | None:
     """The times to come by a rule; None if it is none."""
-    calendar = Calendar(starts, rule)
-    if list(faults_of(calendar, zone)):
+    calendar = Recurrence(starts, rule)
+    if list(validate_recurrence(calendar, zone)):
         return None
-    return [f"{each:{LOCAL}}" for each in dates_of(calendar, zone, now, limits.SERIES_AHEAD_DAYS)]
+    return [
+        f"{each:{LOCAL_TIME_FORMAT}}"
+        for each in expand_recurrence(calendar, zone, now, limits.SERIES_AHEAD_DAYS)
+    ]
 
 
 def _plain(rule: str, starts: datetime) -> str:

@@ -13,15 +13,15 @@ from veltrix.console.common.forms import new_key, price_of
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.setup.recurrence_form import Planned, fields_of, planned, rule_of
 from veltrix.domain import limits
-from veltrix.formatting.formats import month_name
-from veltrix.formatting.number_parsing import read_whole
+from veltrix.formatting.formats import format_month
+from veltrix.formatting.number_parsing import parse_count
 from veltrix.ports.access import Scope
-from veltrix.series.recurrence import LOCAL, Calendar, later
-from veltrix.series.recurrence_text import as_moved, calendar_text
-from veltrix.site.event.series_page import month_of, weeks_of
+from veltrix.series.recurrence import LOCAL_TIME_FORMAT, Recurrence, shift_local_time
+from veltrix.series.recurrence_text import describe_recurrence, shift_recurrence
+from veltrix.site.event.series_page import month_or_default, weeks_of
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, Sendable
-from veltrix.web.url_repair import parameters
+from veltrix.web.requests import HttpResponse, Sendable
+from veltrix.web.url_repair import lenient_query
 
 _ROWS: Final = 50
 
@@ -34,12 +34,12 @@ class SeriesPages:
 
     @console_page("GET", "/events/{event}/repeat", "newSeries", Scope.WRITE)
     @signed_in
-    async def ask(self, visitor: Visitor) -> Answer:
+    async def ask(self, visitor: Visitor) -> HttpResponse:
         """How the event repeats: weekly, if nothing else is chosen."""
         event = await event_of(visitor)
         if event["series"]:
             return visitor.go(f"/console/series/{event['series']}")
-        calendar = Calendar(event["starts_at"][:16], "FREQ=WEEKLY")
+        calendar = Recurrence(event["starts_at"][:16], "FREQ=WEEKLY")
         fields = fields_of(calendar, event["time_zone"]) | {"end": "count", "count": "10"}
         return await self._form(
             visitor, event, calendar, fields | {"open": "1" if event["status"] == "open" else ""}
@@ -47,10 +47,10 @@ class SeriesPages:
 
     @console_page("POST", "/events/{event}/repeat", "makeSeries", Scope.WRITE)
     @signed_in
-    async def make(self, visitor: Visitor) -> Answer:
+    async def make(self, visitor: Visitor) -> HttpResponse:
         """Show the dates, and then make the series."""
         fields, event = await visitor.form(), await event_of(visitor)
-        calendar = Calendar(event["starts_at"][:16])
+        calendar = Recurrence(event["starts_at"][:16])
         plan = self._planned(visitor, fields, calendar, event)
         if plan.faults or not _is_sure(fields, plan):
             return await self._form(visitor, event, calendar, fields, plan)
@@ -64,7 +64,7 @@ class SeriesPages:
 
     @console_page("GET", "/series/{series}/calendar", "seriesCalendar", Scope.WRITE)
     @signed_in
-    async def calendar(self, visitor: Visitor) -> Answer:
+    async def calendar(self, visitor: Visitor) -> HttpResponse:
         """When a series takes place, to change it."""
         series = await _series_of(visitor)
         calendar = _calendar_of(series)
@@ -74,7 +74,7 @@ class SeriesPages:
 
     @console_page("POST", "/series/{series}/calendar", "changeSeriesCalendar", Scope.WRITE)
     @signed_in
-    async def change(self, visitor: Visitor) -> Answer:
+    async def change(self, visitor: Visitor) -> HttpResponse:
         """Show the dates again, or save them."""
         fields, series = await visitor.form(), await _series_of(visitor)
         calendar = _calendar_of(series)
@@ -89,15 +89,17 @@ class SeriesPages:
 
     @console_page("GET", "/series/{series}", "series", Scope.READ)
     @signed_in
-    async def overview(self, visitor: Visitor) -> Answer:
+    async def overview(self, visitor: Visitor) -> HttpResponse:
         """All dates with their numbers: a month as a calendar, and a table from a day on."""
         return await self._overview(visitor, {"visits": "10", "months": "12"})
 
-    async def _overview(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> Answer:
+    async def _overview(
+        self, visitor: Visitor, fields: Fields, problem: Problem | None = None
+    ) -> HttpResponse:
         """The page, with the form to sell a card. The money of many dates is added up only on request."""
-        series, given = await _series_of(visitor), parameters(visitor.call.scope)
+        series, given = await _series_of(visitor), lenient_query(visitor.call.scope)
         today = f"{self._now(series):%Y-%m-%d}"
-        month = month_of(given.get("month", ""), (series["next_at"] or today)[:7])
+        month = month_or_default(given.get("month", ""), (series["next_at"] or today)[:7])
         first = datetime.strptime(month, "%Y-%m").replace(tzinfo=UTC).date()
         after = (first + timedelta(days=31)).replace(day=1)
         path = f"/v1/series/{series['id']}/dates"
@@ -114,7 +116,7 @@ class SeriesPages:
         tickets = [each for each in event["categories"] if each["addon_to"] is None]
         drafts = [each for each in rows["items"] if each["status"] == "draft"]
         draft = min(drafts, key=lambda each: bool(each["by_hand"]), default=None)
-        usual = as_moved(
+        usual = shift_recurrence(
             _calendar_of(series), ((each["planned_at"], each["starts_at"]) for each in rows["items"])
         )
         adds_up = "money" in given or len((await visitor.api.get(path, limit=_ROWS + 1))["items"]) <= _ROWS
@@ -133,9 +135,9 @@ class SeriesPages:
             event_costs=is_paid(event),
             practising=dated is not None and await practises(visitor, event),
             draft=draft and draft["event"],
-            rule=calendar_text(usual, visitor.language),
+            rule=describe_recurrence(usual, visitor.language),
             time=usual.starts[11:],
-            month=month_name(first, visitor.language),
+            month=format_month(first, visitor.language),
             weeks=weeks_of(first),
             by_day=by_day,
             today=today,
@@ -156,7 +158,7 @@ class SeriesPages:
 
     @console_page("POST", "/series/{series}", "seriesAction", Scope.WRITE)
     @signed_in
-    async def act(self, visitor: Visitor) -> Answer:
+    async def act(self, visitor: Visitor) -> HttpResponse:
         """Dissolve a series, or sell a card for it."""
         fields, series = await visitor.form(), await _series_of(visitor)
         if fields.get("action") == "card":
@@ -166,8 +168,8 @@ class SeriesPages:
         await visitor.api.ask("DELETE", f"/v1/series/{series['id']}")
         return visitor.go("/console", "series_dissolved")
 
-    async def _sell(self, visitor: Visitor, fields: Fields, series: str) -> Answer:
-        body = {name: read_whole(fields.get(name, "")) for name in ("visits", "months")}
+    async def _sell(self, visitor: Visitor, fields: Fields, series: str) -> HttpResponse:
+        body = {name: parse_count(fields.get(name, "")) for name in ("visits", "months")}
         price = price_of(fields | {"lang": visitor.language}, "price")
         try:
             offer = body | {"price": price, "ticket": fields.get("ticket") or None}
@@ -176,7 +178,9 @@ class SeriesPages:
             return await self._overview(visitor, fields, problem)
         return visitor.go(f"/console/series/{series}", "card_offered" if cards["open"] else "card_saved")
 
-    def _planned(self, visitor: Visitor, fields: Fields, calendar: Calendar, what: dict[str, Any]) -> Planned:
+    def _planned(
+        self, visitor: Visitor, fields: Fields, calendar: Recurrence, what: dict[str, Any]
+    ) -> Planned:
         words = visitor.text["series"]
         return planned(fields, calendar, what["time_zone"], self._now(what), words, _moved_by(what))
 
@@ -189,11 +193,11 @@ class SeriesPages:
         self,
         visitor: Visitor,
         what: dict[str, Any],
-        calendar: Calendar,
+        calendar: Recurrence,
         fields: Fields,
         plan: Planned | None = None,
         problem: Problem | None = None,
-    ) -> Answer:
+    ) -> HttpResponse:
         """The form about an event or a series, with its dates once they are planned."""
         new = what["id"].startswith("evt_")
         starts = datetime.fromisoformat(calendar.starts)
@@ -212,7 +216,8 @@ class SeriesPages:
             faults={} if plan is None or not plan.faults else {"rule": plan.faults[0]},
             plan=plan,
             begins={
-                at: known[at]["starts_at"] if at in known else later(at, _moved_by(what)) for at, _ in listed
+                at: known[at]["starts_at"] if at in known else shift_local_time(at, _moved_by(what))
+                for at, _ in listed
             },
             gone=gone,
             count=len(wanted),
@@ -220,10 +225,10 @@ class SeriesPages:
             course=prices_for(visitor, dates) if len(dates) > 1 else [],
             starts=starts,
             choices={
-                name: calendar_text(Calendar(calendar.starts, rule), visitor.language)
+                name: describe_recurrence(Recurrence(calendar.starts, rule), visitor.language)
                 for name, rule in _examples(starts).items()
             },
-            kept=calendar_text(calendar, visitor.language) if fields.get("repeat") == "kept" else "",
+            kept=describe_recurrence(calendar, visitor.language) if fields.get("repeat") == "kept" else "",
             key=fields.get("key") or new_key(visitor),
             hours=[2, 12, 24, 48, 72, 168],
             most=limits.SERIES_DATES_MAX,
@@ -260,7 +265,7 @@ async def _course_of(
     events = await events_of_course(visitor, series["id"])
     if not events:
         return []
-    over = [each for at, each in events.items() if at <= f"{now:{LOCAL}}"]
+    over = [each for at, each in events.items() if at <= f"{now:{LOCAL_TIME_FORMAT}}"]
     return over + [events.get(at) or events[max(events)] for at in wanted]
 
 
@@ -276,8 +281,8 @@ def _moved_by(what: dict[str, Any]) -> timedelta:
     return timedelta(minutes=what.get("moved_minutes", 0))
 
 
-def _calendar_of(series: dict[str, Any]) -> Calendar:
-    return Calendar(series["starts_at"], series["rule"], tuple(series["dates"]), tuple(series["without"]))
+def _calendar_of(series: dict[str, Any]) -> Recurrence:
+    return Recurrence(series["starts_at"], series["rule"], tuple(series["dates"]), tuple(series["without"]))
 
 
 def _settings(fields: Fields) -> dict[str, Any]:
@@ -288,7 +293,7 @@ def _settings(fields: Fields) -> dict[str, Any]:
         "open": bool(fields.get("open")),
         "only_together": bool(fields.get("only_together")),
         "changeable_until": int(until) if until.isascii() and until.isdigit() else None,
-        "warn": {"people": read_whole(people), "days": read_whole(days)} if people else None,
+        "warn": {"people": parse_count(people), "days": parse_count(days)} if people else None,
     }
 
 

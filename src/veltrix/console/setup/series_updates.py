@@ -12,8 +12,8 @@ from veltrix.console.setup.occurrence_diff import new_values
 from veltrix.formatting.formats import amount
 from veltrix.ports.access import Scope
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer
-from veltrix.web.url_repair import parameters
+from veltrix.web.requests import HttpResponse
+from veltrix.web.url_repair import lenient_query
 
 _ALSO: Final = "also."
 
@@ -26,10 +26,10 @@ class LaterDatePages:
 
     @console_page("GET", "/series/{series}/later", "laterDates", Scope.WRITE)
     @signed_in
-    async def ask(self, visitor: Visitor) -> Answer:
+    async def ask(self, visitor: Visitor) -> HttpResponse:
         """What is new about a date, and which later ones can get it too. Drafts of a paid event open on
         the page that asks what buyers must know."""
-        fields = parameters(visitor.call.scope)
+        fields = lenient_query(visitor.call.scope)
         if _what(fields) == "open":
             event = await visitor.api.get(f"/v1/events/{fields.get('event', '')}")
             if event["status"] == "draft" and is_paid(event):
@@ -38,7 +38,7 @@ class LaterDatePages:
 
     @console_page("POST", "/series/{series}/later", "changeLaterDates", Scope.WRITE)
     @signed_in
-    async def change(self, visitor: Visitor) -> Answer:
+    async def change(self, visitor: Visitor) -> HttpResponse:
         """Begin the change."""
         fields, series = await visitor.form(), visitor.call.params["series"]
         try:
@@ -47,7 +47,7 @@ class LaterDatePages:
             return await self._page(visitor, fields, problem)
 
     @staticmethod
-    async def _page(visitor: Visitor, fields: Fields, problem: Problem | None = None) -> Answer:
+    async def _page(visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
         path, what = f"/v1/series/{visitor.call.params['series']}", _what(fields)
         event: dict[str, Any] = await visitor.api.get(f"/v1/events/{fields.get('event', '')}")
         found = await visitor.api.get(f"{path}/changes", event=event["id"], what=what)
@@ -70,7 +70,7 @@ class LaterDatePages:
         )
 
 
-async def change_dates(visitor: Visitor, series: str, fields: Fields) -> Answer:
+async def change_dates(visitor: Visitor, series: str, fields: Fields) -> HttpResponse:
     """Begin what a form says about many dates, and go to the series. Raises `Problem`."""
     also = [name.removeprefix(_ALSO) for name, on in fields.items() if name.startswith(_ALSO) and on]
     refund = bool(fields.get("refund"))

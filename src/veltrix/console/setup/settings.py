@@ -14,9 +14,9 @@ from veltrix.console.setup.event_patches import Patch, fields_of, patch_of
 from veltrix.console.setup.occurrence_diff import changes_in
 from veltrix.domain.event import QuestionKind
 from veltrix.ports.access import Scope
-from veltrix.web.form_merging import SEEN, VERSION, Merged, marks_of, merged
+from veltrix.web.form_merging import SEEN, VERSION, MergeResult, field_hashes, merge_form
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer
+from veltrix.web.requests import HttpResponse
 
 _ROUNDS: Final = 5
 _EDIT: Final = "edit"
@@ -31,14 +31,14 @@ class SettingsPages:
 
     @console_page("GET", "/events/{event}/settings", "settings", Scope.READ)
     @signed_in
-    async def page(self, visitor: Visitor) -> Answer:
+    async def page(self, visitor: Visitor) -> HttpResponse:
         """The settings as they are."""
         event = await event_of(visitor)
         return self._page(visitor, event, fields_of(event))
 
     @console_page("POST", "/events/{event}/settings", "saveSettings", Scope.WRITE)
     @signed_in
-    async def save(self, visitor: Visitor) -> Answer:
+    async def save(self, visitor: Visitor) -> HttpResponse:
         """Save the form. What others changed since the page was opened stays, or is shown."""
         fields = await visitor.form()
         if not fields.get(VERSION, "").isdecimal():
@@ -48,7 +48,7 @@ class SettingsPages:
         for attempt in range(_ROUNDS):
             event = await event_of(visitor)
             both = _together(fields, event)
-            if not both.clear:
+            if not both.is_conflict_free:
                 return self._page(visitor, event, both.fields, CHANGED, faults_of(visitor, both))
             patch = patch_of(both.fields, event)
             if question := await settings_question(visitor, event, patch.body, fields.get("sure", "")):
@@ -77,7 +77,7 @@ class SettingsPages:
             return visitor.go(f"/console/events/{event['id']}/settings", done)
         raise Problem("event_busy")
 
-    def _edited(self, visitor: Visitor, event: dict[str, Any], fields: Fields) -> Answer:
+    def _edited(self, visitor: Visitor, event: dict[str, Any], fields: Fields) -> HttpResponse:
         """The form with everything that was typed, after a question was added, moved or removed."""
         seen = {SEEN: fields.get(SEEN, ""), VERSION: fields[VERSION]}
         return self._page(visitor, event, question_rows.edited(fields, fields[_EDIT]), seen=seen)
@@ -90,8 +90,8 @@ class SettingsPages:
         problem: Problem | None = None,
         faults: dict[str, str] | None = None,
         seen: Fields | None = None,
-    ) -> Answer:
-        marks = marks_of(fields_of(event), event["version"])
+    ) -> HttpResponse:
+        marks = field_hashes(fields_of(event), event["version"])
         return visitor.page(
             "settings.html", problem, event=event, fields=fields, faults=faults or {}, key=new_key(visitor),
             seen=seen or {SEEN: marks, VERSION: str(event["version"])},
@@ -100,7 +100,7 @@ class SettingsPages:
         )  # fmt: skip
 
 
-async def _ask_later(visitor: Visitor, event: dict[str, Any], fields: Fields, patch: Patch) -> Answer:
+async def _ask_later(visitor: Visitor, event: dict[str, Any], fields: Fields, patch: Patch) -> HttpResponse:
     """Show what changes about a date and all later ones, and how many have booked them."""
     path = f"/v1/series/{event['series']}/changes"
     found = await visitor.api.get(path, event=event["id"], what="cancel")  # this date, and all later ones
@@ -114,12 +114,12 @@ async def _ask_later(visitor: Visitor, event: dict[str, Any], fields: Fields, pa
     return ask(visitor, event, fields, "later_dates", 0, who=str(booked), preview=preview)
 
 
-def _together(fields: Fields, event: dict[str, Any]) -> Merged:
+def _together(fields: Fields, event: dict[str, Any]) -> MergeResult:
     """The form with what others changed meanwhile. Where a question stands is nothing to ask about."""
     present = fields_of(event)
     if fields[VERSION] == str(event["version"]):
-        return Merged(present | fields)
-    both = merged(fields, present)
+        return MergeResult(present | fields)
+    both = merge_form(fields, present)
     both.theirs = {name: text for name, text in both.theirs.items() if not name.endswith(".place")}
     return both
 

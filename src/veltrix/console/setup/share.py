@@ -8,10 +8,10 @@ from veltrix.console.common.events import event_of
 from veltrix.console.common.pages import ANY_ROLE, ConsolePages, Fields, Visitor, console_page, signed_in
 from veltrix.console.common.uploads import read_upload, upload_image
 from veltrix.ports.access import Scope
-from veltrix.site.common.cover_images import cover
+from veltrix.site.common.cover_images import cover_svg
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, Sendable
-from veltrix.web.url_repair import parameters
+from veltrix.web.requests import HttpResponse, Sendable
+from veltrix.web.url_repair import lenient_query
 
 _SVG: Final = b"image/svg+xml"
 
@@ -24,32 +24,32 @@ class SharePages:
 
     @console_page("GET", "/events/{event}/cover", "eventCover", ANY_ROLE)
     @signed_in
-    async def cover(self, visitor: Visitor) -> Answer:
+    async def cover(self, visitor: Visitor) -> HttpResponse:
         """The event's picture, for lists of events."""
         event = visitor.call.params["event"]
         branding = await self.console.brandings.find(visitor.member.organizer, event)
         if branding.picture:
             return visitor.go(branding.picture)
         headers = [(b"cache-control", b"private, max-age=60"), (b"x-content-type-options", b"nosniff")]
-        return Answer(200, cover(event, branding.colour).encode(), headers, _SVG, private=False)
+        return HttpResponse(200, cover_svg(event, branding.colour).encode(), headers, _SVG, private=False)
 
     @console_page("GET", "/events/{event}/qr-code", "qrCode", Scope.READ)
     @signed_in
     async def code(self, visitor: Visitor) -> Sendable:
         """The QR code, or a poster with it."""
-        event, given = visitor.call.params["event"], parameters(visitor.call.scope)
+        event, given = visitor.call.params["event"], lenient_query(visitor.call.scope)
         query = {"format": given["format"]} if "format" in given else {}
         return await visitor.api.send("GET", f"/v1/events/{event}/qr-code", query=query)
 
     @console_page("GET", "/events/{event}/share", "share", Scope.READ)
     @signed_in
-    async def page(self, visitor: Visitor) -> Answer:
+    async def page(self, visitor: Visitor) -> HttpResponse:
         """The address, the QR code and the poster."""
         return await self._page(visitor, await event_of(visitor))
 
     @console_page("POST", "/events/{event}/share", "saveShare", Scope.WRITE)
     @signed_in
-    async def save(self, visitor: Visitor) -> Answer:
+    async def save(self, visitor: Visitor) -> HttpResponse:
         """Choose the short address."""
         fields, event = await visitor.form(), await event_of(visitor)
         word = fields.get("word", "").strip()
@@ -61,7 +61,7 @@ class SharePages:
 
     @console_page("POST", "/events/{event}/picture", "savePicture", Scope.WRITE)
     @signed_in
-    async def change_picture(self, visitor: Visitor) -> Answer:
+    async def change_picture(self, visitor: Visitor) -> HttpResponse:
         """Upload a picture, or go back to the one that is drawn."""
         sent, event = await read_upload(visitor), await event_of(visitor)
         path = f"/v1/events/{event['id']}/branding"
@@ -83,7 +83,7 @@ class SharePages:
         event: dict[str, Any],
         fields: Fields | None = None,
         problem: Problem | None = None,
-    ) -> Answer:
+    ) -> HttpResponse:
         short = await visitor.api.get(f"/v1/events/{event['id']}/short-address")
         base_url = self.console.settings.current.base_url
         return visitor.page(

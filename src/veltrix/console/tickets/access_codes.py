@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from veltrix.console.tickets.form_fields import FREE, LESS, PERCENT, PRICE
 from veltrix.console.tickets.form_values import Row
-from veltrix.formatting.number_parsing import Unread
+from veltrix.formatting.number_parsing import ParseFailure
 
 _KEPT: Final = ("label", "categories", "discount", "locks", "opens_at", "closes_at")
 _OWN: Final = {"c": ("id", "uses"), "b": ("key", "count")}
@@ -31,7 +31,7 @@ def code_of(row: Row, known: dict[str, Any], currency: str, zone: str) -> dict[s
     if "uses" in known and row.changed("uses"):
         made["uses"] = row.whole("uses")
     if "count" in known and row.changed("count"):
-        made["count"] = row.whole("count") if row.text("count") else Unread("missing")
+        made["count"] = row.whole("count") if row.text("count") else ParseFailure("missing")
     return made
 
 
@@ -40,7 +40,9 @@ def _discount(row: Row, currency: str) -> dict[str, Any] | None:
     if kind == FREE:
         return {"price_minor": 0}
     if kind in (PERCENT, LESS, PRICE) and not row.text("value"):
-        return {{PERCENT: "percent", LESS: "amount_minor", PRICE: "price_minor"}[kind]: Unread("missing")}
+        return {
+            {PERCENT: "percent", LESS: "amount_minor", PRICE: "price_minor"}[kind]: ParseFailure("missing")
+        }
     if kind == PERCENT:
         return {"percent": row.percent("value")}
     if kind in (LESS, PRICE):

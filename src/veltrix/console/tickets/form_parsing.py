@@ -20,7 +20,7 @@ from veltrix.console.tickets.ticket_types import (
     kinds_of,
     step_pool,
 )
-from veltrix.formatting.number_parsing import Unread
+from veltrix.formatting.number_parsing import ParseFailure
 
 _NEW: Final[Mapping[str, Any]] = {
     "title": None, "price": {"amount_minor": 0, "currency": "EUR"}, "opens_at": None, "closes_at": None,
@@ -174,11 +174,11 @@ class Offer:
         capacity: Any = row.whole(name)
         if capacity is None:
             house = self.pools.get(self._house)
-            capacity = Unread("missing") if house is None or pool == self._house else house["capacity"]
+            capacity = ParseFailure("missing") if house is None or pool == self._house else house["capacity"]
         users = (each["key"] for each in self._event["categories"] if pool in each["pools"])
         sold = sum(self._sales.taken.get(key, 0) for key in users)
         if isinstance(capacity, int) and capacity < sold:
-            capacity = Unread("fewer_than_sold", count=sold)
+            capacity = ParseFailure("fewer_than_sold", count=sold)
         self.pools[pool] = {"key": pool, "capacity": capacity}
 
     def _removed(self, row: Row, kind: Kind | None) -> bool:
@@ -197,7 +197,7 @@ class Offer:
         zone = self._event["time_zone"]
         if row.changed("title") or kind is None:
             text = row.text("title")
-            made["title"] = worded(made["title"], text, row.language) if text else Unread("missing")
+            made["title"] = worded(made["title"], text, row.language) if text else ParseFailure("missing")
         if row.changed("summary"):
             made["summary"] = worded(made["summary"], row.text("summary"), row.language)
         if row.changed("price", "least") or self._recoined:
@@ -252,7 +252,7 @@ class Offer:
         if self.chosen(row) != self.chosen(row, before=True):
             made["addon_to"] = self.all_prices(self.chosen(row))
         elif made["addon_to"]:
-            made["addon_to"] = self.mentioned(made["addon_to"]) or Unread("no_ticket_left")
+            made["addon_to"] = self.mentioned(made["addon_to"]) or ParseFailure("no_ticket_left")
 
     def _limit(self, row: Row, pool: str, made: CATEGORY) -> None:
         """Limit a ticket that exists. Once people can buy it, only its number can change."""
@@ -263,7 +263,7 @@ class Offer:
             self._resize(pool, row, "seats")
             made["pools"] = [*made["pools"], pool]
         else:
-            made["pools"] = Unread("late_limit")
+            made["pools"] = ParseFailure("late_limit")
 
     def _steps(self, row: Row, kind: Kind | None, last: CATEGORY) -> list[CATEGORY]:
         """The categories with the prices before the last one."""
@@ -307,18 +307,18 @@ class Offer:
             made["closes_at"] = inner.instant("until", self._event["time_zone"])
         self._limit_step(inner, step, made, last)
         if made["closes_at"] is None and not inner.text("sold"):
-            made["closes_at"] = Unread("no_end")
+            made["closes_at"] = ParseFailure("no_end")
         self._name_fields(made, inner, _STEP_PLACES)
         self._name_fields(made, row, _LAST_PLACES)
         return made | self._end(row, made)
 
     def _limit_step(self, inner: Row, step: CATEGORY | None, made: CATEGORY, last: CATEGORY) -> None:
         """Until how many are sold at an earlier price, which takes a seat wherever the last one does."""
-        if isinstance(last["pools"], Unread):
+        if isinstance(last["pools"], ParseFailure):
             return
         pool = step_pool(step, self._known[last["key"]].last) if step else ""
         if inner.text("sold") and not pool and step is not None and not self._draft:
-            made["pools"] = Unread("late_limit")
+            made["pools"] = ParseFailure("late_limit")
             return
         if inner.text("sold") and not pool:
             pool = self._key(made["key"])
@@ -339,7 +339,7 @@ class Offer:
         sold = self._sales.wanted.get(made["key"], 0)
         if row.text("gone") and sold:
             self._fields[f"{made['key']}/closes_at"] = f"{row.prefix}gone"
-            return {"closes_at": Unread("sold_already", count=sold)}
+            return {"closes_at": ParseFailure("sold_already", count=sold)}
         return {"closes_at": self._now, "opens_at": None}
 
     def _name_fields(self, category: CATEGORY, row: Row, places: Mapping[str, str]) -> None:

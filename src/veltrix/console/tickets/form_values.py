@@ -10,9 +10,9 @@ from zoneinfo import ZoneInfo
 
 from veltrix.console.common.pages import Fields
 from veltrix.console.setup.event_presets import kept_translations
-from veltrix.formatting.formats import percent as written
-from veltrix.formatting.formats import plain_amount
-from veltrix.formatting.number_parsing import Unread, read_amount, read_percent, read_whole
+from veltrix.formatting.formats import format_amount_input
+from veltrix.formatting.formats import format_percent as written
+from veltrix.formatting.number_parsing import ParseFailure, parse_amount, parse_count, parse_percent
 
 
 def plain(text: Mapping[str, Any] | None) -> str:
@@ -31,7 +31,7 @@ def worded(before: Mapping[str, Any] | None, text: str, language: str) -> Any:
 
 def amount_text(minor: int | None, currency: str, language: str) -> str:
     """An amount as people type it; empty for none."""
-    return plain_amount(minor, currency, language) if minor else ""
+    return format_amount_input(minor, currency, language) if minor else ""
 
 
 def percent_text(percent: float | None, language: str) -> str:
@@ -96,20 +96,20 @@ class Row:
         """Whether one of these fields is different now."""
         return any(self.text(name) != self.before(name) for name in names)
 
-    def amount(self, name: str, currency: str) -> int | Unread:
+    def amount(self, name: str, currency: str) -> int | ParseFailure:
         """An amount in minor units; nothing is free."""
         text = self.text(name)
-        return read_amount(text, currency, self.language) if text else 0
+        return parse_amount(text, currency, self.language) if text else 0
 
-    def whole(self, name: str) -> int | Unread | None:
+    def whole(self, name: str) -> int | ParseFailure | None:
         """A number, if there is one."""
         text = self.text(name)
-        return read_whole(text) if text else None
+        return parse_count(text) if text else None
 
-    def percent(self, name: str) -> float | Unread:
+    def percent(self, name: str) -> float | ParseFailure:
         """A percentage; nothing is 0."""
         text = self.text(name)
-        hundredths = read_percent(text, self.language) if text else 0
+        hundredths = parse_percent(text, self.language) if text else 0
         return hundredths / 100 if isinstance(hundredths, int) else hundredths
 
     def instant(self, name: str, zone: str) -> str | None:

@@ -23,10 +23,10 @@ from veltrix.console.tickets.ticket_types import on_sale
 from veltrix.console.tickets.view import Views
 from veltrix.domain import limits
 from veltrix.ports.access import Scope
-from veltrix.site.common.pages import SECURITY
-from veltrix.web.form_merging import marks_of, merged
+from veltrix.site.common.pages import SECURITY_HEADERS
+from veltrix.web.form_merging import field_hashes, merge_form
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer
+from veltrix.web.requests import HttpResponse
 
 _ROUNDS: Final = 5
 _CSV: Final = b"text/csv; charset=utf-8"
@@ -40,21 +40,21 @@ class TicketPages:
 
     @console_page("GET", "/events/{event}/tickets", "tickets", Scope.READ)
     @signed_in
-    async def page(self, visitor: Visitor) -> Answer:
+    async def page(self, visitor: Visitor) -> HttpResponse:
         """The tickets as they are."""
         event = await event_of(visitor)
         return await self._page(visitor, event, self._fields(visitor, event))
 
     @console_page("POST", "/events/{event}/tickets", "saveTickets", Scope.WRITE)
     @signed_in
-    async def save(self, visitor: Visitor) -> Answer:
+    async def save(self, visitor: Visitor) -> HttpResponse:
         """Save everything on the page, or only show it with a new row. What others changed meanwhile stays,
         or is shown."""
         sent = await visitor.form(limits.TICKETS_FORM_MAX_BYTES)
         for attempt in range(_ROUNDS):
             event = await event_of(visitor)
-            both = merged(sent, self._fields(visitor, event))
-            if not both.clear:
+            both = merge_form(sent, self._fields(visitor, event))
+            if not both.is_conflict_free:
                 return await self._page(visitor, event, both.fields, CHANGED, faults_of(visitor, both))
             if "do" in sent:
                 return await self._page(visitor, event, arranged(both.fields, sent["do"]), unsaved=True)
@@ -81,7 +81,7 @@ class TicketPages:
 
     @console_page("GET", "/events/{event}/tickets/codes/{batch}", "codes", Scope.READ)
     @signed_in
-    async def codes(self, visitor: Visitor) -> Answer:
+    async def codes(self, visitor: Visitor) -> HttpResponse:
         """The codes of a batch, to read or print."""
         event = await event_of(visitor)
         batch = await self._batch(visitor)
@@ -89,7 +89,7 @@ class TicketPages:
 
     @console_page("GET", "/events/{event}/tickets/codes/{batch}/file", "codesFile", Scope.READ)
     @signed_in
-    async def codes_file(self, visitor: Visitor) -> Answer:
+    async def codes_file(self, visitor: Visitor) -> HttpResponse:
         """The codes of a batch as a table, with the address that each opens."""
         event, batch, words = await event_of(visitor), await self._batch(visitor), visitor.text["tickets"]
         table = io.StringIO()
@@ -99,8 +99,11 @@ class TicketPages:
             address = f"{event['url']}?code={quote(each['code'])}"
             rows.writerow([each["code"], words["used"] if each["used"] else "", address])
         name = f'attachment; filename="{batch["key"]}.csv"'.encode()
-        return Answer(
-            200, table.getvalue().encode("utf-8-sig"), [*SECURITY, (b"content-disposition", name)], _CSV
+        return HttpResponse(
+            200,
+            table.getvalue().encode("utf-8-sig"),
+            [*SECURITY_HEADERS, (b"content-disposition", name)],
+            _CSV,
         )
 
     @staticmethod
@@ -139,13 +142,13 @@ class TicketPages:
         faults: dict[str, str] | None = None,
         *,
         unsaved: bool = False,
-    ) -> Answer:
+    ) -> HttpResponse:
         views = Views(visitor, event, fields, await self._sales(visitor, event))
         wrong = next(iter(faults or {}), "")
         return visitor.page(
             "tickets.html", problem, event=event, fields=fields, faults=faults or {}, key=new_key(visitor),
-            seen=marks_of(self._fields(visitor, event), event["version"]), currencies=CURRENCIES, views=views,
-            refused=await refused_price_of(visitor, event), unsaved=unsaved,
+            seen=field_hashes(self._fields(visitor, event), event["version"]), currencies=CURRENCIES,
+            views=views, refused=await refused_price_of(visitor, event), unsaved=unsaved,
             course=await course_prices(visitor, event), tax_hint=await receipts_hint(visitor),
             open=wrong.partition(".")[0] + "." if wrong else fields.get("open", ""),
         )  # fmt: skip

@@ -16,7 +16,7 @@ from veltrix.console.tickets.form_fields import ROWS, currency_of, fields_of
 from veltrix.console.tickets.form_parsing import Offer, Sales
 from veltrix.console.tickets.form_values import Row, plain
 from veltrix.console.tickets.ticket_types import EVENT, closed_to_public
-from veltrix.formatting.number_parsing import Unread
+from veltrix.formatting.number_parsing import ParseFailure
 
 _CODES: Final = {"c": "access_codes", "b": "code_batches"}
 _NEW_CODE: Final[Mapping[str, Any]] = {
@@ -129,13 +129,13 @@ def _mentions(event: EVENT, offer: Offer) -> dict[str, Any]:
     return made
 
 
-def _kept(keys: list[str], offer: Offer, name: str) -> list[str] | Unread:
+def _kept(keys: list[str], offer: Offer, name: str) -> list[str] | ParseFailure:
     """Categories that something is for, with new prices and without removed tickets.
 
     If none would be left, it would be for all, so the ticket has to stay.
     """
     kept = offer.mentioned(keys)
-    return Unread("still_needed", given=name, key=keys[0]) if keys and not kept else kept
+    return ParseFailure("still_needed", given=name, key=keys[0]) if keys and not kept else kept
 
 
 def _places_of_removed(body: Mapping[str, Any], offer: Offer) -> dict[str, str]:
@@ -146,5 +146,5 @@ def _places_of_removed(body: Mapping[str, Any], offer: Offer) -> dict[str, str]:
         f"/{name}/{index}/categories": offer.boxes[each["categories"].params["key"]]
         for name, found in lists.items()
         for index, each in enumerate(found)
-        if isinstance(each["categories"], Unread)
+        if isinstance(each["categories"], ParseFailure)
     }

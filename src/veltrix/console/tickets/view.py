@@ -21,8 +21,8 @@ from veltrix.console.tickets.ticket_types import (
     is_over,
     kinds_of,
 )
-from veltrix.formatting.formats import amount, calendar_day, percent
-from veltrix.formatting.number_parsing import Unread
+from veltrix.formatting.formats import amount, format_day, format_percent
+from veltrix.formatting.number_parsing import ParseFailure
 
 
 class RowView(NamedTuple):
@@ -107,7 +107,7 @@ class Views:
 
     def percent(self, share: float) -> str:
         """A percentage."""
-        return percent(round(share * 100), self._visitor.language)
+        return format_percent(round(share * 100), self._visitor.language)
 
     def amount(self, minor: int) -> str:
         """An amount in the event's currency."""
@@ -115,7 +115,7 @@ class Views:
 
     def day(self, instant: str) -> str:
         """The last day before a time."""
-        return calendar_day(day_before(instant, self._event["time_zone"]), self._visitor.language)
+        return format_day(day_before(instant, self._event["time_zone"]), self._visitor.language)
 
     # -- rows
 
@@ -157,7 +157,7 @@ class Views:
             return words["price_from"].format(least=self._written(least, row.text("least")))
         return self._written(row.amount("price", currency), row.text("price"))
 
-    def _written(self, minor: int | Unread, typed: str) -> str:
+    def _written(self, minor: int | ParseFailure, typed: str) -> str:
         """An amount; as typed if it is none."""
         if not isinstance(minor, int):
             return typed
@@ -184,7 +184,7 @@ class Views:
         words, ends = self._words, []
         if until := step.text("until"):
             with suppress(ValueError):
-                until = calendar_day(date.fromisoformat(until), self._visitor.language)
+                until = format_day(date.fromisoformat(until), self._visitor.language)
             ends.append(words["until_day"].format(day=until))
         if sold := step.text("sold"):
             ends.append(words["until_sold"].format(count=sold))

@@ -376,8 +376,8 @@ class LocalCluster:
             return
         self.resume(nodes)  # who is paused hears nothing
         agents = {node.name: self.registry.find(node.name) for node in nodes}
-        is_alone = nodes[0].kind is Kind.POSTGRES and not self.plan.under_patroni
-        number = signal.SIGINT if is_alone else signal.SIGTERM
+        is_sold_individually = nodes[0].kind is Kind.POSTGRES and not self.plan.under_patroni
+        number = signal.SIGINT if is_sold_individually else signal.SIGTERM
         stop_all([agent for agent in agents.values() if agent], number, STOP_S)
         for node in nodes:
             self.registry.forget(node.name)

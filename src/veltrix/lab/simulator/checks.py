@@ -17,7 +17,7 @@ from veltrix.domain.identifiers import command_id, split_arrival
 from veltrix.domain.outcomes import Decision, Outcome
 from veltrix.domain.registration import Registration
 from veltrix.domain.seating import TICKETING
-from veltrix.encoding.encryption import PayloadBroken, Person, decrypt_payload
+from veltrix.encoding.encryption import DecryptionError, Person, decrypt_payload
 from veltrix.encoding.wire import decode_command
 from veltrix.lab.invariants import answers
 from veltrix.lab.invariants.answers import out_of_order
@@ -266,7 +266,7 @@ async def _row(seen: FinishedRun, registration: Registration) -> Row:
     keys = await seen.cluster.engines.vault.keys([registration.box.key_id])
     try:
         person = decrypt_payload(registration.box, registration.event, keys.get(registration.box.key_id))
-    except PayloadBroken:
+    except DecryptionError:
         person = None
     generation, offset = split_arrival(registration.arrival)
     return Row(

@@ -17,7 +17,7 @@ from urllib.parse import quote
 import icalendar
 
 from veltrix.domain.event import Event
-from veltrix.formatting.ical import calendar_of, entry_of, utc
+from veltrix.formatting.ical import build_calendar_entry, new_calendar, utc_datetime
 from veltrix.notification.mail.mime import BASE64_LINE_BYTES, base64_lines, clean
 
 REQUEST: Final = "REQUEST"
@@ -76,11 +76,11 @@ def _common(
 ) -> tuple[str, bytes, bytes]:
     """The common part of all files about an event: what is before the recipient's lines (whole base64 lines
     encoded, the rest as bytes), and what is after them. Cached, because it takes a millisecond."""
-    entry = entry_of(title, venue, times_ms, page_url, cancelled=method == CANCEL)
+    entry = build_calendar_entry(title, venue, times_ms, page_url, cancelled=method == CANCEL)
     name, address = organizer
     entry.add("organizer", icalendar.vCalAddress(_mailto(address), params={"CN": _parameter(name)}))
     entry.add(_PERSONAL, "1")
-    calendar = calendar_of(method)
+    calendar = new_calendar(method)
     calendar.add_component(entry)
     before, _, after = calendar.to_ical().partition(f"{_PERSONAL}:1\r\n".encode())
     assert after, "the entry has its marker"
@@ -107,7 +107,7 @@ def folded(line: str) -> bytes:
 
 @lru_cache(maxsize=1_024)
 def _stamp(second: int) -> str:
-    return utc(second * 1000).strftime("%Y%m%dT%H%M%SZ")
+    return utc_datetime(second * 1000).strftime("%Y%m%dT%H%M%SZ")
 
 
 def _mailto(address: str) -> str:

@@ -19,7 +19,7 @@ from veltrix.domain.languages import best_tag
 from veltrix.domain.notices import TEMPLATED, NoticeKind
 from veltrix.domain.registration import RegistrationStatus
 from veltrix.formatting.formats import NO_BREAK
-from veltrix.formatting.sanitizing import prose
+from veltrix.formatting.sanitizing import sanitize_multiline
 from veltrix.notification.mail.built_in_texts import MailText
 from veltrix.notification.mail.custom_text_language import TemplateFault, Vocabulary, compiled, rendered
 from veltrix.notification.mail.mime import CLOSE, OPEN, EncodedTemplate, blank, clean
@@ -152,7 +152,7 @@ class CustomText:
         if len(subject) > limits.TEXT_MAX_CHARS * 2:
             raise TemplateFault("subject", "subject_long", count=len(subject))
         blanks = {name: blank(name) for name in KNOWN.personal}
-        text = prose(rendered("text", self._text, {**values, **blanks})).replace(NO_BREAK, " ")
+        text = sanitize_multiline(rendered("text", self._text, {**values, **blanks})).replace(NO_BREAK, " ")
         if self._html is None:
             html = _page(escape(text), _brand(values))
         else:

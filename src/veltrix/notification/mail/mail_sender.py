@@ -9,7 +9,7 @@ from typing import Final
 
 from veltrix.domain.notices import CATEGORIES, NoticeKind, category_of
 from veltrix.encoding.encryption import AddressHashes
-from veltrix.formatting.email_addresses import spellings
+from veltrix.formatting.email_addresses import stored_email_forms
 from veltrix.notification.mail.invoices import mailed_invoices
 from veltrix.notification.mail.one_off_mails import is_test_mail, open_test_mail
 from veltrix.notification.mail.renderer import MailImpossible, Renderer
@@ -44,7 +44,7 @@ class MailSender:
     _hashes: AddressHashes = field(init=False)
 
     def __post_init__(self) -> None:
-        self._hashes = AddressHashes.under(self.renderer.signer.secret)
+        self._hashes = AddressHashes.from_secret(self.renderer.signer.secret)
 
     async def prepare(self, claimed: Sequence[Claimed]) -> list[Callable[[], PreparedMessage | NoMessage]]:
         """Read the data of the mails, and which recipients must not get any."""
@@ -127,7 +127,7 @@ class MailSender:
     def _addresses(self, data: NoticeData) -> list[str]:
         """The hash of the address, then those of its older spellings."""
         organizer = data.notice.organizer
-        return [self._hashes.of(organizer, each) for each in spellings(data.person.email)]
+        return [self._hashes.of(organizer, each) for each in stored_email_forms(data.person.email)]
 
     async def _suppressed(
         self, stores: OptionalStores, notices: Sequence[Notice], hashes: Sequence[list[str]]

@@ -15,7 +15,7 @@ import msgspec
 from veltrix.domain import limits
 from veltrix.domain.languages import best_tag
 from veltrix.domain.notices import NoticeKind
-from veltrix.encoding.encryption import PayloadBroken, open_secret
+from veltrix.encoding.encryption import DecryptionError, decrypt_secret
 from veltrix.formatting.formats import language_of
 from veltrix.notification.mail.custom_text_language import TemplateFault
 from veltrix.notification.mail.custom_texts import CustomText
@@ -108,9 +108,9 @@ class MessageTexts:
             return _Message(payload, texts)
         try:
             content = _decoder.decode(
-                open_secret(payload, self._secret_key, organizer, AdminActionKind.MESSAGE)
+                decrypt_secret(payload, self._secret_key, organizer, AdminActionKind.MESSAGE)
             )
-        except (PayloadBroken, msgspec.DecodeError):
+        except (DecryptionError, msgspec.DecodeError):
             return _Message(payload, texts)
         for each in content.texts:
             try:

@@ -18,7 +18,7 @@ from html import escape
 from typing import Final
 
 from veltrix.domain import limits
-from veltrix.formatting.sanitizing import composed, is_right_to_left, line
+from veltrix.formatting.sanitizing import composed, is_right_to_left, sanitize_line
 
 LINE_MAX_CHARS: Final = 76  # RFC 2045, 6.7 (5): an encoded line, without its CRLF
 SOFT_BREAK: Final = "=\r\n"
@@ -138,7 +138,7 @@ def clean(text: str) -> str:
     clean."""
     if text.isascii() and text.isprintable() and "  " not in text:
         return text.strip()
-    return " ".join(composed(line(composed(without_blanks(text)))).split())
+    return " ".join(composed(sanitize_line(composed(without_blanks(text)))).split())
 
 
 def isolated(text: str) -> str:

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 import msgspec
 
 from veltrix.domain import limits
-from veltrix.encoding.encryption import PayloadBroken, open_secret
+from veltrix.encoding.encryption import DecryptionError, decrypt_secret
 from veltrix.formatting.email_addresses import mailable_email
 from veltrix.ports.notification.admin_actions import TEST_MAIL, AdminAction, AdminActionKind, one_off_mail_id
 from veltrix.ports.notification.channel import Mail
@@ -69,9 +69,9 @@ async def open_test_mail(
     if not actions or actions[0].seq != notice.seq or actions[0].kind is not AdminActionKind.TEST_MAIL:
         return None
     try:
-        opened = open_secret(actions[0].payload, secret_key, notice.organizer, AdminActionKind.TEST_MAIL)
+        opened = decrypt_secret(actions[0].payload, secret_key, notice.organizer, AdminActionKind.TEST_MAIL)
         recipient, content = _decoder.decode(opened)
-    except (PayloadBroken, msgspec.DecodeError):
+    except (DecryptionError, msgspec.DecodeError):
         return None
     # Actions of release 0.1 hold the address as it was typed.
     return Mail(notice.id, sender, mailable_email(recipient) or recipient, content)

@@ -15,7 +15,14 @@ from veltrix.domain.languages import best_tag
 from veltrix.domain.notices import NoticeKind, category_of, choice_in
 from veltrix.domain.registration import ACTIVE, RegistrationStatus
 from veltrix.formatting.email_addresses import mailable_email
-from veltrix.formatting.formats import NO_BREAK, day_and_time, language_of, local_time, span, zone_label
+from veltrix.formatting.formats import (
+    NO_BREAK,
+    format_iso_local,
+    format_local_datetime,
+    format_time_span,
+    language_of,
+    zone_label,
+)
 from veltrix.notification.mail import mime
 from veltrix.notification.mail.branding import branding_values
 from veltrix.notification.mail.built_in_texts import BuiltInTexts
@@ -262,14 +269,14 @@ class PreparedTemplate:
     def _values(self, variant: Variant, details: Details) -> dict[str, object]:
         spec = self._event.spec
         when = spec.starts_ms(), spec.ends_ms(), spec.time_zone
-        starts, ends = local_time(when[0], spec.time_zone), local_time(when[1], spec.time_zone)
+        starts, ends = format_iso_local(when[0], spec.time_zone), format_iso_local(when[1], spec.time_zone)
         holds = spec.holds
         held = variant.status is RegistrationStatus.HELD
         addon = spec.category(details.addon)
         return {
             "title": clean(spec.title.best(self._locale)),
             "venue": clean(spec.venue.best(self._locale)) if spec.venue is not None else "",
-            "when": span(*when, self.language),
+            "when": format_time_span(*when, self.language),
             "zone": zone_label(*when),
             "date": starts[:10],
             "time": starts[11:16],
@@ -323,7 +330,7 @@ class PreparedTemplate:
         return self._in_words(variant.moved_from or spec.starts_local)
 
     def _in_words(self, local: str) -> str:
-        return day_and_time(local, self.language).replace(NO_BREAK, " ")
+        return format_local_datetime(local, self.language).replace(NO_BREAK, " ")
 
     def _headers(self, *, files: bool) -> str:
         """The headers after those of the recipient, and the begin of the content."""

@@ -20,7 +20,7 @@ from veltrix.domain.notices import TEMPLATED, NoticeKind, category_of
 from veltrix.domain.registration import Registration, RegistrationStatus
 from veltrix.encoding.encryption import Person
 from veltrix.formatting.email_addresses import mailable_email
-from veltrix.formatting.formats import minute
+from veltrix.formatting.formats import format_instant
 from veltrix.notification.mail.branding import MailBrandings
 from veltrix.notification.mail.built_in_texts import BuiltInTexts
 from veltrix.notification.mail.calendar import Entry
@@ -165,7 +165,9 @@ class TemplatePreviews:
             email=checked,
             registration=_REGISTRATION,
             link=f"{base_url}/r/r1sample" if template.layout.link else "",
-            deadline=minute(about.spec.starts_ms() - limits.DAY_MS, about.spec.time_zone, template.language),
+            deadline=format_instant(
+                about.spec.starts_ms() - limits.DAY_MS, about.spec.time_zone, template.language
+            ),
             seats=[
                 SeatLine(1, 1, category.key, category.price_minor, category.currency, "", "", _TICKET),
                 SeatLine(2, 2, category.key, category.price_minor, category.currency, "", "Robin", _TICKET),

@@ -27,7 +27,7 @@ from veltrix.domain.registration import (
 )
 from veltrix.encoding.encryption import AddressHashes
 from veltrix.formatting.email_addresses import canonical_email, mailable_email
-from veltrix.formatting.formats import minute
+from veltrix.formatting.formats import format_instant
 from veltrix.notification.mail.branding import MailBrandings
 from veltrix.notification.mail.built_in_texts import BuiltInTexts
 from veltrix.notification.mail.calendar import Entry
@@ -81,7 +81,7 @@ class Renderer:
     _locales: dict[tuple[str, int, str], str] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
-        self._addresses = AddressHashes.under(self.signer.secret)
+        self._addresses = AddressHashes.from_secret(self.signer.secret)
 
     def mail(self, data: NoticeData, files: Sequence[Attachment] = ()) -> Mail:
         """The mail of one notice, with its invoices. Raises `MailImpossible`."""
@@ -116,7 +116,9 @@ class Renderer:
             email=recipient,
             registration=registration.id,
             link=self._link(registration, seats[0][1] if single else None) if template.has_link else "",
-            deadline=minute(deadline_ms, event.spec.time_zone, template.language) if deadline_ms else "",
+            deadline=format_instant(deadline_ms, event.spec.time_zone, template.language)
+            if deadline_ms
+            else "",
             seats=lines,
             entry=self._entry(data, seats[0][1].number if single else None, recipient)
             if template.invite
@@ -232,7 +234,7 @@ class Renderer:
         if seat is not None:
             uid = f"{uid}-{seat}"  # not the contact's entry: both may be in one calendar
         else:
-            uid, sequence = data.person.entry_of(uid, sequence)
+            uid, sequence = data.person.calendar_uid_and_sequence(uid, sequence)
         return Entry(uid, sequence, data.notice.created_ms, data.person.name, recipient)
 
 

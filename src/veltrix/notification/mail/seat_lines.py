@@ -11,9 +11,9 @@ from veltrix.domain.money.payers import to_giver_minor
 from veltrix.domain.money.payment_reference import payment_reference, transfer_code
 from veltrix.domain.money.refunds import may_return_moved, sure_minor, undecided_minor
 from veltrix.domain.registration import SEATED, PaymentMethod, Registration
-from veltrix.formatting.formats import NO_BREAK, amount, minute, money, percents
+from veltrix.formatting.formats import NO_BREAK, amount, format_instant, format_percents, format_price
 from veltrix.formatting.qr_codes import qr_code, ticket_qr_code
-from veltrix.formatting.refund_terms import terms_for, to_giver
+from veltrix.formatting.refund_terms import refund_terms_for, refund_to_previous_holder_text
 from veltrix.notification.mail import mime
 from veltrix.notification.mail.built_in_texts import BuiltInTexts, MailText
 from veltrix.notification.mail.mime import clean, encoded, in_both, measured
@@ -117,7 +117,7 @@ def balance_of(registration: Registration, event: Event, language: str, now_ms: 
         payment.paid_minor,
         registration.seats[0].currency,
         payment.method,
-        minute(deadline_ms, event.spec.time_zone, language) if by_transfer and deadline_ms else "",
+        format_instant(deadline_ms, event.spec.time_zone, language) if by_transfer and deadline_ms else "",
         payment_reference(registration) if by_transfer and registration.status in SEATED else "",
         _terms(registration, event, language, now_ms)
         if total_minor and registration.status in SEATED
@@ -139,7 +139,7 @@ def _terms(registration: Registration, event: Event, language: str, now_ms: int)
         return ""
     if now_ms >= spec.ends_ms() and not may_return_moved(spec, registration, now_ms):
         return ""
-    return terms_for(spec, registration, now_ms, language)
+    return refund_terms_for(spec, registration, now_ms, language)
 
 
 class SeatLines:
@@ -272,7 +272,9 @@ class SeatLines:
                 account += " " + words["at_least"].format(amount=sure)
         elif balance.asks_account:
             account = texts(self._language, "pages")["refund_mail"]
-        giver = to_giver(balance.giver_minor, -due_minor, balance.currency, self._language)
+        giver = refund_to_previous_holder_text(
+            balance.giver_minor, -due_minor, balance.currency, self._language
+        )
         self._say((account, giver, balance.terms), text, html)
 
     def _pay_together(self, balance: Balance, text: list[str], html: list[str]) -> None:
@@ -377,7 +379,7 @@ class SeatLines:
         priced = priced and not (self._by_card and not key.addon)
         values: dict[str, object] = {
             "category": clean(category.title.best(self._locale)) if category is not None else key.category,
-            "price": money(key.price_minor, key.currency, self._language) if priced else "",
+            "price": format_price(key.price_minor, key.currency, self._language) if priced else "",
             "full": amount(key.full_minor, key.currency, self._language) if key.full_minor and priced else "",
             "tax": _tax(category, key, self._language) if priced else "",
             "mark": key.mark,
@@ -400,7 +402,7 @@ def _tax(category: Category | None, key: _Row, language: str) -> str:
     """The tax rates in the price, as text; empty if there are none."""
     if category is None or not category.tax_rates_bp or not key.price_minor:
         return ""
-    return percents(category.tax_rates_bp, language)
+    return format_percents(category.tax_rates_bp, language)
 
 
 def _picture(name: str, content_id: str, png: bytes) -> str:

@@ -1,8 +1,9 @@
-"""Bulk actions: one change for everybody in a group, with a preview.
+"""Bulk actions: a background job that applies one change, such as cancel, refund or tag, to all registrations
+that match a filter.
 
-The preview stores who is meant and in which version. Each person is then changed by an ordinary request that
-names this version, so somebody who changed since is left alone and reported. Only money that is returned
-without a preview goes back in any version.
+The preview stores the selected registrations with their versions. Each is then changed by an ordinary API
+request with that version, so one that has changed since is skipped and reported. Only refunds without a
+preview ignore the version.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.commands.event_cache import CachedEvent, EventCache
-from veltrix.commands.rules_versions import RulesInForce
+from veltrix.commands.rules_versions import RulesVersions
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
@@ -25,55 +26,56 @@ from veltrix.domain.money.refunds import returnable_minor
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import ACTIVE, PaymentState, Registration, RegistrationStatus
 from veltrix.domain.rules.version_7 import VERSION_7
-from veltrix.events.operations import owned
-from veltrix.jobs.api_requests import JobRequests
-from veltrix.jobs.runner import PREVIEWED, JobContext, JobKind, Jobs, forget_search
-from veltrix.messaging.message_schemas import Texts, text_faults
+from veltrix.events.operations import load_own_event
+from veltrix.jobs.api_requests import JobApiClient
+from veltrix.jobs.runner import PREVIEWED, JobContext, JobKind, JobRunner, delete_search_terms
+from veltrix.messaging.message_schemas import Texts, validate_message_texts
 from veltrix.organizers.bulk import ticket_discontinuation
 from veltrix.organizers.bulk.job_operations import JobOut, job_out
-from veltrix.organizers.bulk.job_reports import JobReports, Result, explained
+from veltrix.organizers.bulk.job_reports import ItemResult, JobReports, explain_problem
 from veltrix.organizers.bulk.tags import TagChanges
 from veltrix.organizers.bulk.ticket_discontinuation import (
     DiscontinuationProgress,
-    TicketEndings,
-    give_back_minor,
-    requests_for,
+    TicketDiscontinuation,
+    discontinuation_refund_minor,
+    discontinuation_requests,
 )
 from veltrix.ports.access import Scope
 from veltrix.ports.people_search import PeopleSearch
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.registration import NotificationPorts, Ports
-from veltrix.records.store import Records
+from veltrix.records.store import RecordStore
 from veltrix.registrations.note_operations import NoteBody
-from veltrix.registrations.selections import people_query, selected
+from veltrix.registrations.selections import people_query, select_registration_ids
 from veltrix.web.authentication import require_scope
-from veltrix.web.operations import ORGANIZER, Operation, Shape
-from veltrix.web.problems import FaultAt, Problem, invalid_body
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.operations import ORGANIZER, BodySchema, Operation
+from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
-MEANT: Final = "meant"
+SELECTED: Final = "meant"
 DONE: Final = "done"
 CHANGED: Final = "changed"
 REFUSED: Final = "refused"
-_PART: Final = 5_000
+_SELECTION_PART_SIZE: Final = 5_000
 _SINGLE_READS_MAX: Final = 1_000
 _PAGE: Final = 100  # small, because other requests wait meanwhile
-_SINCE_CHANGED: Final = frozenset({"precondition_failed", Refusal.VERSION_CONFLICT.value})
+_VERSION_CONFLICTS: Final = frozenset({"precondition_failed", Refusal.VERSION_CONFLICT.value})
 
 SendTickets = Callable[[CachedEvent, Mapping[str, str]], Awaitable[None]]
-"""Sends people (keyed hashes) their tickets of an event, once for each name of their request."""
+"""Mails an event's tickets to their holders. The mapping has an idempotency key for each person's keyed
+hash."""
 
 
-class UnsentMoney(Protocol):
-    """Money that was paid online and does not go back by itself."""
+class UnsentRefundAmounts(Protocol):
+    """Online payments that cannot be refunded automatically."""
 
-    def minor(self, found: Registration, *, cancelled: bool, percent: int = 0) -> int:
-        """How much of a registration's `returnable_minor` is not sent."""
+    def minor(self, registration: Registration, *, cancelled: bool, percent: int = 0) -> int:
+        """The part of a registration's refundable amount that will not be sent."""
         ...
 
 
-ReadUnsent = Callable[[str], Awaitable[UnsentMoney]]
-"""Finds that of an organizer."""
+LoadUnsentRefunds = Callable[[str], Awaitable[UnsentRefundAmounts]]
+"""Loads an organizer's online payments that cannot be refunded automatically."""
 
 
 class Action(StrEnum):
@@ -113,8 +115,9 @@ class ActionBody(msgspec.Struct, forbid_unknown_fields=True):
     at_once: bool = False
 
 
-class _Planned(msgspec.Struct, array_like=True):
-    """What to do with a registration: requests as path and body, or the result if there is nothing to do."""
+class _RegistrationPlan(msgspec.Struct, array_like=True):
+    """The requests (path and body) to send for one registration, or its `result` if there is nothing to
+    send."""
 
     registration: str
     version: int
@@ -124,7 +127,7 @@ class _Planned(msgspec.Struct, array_like=True):
 
 
 class ActionParams(ActionBody):
-    """The request, and the choice of `Jobs.begin`, which actions ignore."""
+    """The request, and the choice of `JobRunner.begin`, which actions ignore."""
 
     quiet: bool | UnsetType = UNSET
 
@@ -138,46 +141,46 @@ class ActionProgress(DiscontinuationProgress):
     unsent_minor: int | UnsetType = msgspec.field(default=UNSET, name="unsent")
     payments_minor: int | UnsetType = msgspec.field(default=UNSET, name="record")
     started: bool = msgspec.field(default=False, name="planned")
-    plan: list[_Planned] | UnsetType = UNSET
+    plan: list[_RegistrationPlan] | UnsetType = UNSET
 
 
 _Context = JobContext[ActionParams, ActionProgress]
-ENDINGS: Final = frozenset({Action.CANCEL_TICKETS, Action.MOVE_TICKETS})
-_RETURNS: Final = frozenset({Action.RETURN_MONEY, Action.RETURN_PART})
-_WITH_MONEY: Final = ENDINGS | _RETURNS
-_TAGS: Final = {Action.ADD_TAG: "add_tags", Action.REMOVE_TAG: "remove_tags"}
-_TOGETHER: Final = frozenset({*_TAGS, Action.SEND_TICKETS})
-"""What many people get with one write. The others are decided one by one."""
+DISCONTINUATIONS: Final = frozenset({Action.CANCEL_TICKETS, Action.MOVE_TICKETS})
+_REFUND_ACTIONS: Final = frozenset({Action.RETURN_MONEY, Action.RETURN_PART})
+_MONEY_ACTIONS: Final = DISCONTINUATIONS | _REFUND_ACTIONS
+_TAG_FIELDS: Final = {Action.ADD_TAG: "add_tags", Action.REMOVE_TAG: "remove_tags"}
+_BATCHED_ACTIONS: Final = frozenset({*_TAG_FIELDS, Action.SEND_TICKETS})
+"""Actions that handle a whole chunk with one write. The others need a command for each registration."""
 _decoder = msgspec.json.Decoder(ActionBody)
 
 
 async def read_registrations(
     queries: Queries, event: str, ids: Sequence[str]
 ) -> AsyncIterator[list[Registration]]:
-    """Registrations by their ids, in pages. Both are in order of arrival."""
+    """Load registrations in pages. `ids` and the result are in order of arrival."""
     if len(ids) <= _SINGLE_READS_MAX:
         for start in range(0, len(ids), _PAGE):
-            found = [await queries.registration(each) for each in ids[start : start + _PAGE]]
-            yield [each for each in found if each is not None]
+            loaded = [
+                await queries.registration(registration_id) for registration_id in ids[start : start + _PAGE]
+            ]
+            yield [registration for registration in loaded if registration is not None]
         return
-    wanted, after = set(ids), -1
+    id_set, after = set(ids), -1
     while page := await queries.registrations(Filter(event), after, _PAGE):
-        if chosen := [each for each in page if each.id in wanted]:
-            yield chosen
+        if matching := [registration for registration in page if registration.id in id_set]:
+            yield matching
         after = page[-1].arrival
 
 
 class BulkActionOperations:
-    """The handler that starts an action."""
-
     def __init__(
         self,
         settings: LiveSettings,
         signer: Signer,
         event_cache: EventCache,
-        rules: RulesInForce,
+        rules: RulesVersions,
         notification: NotificationPorts | None,
-        jobs: Jobs,
+        jobs: JobRunner,
         job_kind: JobKind[ActionParams, ActionProgress],
     ) -> None:
         self._settings = settings
@@ -198,27 +201,29 @@ class BulkActionOperations:
         " these people, and leaves out those who changed since.",
         scope=Scope.WRITE,
         keyed=True,
-        body=(Shape(ActionBody, example={"action": "cancel", "people": {"status": "waitlisted"}}),),
-        answers={201: Shape(JobOut, meaning="The job, with the status `preview` when it is ready")},
+        body=(BodySchema(ActionBody, example={"action": "cancel", "people": {"status": "waitlisted"}}),),
+        answers={201: BodySchema(JobOut, meaning="The job, with the status `preview` when it is ready")},
         problems=("unknown_event",),
     )
-    async def preview(self, call: Call) -> Answer:
-        """Start a job that finds the people and waits for its beginning."""
+    async def preview(self, call: HttpRequest) -> HttpResponse:
+        """Start a job that selects the registrations and, unless `at_once` is set, waits for `beginJob`."""
         body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        entry, key = await owned(self._event_cache, call), call.organizer_key
-        people_query(self._signer, entry.event, body.people)  # refuses wrong parameters
-        if body.action in _TAGS and (not body.tag.strip() or "," in body.tag):
-            raise invalid_body(FaultAt("/tag", "comma" if body.tag.strip() else "blank"))
-        if body.action in ENDINGS:
+        entry, key = await load_own_event(self._event_cache, call), call.organizer_key
+        people_query(self._signer, entry.event, body.people)  # validates the filter
+        if body.action in _TAG_FIELDS and (not body.tag.strip() or "," in body.tag):
+            raise invalid_body(FieldFault("/tag", "comma" if body.tag.strip() else "blank"))
+        if body.action in DISCONTINUATIONS:
             moves = body.action is Action.MOVE_TICKETS
-            ticket_discontinuation.check(entry.event.spec, body.category, body.to if moves else None)
+            ticket_discontinuation.validate_discontinuation(
+                entry.event.spec, body.category, body.to if moves else None
+            )
             self._check_message(body)
             body.people = {"category": body.category, "status": ",".join(sorted(ACTIVE))}
         if body.action is Action.CHECK_IN:
             require_scope(key, Scope.CHECK_IN)
         if body.action is Action.RETURN_PART and body.percent is None:
-            raise invalid_body(FaultAt("/percent", "missing"))
-        if body.action in _RETURNS:
+            raise invalid_body(FieldFault("/percent", "missing"))
+        if body.action in _REFUND_ACTIONS:
             await self._rules.require(entry.partition, VERSION_7)
         if body.action is Action.SEND_TICKETS:
             await self._rules.require_ticketing(entry.partition)
@@ -226,8 +231,8 @@ class BulkActionOperations:
             key, self._job_kind, ActionParams(**msgspec.structs.asdict(body)),
             event=entry.event.id, once=call.idempotency_key() or "", language=call.language,
         )  # fmt: skip
-        job = await self._jobs.rested(started, limits.JOB_PREVIEW_WAIT_S)
-        return json_answer(job_out(job, call.language), 201, [(b"location", f"/v1/jobs/{job.id}".encode())])
+        job = await self._jobs.wait_for(started, limits.JOB_PREVIEW_WAIT_S)
+        return json_response(job_out(job, call.language), 201, [(b"location", f"/v1/jobs/{job.id}".encode())])
 
     def _check_message(self, body: ActionBody) -> None:
         """Raise `Problem` if the message cannot be sent."""
@@ -236,14 +241,14 @@ class BulkActionOperations:
         notification = self._notification
         if notification is None or notification.previews is None:
             raise Problem("unavailable")
-        if faults := list(text_faults(notification.previews, body.message)):
+        if faults := list(validate_message_texts(notification.previews, body.message)):
             raise invalid_body(
-                *(each._replace(field=each.field.replace("/texts", "/message", 1)) for each in faults)
+                *(fault._replace(field=fault.field.replace("/texts", "/message", 1)) for fault in faults)
             )
 
 
 class BulkActions:
-    """The job that chooses the people of an action, and changes them."""
+    """The job that selects the registrations for a bulk action, and changes them."""
 
     def __init__(
         self,
@@ -251,11 +256,11 @@ class BulkActions:
         signer: Signer,
         event_cache: EventCache,
         reports: JobReports,
-        requests: JobRequests,
+        requests: JobApiClient,
         people: PeopleSearch,
         send_tickets: SendTickets | None,
-        read_unsent: ReadUnsent,
-        endings: TicketEndings,
+        load_unsent_refunds: LoadUnsentRefunds,
+        discontinuation: TicketDiscontinuation,
         tags: TagChanges,
     ) -> None:
         self._ports = ports
@@ -266,208 +271,233 @@ class BulkActions:
         self._requests = requests
         self._people = people
         self._send_tickets = send_tickets
-        self._read_unsent = read_unsent
-        self._chosen = Records(ports.documents, signer, ports.entropy, "job-people", list[tuple[str, int]])
-        self._endings = endings
+        self._load_unsent_refunds = load_unsent_refunds
+        self._selections = RecordStore(
+            ports.documents, signer, ports.entropy, "job-people", list[tuple[str, int]]
+        )
+        self._discontinuation = discontinuation
         self.job_kind = JobKind("action", ActionParams, ActionProgress, self.step)
 
     async def step(self, context: _Context) -> int | None:
-        """Choose the people, then change them in chunks. Each is planned and saved before it is sent."""
+        """Select the registrations, then process them in chunks. A chunk's requests are saved one step before
+        they are sent, so that a retry sends the same ones."""
         params, progress = context.params, context.progress
         if not context.job.begun:
-            chosen = await self._choose(context)
+            outcome = await self._select(context)
             context.job.begun = params.at_once
-            return 0 if context.job.begun else chosen
+            return 0 if context.job.begun else outcome
         if not progress.started:
             progress.started = True
-            self._reports.begin_again(context)
-        if params.action in ENDINGS:
-            later_ms = await self._endings.prepare(context, params.category, params.people, params.message)
+            self._reports.reset(context)
+        if params.action in DISCONTINUATIONS:
+            later_ms = await self._discontinuation.prepare(
+                context, params.category, params.people, params.message
+            )
             if later_ms is not None:
                 return later_ms
-        at_once = params.action in _TOGETHER
-        planned, progress.plan = progress.plan, UNSET
-        if at_once:
-            await self._reports.add(context, await self._change_together(context))
-        elif planned:
-            gate = asyncio.Semaphore(self._requests.at_once)
+        batched = params.action in _BATCHED_ACTIONS
+        plans, progress.plan = progress.plan, UNSET
+        if batched:
+            await self._reports.add(context, await self._apply_batched(context))
+        elif plans:
+            semaphore = asyncio.Semaphore(self._requests.at_once)
 
-            async def one(each: _Planned) -> Result:
-                async with gate:
-                    return await self._carry_out(context, each)
+            async def execute_limited(plan: _RegistrationPlan) -> ItemResult:
+                async with semaphore:
+                    return await self._execute(context, plan)
 
-            await self._reports.add(context, await asyncio.gather(*map(one, planned)))
+            await self._reports.add(context, await asyncio.gather(*map(execute_limited, plans)))
         if context.job.done >= context.job.total:
-            forget_search(context)
+            delete_search_terms(context)
             return None
-        if not at_once:
-            progress.plan = await self._plan(context)
+        if not batched:
+            progress.plan = await self._plan_chunk(context)
         return 0
 
-    async def _change_together(self, context: _Context) -> list[Result]:
-        """Tag the next people, or send them their tickets, with one write for all. Repeating it is safe."""
-        people, params, problems = await self._next(context), context.params, dict[str, Problem]()
-        there = [found for _, _, found in people if found is not None]
+    async def _apply_batched(self, context: _Context) -> list[ItemResult]:
+        """Tag the next chunk, or send its tickets, with one write. Idempotent."""
+        chunk, params, problems = await self._next_chunk(context), context.params, dict[str, Problem]()
+        unchanged = [registration for _, _, registration in chunk if registration is not None]
         if params.action is Action.SEND_TICKETS:
             if self._send_tickets is None:
                 raise Problem("unavailable")
             entry = await self._event_cache.find(context.event)
-            requests = {each.person: f"tickets {context.id} {each.person}" for each in there}
+            requests = {
+                registration.person: f"tickets {context.id} {registration.person}"
+                for registration in unchanged
+            }
             await self._send_tickets(entry, requests)
         else:
-            body = msgspec.convert({_TAGS[params.action]: [params.tag]}, NoteBody)
-            problems = await self._tags.change_tags(context.organizer, context.job.by, there, body)
+            body = msgspec.convert({_TAG_FIELDS[params.action]: [params.tag]}, NoteBody)
+            problems = await self._tags.change_tags(context.organizer, context.job.by, unchanged, body)
         return [
-            Result(REFUSED, registration, explanation=explained(problems[registration], context.job.language))
-            if registration in problems
-            else Result(CHANGED if found is None else DONE, registration)
-            for registration, _, found in people
+            ItemResult(
+                REFUSED,
+                registration_id,
+                explanation=explain_problem(problems[registration_id], context.job.language),
+            )
+            if registration_id in problems
+            else ItemResult(CHANGED if registration is None else DONE, registration_id)
+            for registration_id, _, registration in chunk
         ]
 
-    async def _choose(self, context: _Context) -> int:
-        """Store who is meant, and in which version."""
+    async def _select(self, context: _Context) -> int:
+        """Store the selected registrations with their versions, and the amounts for the preview."""
         entry = await self._event_cache.latest(context.event)  # it may just have been cancelled
         params = context.params
-        ids = await selected(self._people, self._signer, entry.event, params.people)
-        found: list[tuple[bool, str, int]] = []
-        progress, unsent = context.progress, await self._read_unsent(context.organizer)
+        ids = await select_registration_ids(self._people, self._signer, entry.event, params.people)
+        candidates: list[tuple[bool, str, int]] = []
+        progress, unsent = context.progress, await self._load_unsent_refunds(context.organizer)
         async for page in read_registrations(self._ports.queries, context.event, ids):
-            for each in page:
+            for registration in page:
                 percent = params.percent or 0 if params.action is Action.RETURN_PART else 0
                 cancelled = entry.event.status is EventStatus.CANCELLED
-                back_minor = returnable_minor(each, cancelled=cancelled, percent=percent)
-                if bool(back_minor) if params.action in _RETURNS else _applies(params, each):
-                    last = params.action in ENDINGS and not each.waits()
-                    found.append((last, each.id, each.version))
-                    if params.action in ENDINGS:
-                        back_minor = give_back_minor(entry.event.spec, each, params.category, params.to)
-                    elif params.action in _RETURNS:
-                        unsent_minor = unsent.minor(each, cancelled=cancelled, percent=percent)
+                refund_minor = returnable_minor(registration, cancelled=cancelled, percent=percent)
+                if bool(refund_minor) if params.action in _REFUND_ACTIONS else _applies(params, registration):
+                    goes_last = params.action in DISCONTINUATIONS and not registration.waits()
+                    candidates.append((goes_last, registration.id, registration.version))
+                    if params.action in DISCONTINUATIONS:
+                        refund_minor = discontinuation_refund_minor(
+                            entry.event.spec, registration, params.category, params.to
+                        )
+                    elif params.action in _REFUND_ACTIONS:
+                        unsent_minor = unsent.minor(registration, cancelled=cancelled, percent=percent)
                         progress.unsent_minor = (progress.unsent_minor or 0) + unsent_minor
-                        back_minor -= unsent_minor
-                    if params.action in _WITH_MONEY:
-                        progress.refund_minor = (progress.refund_minor or 0) + back_minor
+                        refund_minor -= unsent_minor
+                    if params.action in _MONEY_ACTIONS:
+                        progress.refund_minor = (progress.refund_minor or 0) + refund_minor
                     if params.action is Action.CONFIRM:
-                        progress.payments_minor = (progress.payments_minor or 0) + _due_minor(each)
+                        progress.payments_minor = (progress.payments_minor or 0) + _due_minor(registration)
             await context.give_way()
-        chosen = [(each, version) for _, each, version in sorted(found, key=lambda one: one[0])]
+        selection = [
+            (registration_id, version)
+            for _, registration_id, version in sorted(candidates, key=lambda candidate: candidate[0])
+        ]
         now_ms, claim = self._ports.clock.now_ms(), context.job.claim
         expires_ms = now_ms + limits.JOB_KEPT_DAYS * limits.DAY_MS
-        for start in range(0, len(chosen), _PART):
-            part = self._chosen.new(
-                context.organizer, f"{context.id}.{claim}.{start // _PART}", chosen[start : start + _PART],
+        for start in range(0, len(selection), _SELECTION_PART_SIZE):
+            part_id = f"{context.id}.{claim}.{start // _SELECTION_PART_SIZE}"
+            part = self._selections.new(
+                context.organizer, part_id, selection[start : start + _SELECTION_PART_SIZE],
                 now_ms, event=context.event, about=context.id, expires_ms=expires_ms,
             )  # fmt: skip
-            await self._chosen.add(part)
+            await self._selections.add(part)
         progress.selection = claim
-        self._reports.begin_again(context)
-        for start in range(0, len(chosen), limits.JOB_REPORT_ROWS):
-            part_of = chosen[start : start + limits.JOB_REPORT_ROWS]
-            await self._reports.add(context, [Result(MEANT, registration) for registration, _ in part_of])
-        context.job.done, context.job.total = 0, len(chosen)
+        self._reports.reset(context)
+        for start in range(0, len(selection), limits.JOB_REPORT_ROWS):
+            rows = selection[start : start + limits.JOB_REPORT_ROWS]
+            await self._reports.add(
+                context, [ItemResult(SELECTED, registration_id) for registration_id, _ in rows]
+            )
+        context.job.done, context.job.total = 0, len(selection)
         return PREVIEWED
 
-    async def _next(self, context: _Context) -> list[tuple[str, int, Registration | None]]:
-        """The next people of the preview, with their versions. Those who changed since are None."""
+    async def _next_chunk(self, context: _Context) -> list[tuple[str, int, Registration | None]]:
+        """The next chunk of the selection as (id, version, registration). The registration is None if it has
+        changed since."""
         done = context.job.done
-        part_of = f"{context.id}.{context.progress.selection}.{done // _PART}"
-        part = await self._chosen.get(context.organizer, part_of)
+        part_id = f"{context.id}.{context.progress.selection}.{done // _SELECTION_PART_SIZE}"
+        part = await self._selections.get(context.organizer, part_id)
         if part is None:
             if done < context.job.total:
                 raise Problem("unknown_job")  # its list was deleted
             return []
-        found: list[tuple[str, int, Registration | None]] = []
-        for registration, version in part.value[done % _PART :][: limits.JOB_CHUNK]:
-            if len(found) % _PAGE == _PAGE - 1:
+        chunk: list[tuple[str, int, Registration | None]] = []
+        for registration_id, version in part.value[done % _SELECTION_PART_SIZE :][: limits.JOB_CHUNK]:
+            if len(chunk) % _PAGE == _PAGE - 1:
                 await context.give_way()
-            now = await self._ports.queries.registration(registration)
-            meant = now is not None and (now.version == version or _in_any_version(context.params))
-            found.append((registration, version, now if meant else None))
-        return found
+            current = await self._ports.queries.registration(registration_id)
+            unchanged = current is not None and (
+                current.version == version or _ignores_version(context.params)
+            )
+            chunk.append((registration_id, version, current if unchanged else None))
+        return chunk
 
-    async def _plan(self, context: _Context) -> list[_Planned]:
-        """What to do with the next people."""
+    async def _plan_chunk(self, context: _Context) -> list[_RegistrationPlan]:
         return [
-            _Planned(registration, version, result=CHANGED)
-            if found is None
-            else self._planned(context.params, found)
-            for registration, version, found in await self._next(context)
+            _RegistrationPlan(registration_id, version, result=CHANGED)
+            if registration is None
+            else self._plan_registration(context.params, registration)
+            for registration_id, version, registration in await self._next_chunk(context)
         ]
 
-    def _planned(self, params: ActionParams, found: Registration) -> _Planned:
-        """The requests for an action on a registration."""
-        path, made = f"/v1/registrations/{found.id}", _Planned(found.id, found.version)
+    def _plan_registration(self, params: ActionParams, registration: Registration) -> _RegistrationPlan:
+        path, plan = (
+            f"/v1/registrations/{registration.id}",
+            _RegistrationPlan(registration.id, registration.version),
+        )
         action = params.action
-        if action in ENDINGS:
-            made.requests = requests_for(found, params.category, params.to)
+        if action in DISCONTINUATIONS:
+            plan.requests = discontinuation_requests(registration, params.category, params.to)
         elif action is Action.RETURN_MONEY:
-            made.requests = [(f"{path}/money-returns", {})]
+            plan.requests = [(f"{path}/money-returns", {})]
         elif action is Action.RETURN_PART:
-            made.requests = [(f"{path}/money-returns", {"percent": params.percent})]
+            plan.requests = [(f"{path}/money-returns", {"percent": params.percent})]
         elif action is Action.CANCEL:
-            made.requests = [(f"{path}/cancel", {})]
-        elif action is Action.CONFIRM and found.payment_state() is PaymentState.DUE:
-            made.requests = [(f"{path}/payments", {"amount_minor": _due_minor(found)})]
+            plan.requests = [(f"{path}/cancel", {})]
+        elif action is Action.CONFIRM and registration.payment_state() is PaymentState.DUE:
+            plan.requests = [(f"{path}/payments", {"amount_minor": _due_minor(registration)})]
         elif action is Action.CONFIRM:
-            made.requests = [(f"{path}/confirm", {})]
+            plan.requests = [(f"{path}/confirm", {})]
         else:
             ticket = self._signer.ticket
-            made.requests = [
+            plan.requests = [
                 (
-                    f"/v1/events/{found.event}/check-ins",
-                    {"ticket": ticket(found.event, seat.number, seat.holder)},
+                    f"/v1/events/{registration.event}/check-ins",
+                    {"ticket": ticket(registration.event, seat.number, seat.holder)},
                 )
-                for seat in found.tickets()
+                for seat in registration.tickets()
                 if seat.checked_in_ms is None and seat.passed_on is UNSET
             ]
-        return made
+        return plan
 
-    async def _carry_out(self, context: _Context, planned: _Planned) -> Result:
-        """Send the requests for one registration; repeating them changes nothing."""
-        result = Result(planned.result or DONE, planned.registration)
+    async def _execute(self, context: _Context, plan: _RegistrationPlan) -> ItemResult:
+        """Send the requests for one registration. Idempotent."""
+        result = ItemResult(plan.result or DONE, plan.registration)
         try:
-            for number, (path, body) in enumerate(planned.requests):
+            for number, (path, body) in enumerate(plan.requests):
                 if context.params.action is Action.CHECK_IN:
-                    scan = {**body, "scan_id": f"{context.id}-{planned.registration}-{number}"}
-                    await self._requests.ask(context, "POST", path, scan)
+                    scan = {**body, "scan_id": f"{context.id}-{plan.registration}-{number}"}
+                    await self._requests.send(context, "POST", path, scan)
                 else:
-                    first = not number  # which then changes the version
-                    key = planned.registration if first else f"{planned.registration}-{number}"
-                    version = planned.version if first and not _in_any_version(context.params) else None
-                    await self._requests.ask(context, "POST", path, body, key=key, version=version)
+                    first = not number  # the first request changes the version
+                    key = plan.registration if first else f"{plan.registration}-{number}"
+                    version = plan.version if first and not _ignores_version(context.params) else None
+                    await self._requests.send(context, "POST", path, body, key=key, version=version)
         except Problem as problem:
-            if problem.may_pass:
-                raise  # the chunk is repeated
-            result.result = CHANGED if problem.code in _SINCE_CHANGED else REFUSED
+            if problem.is_retryable:
+                raise  # the chunk is retried
+            result.result = CHANGED if problem.code in _VERSION_CONFLICTS else REFUSED
             if result.result == REFUSED:
-                result.explanation = explained(problem, context.job.language)
+                result.explanation = explain_problem(problem, context.job.language)
         return result
 
 
-def _in_any_version(params: ActionParams) -> bool:
-    """Whether it is also for those who change meanwhile. Money is returned at once when an event is
-    cancelled, which is just when invoices are corrected and reservations end."""
+def _ignores_version(params: ActionParams) -> bool:
+    """Whether the action also applies to registrations that change meanwhile. Refunds start without a preview
+    when an event is cancelled, which is exactly when invoices are corrected and holds end."""
     return params.action is Action.RETURN_MONEY and params.at_once
 
 
-def _due_minor(found: Registration) -> int:
-    """What is still to be paid for a registration."""
-    if found.payment is UNSET or found.payment_state() is not PaymentState.DUE:
+def _due_minor(registration: Registration) -> int:
+    if registration.payment is UNSET or registration.payment_state() is not PaymentState.DUE:
         return 0
-    return found.total_minor() - found.payment.paid_minor
+    return registration.total_minor() - registration.payment.paid_minor
 
 
-def _applies(body: ActionBody, found: Registration) -> bool:
-    """Whether an action can do something for a registration."""
+def _applies(body: ActionBody, registration: Registration) -> bool:
+    """Whether the action would have an effect on this registration."""
     action = body.action
-    if action in ENDINGS:
-        return ticket_discontinuation.concerns(found, body.category)
+    if action in DISCONTINUATIONS:
+        return ticket_discontinuation.has_category(registration, body.category)
     if action is Action.CANCEL:
-        return found.status in ACTIVE
+        return registration.status in ACTIVE
     if action is Action.CONFIRM:
-        return found.status is RegistrationStatus.HELD or found.payment_state() is PaymentState.DUE
-    if action in _TAGS:
+        return (
+            registration.status is RegistrationStatus.HELD or registration.payment_state() is PaymentState.DUE
+        )
+    if action in _TAG_FIELDS:
         return True
-    if found.status is not RegistrationStatus.CONFIRMED:
+    if registration.status is not RegistrationStatus.CONFIRMED:
         return False
-    return action is Action.SEND_TICKETS or any(seat.checked_in_ms is None for seat in found.tickets())
+    return action is Action.SEND_TICKETS or any(seat.checked_in_ms is None for seat in registration.tickets())

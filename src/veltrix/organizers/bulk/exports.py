@@ -1,4 +1,5 @@
-"""Exports in the background: a file with everybody whom a selection matches."""
+"""Exports the registrations that match a filter in a background job, for large events. The job writes a
+temporary file, which the organizer downloads through the jobs API."""
 
 from __future__ import annotations
 
@@ -14,19 +15,19 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.registration import Registration
-from veltrix.events.operations import owned
-from veltrix.jobs.files import FileProgress, Files
-from veltrix.jobs.runner import JobContext, JobKind, Jobs, forget_search
+from veltrix.events.operations import load_own_event
+from veltrix.jobs.files import FileProgress, TemporaryFiles
+from veltrix.jobs.runner import JobContext, JobKind, JobRunner, delete_search_terms
 from veltrix.organizers.bulk.actions import read_registrations
 from veltrix.organizers.bulk.job_operations import JobOut, job_out
 from veltrix.ports.access import Scope
 from veltrix.ports.people_search import PeopleSearch
 from veltrix.ports.queries import Queries
-from veltrix.registrations.exports import Exports
-from veltrix.registrations.selections import people_query, selected
+from veltrix.registrations.exports import RegistrationExports
+from veltrix.registrations.selections import people_query, select_registration_ids
 from veltrix.spreadsheets.xlsx_export import XLSX
-from veltrix.web.operations import ORGANIZER, Operation, Shape
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.operations import ORGANIZER, BodySchema, Operation
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 
 class ExportFormat(StrEnum):
@@ -66,7 +67,7 @@ class ExportBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 _decoder = msgspec.json.Decoder(ExportBody)
-_TYPES: Final = {
+_CONTENT_TYPES: Final = {
     ExportFormat.XLSX: XLSX,
     ExportFormat.READABLE: XLSX,
     ExportFormat.NDJSON: "application/x-ndjson",
@@ -76,17 +77,15 @@ _TYPES: Final = {
 
 
 class ExportJobs:
-    """Starts exports and writes their files."""
-
     def __init__(
         self,
         queries: Queries,
         settings: LiveSettings,
         signer: Signer,
         event_cache: EventCache,
-        jobs: Jobs,
-        files: Files,
-        exports: Exports,
+        jobs: JobRunner,
+        files: TemporaryFiles,
+        exports: RegistrationExports,
         people: PeopleSearch,
     ) -> None:
         self._queries = queries
@@ -109,27 +108,26 @@ class ExportJobs:
         " the file.",
         scope=Scope.READ,
         keyed=True,
-        body=(Shape(ExportBody, example={"people": {"status": "confirmed"}, "format": "xlsx"}),),
-        answers={201: Shape(JobOut, meaning="The job")},
+        body=(BodySchema(ExportBody, example={"people": {"status": "confirmed"}, "format": "xlsx"}),),
+        answers={201: BodySchema(JobOut, meaning="The job")},
         problems=("unknown_event",),
     )
-    async def start(self, call: Call) -> Answer:
-        """Start an export."""
+    async def start(self, call: HttpRequest) -> HttpResponse:
         body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        entry = await owned(self._event_cache, call)
-        people_query(self._signer, entry.event, body.people)  # refuses wrong parameters
+        entry = await load_own_event(self._event_cache, call)
+        people_query(self._signer, entry.event, body.people)  # validates the filter
         started = await self._jobs.start(
             call.organizer_key, self.job_kind, body,
             event=entry.event.id, once=call.idempotency_key() or "", language=call.language,
         )  # fmt: skip
-        job = await self._jobs.rested(started, limits.JOB_PREVIEW_WAIT_S)
-        return json_answer(job_out(job, call.language), 201, [(b"location", f"/v1/jobs/{job.id}".encode())])
+        job = await self._jobs.wait_for(started, limits.JOB_PREVIEW_WAIT_S)
+        return json_response(job_out(job, call.language), 201, [(b"location", f"/v1/jobs/{job.id}".encode())])
 
     async def step(self, context: JobContext[ExportBody, FileProgress]) -> int | None:
-        """Write the whole file. If the process dies, another begins again."""
+        """Write the whole file in one step. If the process dies, another one starts over."""
         body = context.params
         entry = await self._event_cache.latest(context.event)
-        ids = await selected(self._people, self._signer, entry.event, body.people)
+        ids = await select_registration_ids(self._people, self._signer, entry.event, body.people)
         context.job.done, context.job.total = 0, len(ids)
 
         async def pages() -> AsyncIterator[list[Registration]]:
@@ -138,9 +136,9 @@ class ExportJobs:
                 context.job.done += len(page)
                 await context.give_way()
 
-        kept = body.metadata or []
+        metadata_keys = body.metadata or []
         if body.metadata is UNSET:
-            kept = await self._exports.metadata_keys(entry.event.id)
+            metadata_keys = await self._exports.metadata_keys(entry.event.id)
         suffix = {ExportFormat.EXCEL: "csv", ExportFormat.READABLE: "xlsx"}.get(
             body.format, body.format.value
         )
@@ -148,8 +146,10 @@ class ExportJobs:
             context.organizer,
             context.event,
             f"{entry.event.spec.slug}-{body.by}s.{suffix}",
-            _TYPES[body.format],
-            self._exports.file(entry, pages(), body.by, body.format, kept, context.job.language),
+            _CONTENT_TYPES[body.format],
+            self._exports.stream_file(
+                entry, pages(), body.by, body.format, metadata_keys, context.job.language
+            ),
         )
-        forget_search(context)
+        delete_search_terms(context)
         return None

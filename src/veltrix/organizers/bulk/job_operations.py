@@ -1,4 +1,5 @@
-"""Operations on background jobs: list, read and stop them."""
+"""API operations on background jobs of all kinds: list and read them, confirm a preview, and stop them.
+`JobOut` also has the results that particular kinds of jobs report, such as refund and tax totals."""
 
 from __future__ import annotations
 
@@ -10,15 +11,15 @@ from msgspec import UNSET, UnsetType
 
 from veltrix.commands.settings import LiveSettings
 from veltrix.jobs.files import FileProgress
-from veltrix.jobs.runner import Job, Jobs, JobStatus
+from veltrix.jobs.runner import Job, JobRunner, JobStatus
 from veltrix.ports.access import Scope
 from veltrix.records.store import Record
-from veltrix.schemas.registration_responses import time_of
-from veltrix.web.cursors import page_size, read_cursor, write_cursor
-from veltrix.web.operations import CURSOR, LIMIT, ORGANIZER, Operation, Param, Shape
-from veltrix.web.problem_codes import problem_words
+from veltrix.schemas.registration_responses import format_timestamp
+from veltrix.web.cursors import encode_cursor, page_size, parse_cursor
+from veltrix.web.operations import CURSOR, LIMIT, ORGANIZER, BodySchema, Operation, QueryParam
+from veltrix.web.problem_codes import problem_text
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 _POSITION: Final = re.compile(r"(\d{1,18})\.(job_[0-9a-f]{32})")
 
@@ -107,7 +108,7 @@ class JobPage(msgspec.Struct):
     next_cursor: str | None
 
 
-_begin = msgspec.json.Decoder(BeginBody)
+_begin_decoder = msgspec.json.Decoder(BeginBody)
 
 
 class AccountingProgress(FileProgress):
@@ -130,7 +131,6 @@ class _PublicProgress(AccountingProgress):
 
 
 def job_out(record: Record[Job], language: str) -> JobOut:
-    """A job as the API shows it."""
     job, document = record.value, record.document
     progress = msgspec.convert(job.state, _PublicProgress)
     file = progress.file
@@ -142,13 +142,13 @@ def job_out(record: Record[Job], language: str) -> JobOut:
         job.status.value,
         job.begun,
         job.stopping,
-        time_of(document.created_ms),
-        time_of(job.ended_ms) if job.ended_ms else None,
+        format_timestamp(document.created_ms),
+        format_timestamp(job.ended_ms) if job.ended_ms else None,
         job.done + job.ahead,
         job.total,
         job.counts,
-        None if file is None else JobFile(file.name, file.size, time_of(file.expires_ms)),
-        problem_words(job.problem, language).title if job.problem else None,
+        None if file is None else JobFile(file.name, file.size, format_timestamp(file.expires_ms)),
+        problem_text(job.problem, language).title if job.problem else None,
         progress.mails if job.status is JobStatus.PREVIEW else UNSET,
         progress.refund_minor,
         progress.unsent_minor or UNSET,
@@ -160,10 +160,8 @@ def job_out(record: Record[Job], language: str) -> JobOut:
     )
 
 
-class JobHandlers:
-    """Handlers of jobs of all kinds."""
-
-    def __init__(self, settings: LiveSettings, jobs: Jobs) -> None:
+class JobOperations:
+    def __init__(self, settings: LiveSettings, jobs: JobRunner) -> None:
         self._settings = settings
         self._jobs = jobs
 
@@ -176,28 +174,29 @@ class JobHandlers:
         "Bulk actions, exports and other long work, until 30 days after their end.",
         scope=Scope.READ,
         by_event=True,
-        query=(Param("event", "Only jobs of this event.", {"type": "string"}), CURSOR, LIMIT),
-        answers={200: Shape(JobPage, meaning="A page, the newest first")},
+        query=(QueryParam("event", "Only jobs of this event.", {"type": "string"}), CURSOR, LIMIT),
+        answers={200: BodySchema(JobPage, meaning="A page, the newest first")},
         problems=("bad_cursor",),
     )
-    async def listed(self, call: Call) -> Answer:
-        """A page of the organizer's jobs."""
+    async def list_jobs(self, call: HttpRequest) -> HttpResponse:
         query = call.query("event", "cursor", "limit")
         limit, organizer = page_size(query), call.organizer_key.organizer
         event = query.get("event", "")
-        of = f"{organizer}?{event}"
-        cursor = read_cursor(query, "jobs", of, str)
+        cursor_scope = f"{organizer}?{event}"
+        cursor = parse_cursor(query, "jobs", cursor_scope, str)
         before = None
         if cursor is not None:
             position = _POSITION.fullmatch(cursor)
             if position is None:
                 raise Problem("bad_cursor")
             before = int(position[1]), position[2]
-        found = await self._jobs.records.page(organizer, limit + 1, event=event, before=before)
-        last = found[limit - 1].document if len(found) > limit else None
-        following = None if last is None else write_cursor("jobs", of, f"{last.created_ms}.{last.id}")
-        seen = [each for each in found[:limit] if call.organizer_key.sees(each.document.event)]
-        return json_answer(JobPage([job_out(each, call.language) for each in seen], following))
+        records = await self._jobs.records.page(organizer, limit + 1, event=event, before=before)
+        last = records[limit - 1].document if len(records) > limit else None
+        next_cursor = (
+            None if last is None else encode_cursor("jobs", cursor_scope, f"{last.created_ms}.{last.id}")
+        )
+        visible = [record for record in records[:limit] if call.organizer_key.sees(record.document.event)]
+        return json_response(JobPage([job_out(record, call.language) for record in visible], next_cursor))
 
     @Operation(
         "GET",
@@ -207,12 +206,11 @@ class JobHandlers:
         ORGANIZER,
         scope=Scope.READ,
         by_event=True,
-        answers={200: Shape(JobOut, meaning="The job with its progress")},
+        answers={200: BodySchema(JobOut, meaning="The job with its progress")},
         problems=("unknown_job",),
     )
-    async def read(self, call: Call) -> Answer:
-        """One job."""
-        return json_answer(
+    async def read(self, call: HttpRequest) -> HttpResponse:
+        return json_response(
             job_out(await self._jobs.find(call.organizer_key, call.params["job"]), call.language)
         )
 
@@ -225,16 +223,15 @@ class JobHandlers:
         "Nothing happens if it has begun. A preview is deleted after a day.",
         scope=Scope.WRITE,
         by_event=True,
-        body=(Shape(BeginBody, example={"mail": True}),),
-        answers={200: Shape(JobOut, meaning="The job")},
+        body=(BodySchema(BeginBody, example={"mail": True}),),
+        answers={200: BodySchema(JobOut, meaning="The job")},
         problems=("unknown_job",),
     )
-    async def begin(self, call: Call) -> Answer:
-        """Begin a job whose preview somebody has seen."""
-        body = await call.json(_begin, self._settings.current.body_max_bytes, b"{}")
-        found = await self._jobs.find(call.organizer_key, call.params["job"])
-        begun = await self._jobs.begin(found.document.organizer, found.id, quiet=not body.mail)
-        return json_answer(job_out(begun, call.language))
+    async def begin(self, call: HttpRequest) -> HttpResponse:
+        body = await call.json(_begin_decoder, self._settings.current.body_max_bytes, b"{}")
+        record = await self._jobs.find(call.organizer_key, call.params["job"])
+        begun = await self._jobs.begin(record.document.organizer, record.id, quiet=not body.mail)
+        return json_response(job_out(begun, call.language))
 
     @Operation(
         "DELETE",
@@ -245,11 +242,10 @@ class JobHandlers:
         "What it has done stays. Items in progress are finished. A job that has ended stays as it is.",
         scope=Scope.WRITE,
         by_event=True,
-        answers={200: Shape(JobOut, meaning="The job; `stopping` until the last items are finished")},
+        answers={200: BodySchema(JobOut, meaning="The job; `stopping` until the last items are finished")},
         problems=("unknown_job",),
     )
-    async def stop(self, call: Call) -> Answer:
-        """Stop a job."""
-        found = await self._jobs.find(call.organizer_key, call.params["job"])
-        stopped = await self._jobs.stop(found.document.organizer, found.id)
-        return json_answer(job_out(stopped, call.language))
+    async def stop(self, call: HttpRequest) -> HttpResponse:
+        record = await self._jobs.find(call.organizer_key, call.params["job"])
+        stopped = await self._jobs.stop(record.document.organizer, record.id)
+        return json_response(job_out(stopped, call.language))

@@ -1,4 +1,5 @@
-"""What a background job did with each item: GET /v1/jobs/{job}/report."""
+"""Job reports: the result of a background job for each registration or imported row. Jobs add results while
+they run, and GET /v1/jobs/{job}/report serves them as JSON, CSV or a workbook."""
 
 from __future__ import annotations
 
@@ -10,28 +11,29 @@ from msgspec import UNSET, UnsetType
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.jobs.runner import Job, JobContext, Jobs
+from veltrix.jobs.runner import Job, JobContext, JobRunner
 from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
 from veltrix.ports.registration import Ports
-from veltrix.records.store import Record, Records
+from veltrix.records.store import Record, RecordStore
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.spreadsheets import xlsx_export
 from veltrix.spreadsheets.csv_writer import csv_line
-from veltrix.spreadsheets.xlsx_writer import Column, Kind, WriteOrder
-from veltrix.web.cursors import page_size, read_cursor, write_cursor
-from veltrix.web.operations import CURSOR, LIMIT, ORGANIZER, Operation, Param, Shape
-from veltrix.web.problems import Problem, explain, invalid_query
-from veltrix.web.requests import Call, Sendable, StreamedAnswer, json_answer
+from veltrix.spreadsheets.xlsx_writer import Column, ColumnType, SheetSpec
+from veltrix.web.cursors import encode_cursor, page_size, parse_cursor
+from veltrix.web.operations import CURSOR, LIMIT, ORGANIZER, BodySchema, Operation, QueryParam
+from veltrix.web.problems import Problem, invalid_query, translate_faults
+from veltrix.web.requests import HttpRequest, Sendable, StreamingResponse, json_response
 
 _CSV: Final = b"text/csv; charset=utf-8"
 _FORMATS: Final = ("json", "excel", "xlsx")
 EXPLAINED: Final = "explained"
-"""Stands for all rows with an explanation, also good ones."""
+"""A filter value that selects all rows with an explanation, including successful ones."""
 
 
-class Result(msgspec.Struct, array_like=True):
-    """The result of a registration or of a file's row. It has no names, so that erased people are gone."""
+class ItemResult(msgspec.Struct, array_like=True):
+    """The result for a registration or an imported row. It stores no names, so that erasure does not have to
+    change it."""
 
     result: str
     registration: str = ""
@@ -43,7 +45,7 @@ class ReportProgress(msgspec.Struct, omit_defaults=True):
     """The progress of a job with a report: its last rows, and the number and name of the parts that have the
     earlier rows."""
 
-    report_rows: list[Result] | UnsetType = msgspec.field(default=UNSET, name="report")
+    report_rows: list[ItemResult] | UnsetType = msgspec.field(default=UNSET, name="report")
     report_parts: int | UnsetType = UNSET
     report_name: str = ""
 
@@ -60,7 +62,8 @@ class ReportRow(msgspec.Struct):
 
 
 _COLUMNS: Final = [
-    Column(name, Kind.NUMBER if name == "row" else Kind.TEXT) for name in ReportRow.__struct_fields__
+    Column(name, ColumnType.NUMBER if name == "row" else ColumnType.TEXT)
+    for name in ReportRow.__struct_fields__
 ]
 
 
@@ -71,57 +74,60 @@ class ReportPage(msgspec.Struct):
     next_cursor: str | None
 
 
-def explained(problem: Problem, language: str) -> str:
-    """A problem in one line."""
-    faults = [f"{each.fault}. {each.remedy}" for each in explain(problem.errors, language)]
+def explain_problem(problem: Problem, language: str) -> str:
+    """Describe a problem in one line."""
+    faults = [f"{fault.fault}. {fault.remedy}" for fault in translate_faults(problem.errors, language)]
     return " ".join(faults) or problem.body(language, "").title
 
 
 class JobReports:
-    """Stores and shows reports. The last rows are in the job itself, the others in documents of their own."""
+    """Stores and serves reports. The latest rows are in the job's record; full parts move to separate
+    documents."""
 
-    def __init__(self, ports: Ports, signer: Signer, jobs: Jobs, isolation: Isolation) -> None:
+    def __init__(self, ports: Ports, signer: Signer, jobs: JobRunner, isolation: Isolation) -> None:
         self._ports = ports
         self._jobs = jobs
         self._isolation = isolation
-        self._parts = Records(ports.documents, signer, ports.entropy, "job-report", list[Result])
+        self._parts = RecordStore(ports.documents, signer, ports.entropy, "job-report", list[ItemResult])
 
-    async def add(self, context: JobContext[object, ReportProgress], results: Iterable[Result]) -> None:
-        """Add results, and count them. Saved with the step."""
-        progress, found = context.progress, list(results)
-        for each in found:
-            context.count(each.result)
-        rows = [*(progress.report_rows or ()), *found]
+    async def add(self, context: JobContext[object, ReportProgress], results: Iterable[ItemResult]) -> None:
+        """Add and count results. They are saved with the step."""
+        progress, new_results = context.progress, list(results)
+        for result in new_results:
+            context.count(result.result)
+        rows = [*(progress.report_rows or ()), *new_results]
         if len(rows) >= limits.JOB_REPORT_ROWS:
             number, now_ms = progress.report_parts or 0, self._ports.clock.now_ms()
             part = self._parts.new(
-                context.organizer, _part(context.id, progress, number), rows, now_ms,
+                context.organizer, _part_id(context.id, progress, number), rows, now_ms,
                 event=context.event, about=context.id,
                 expires_ms=now_ms + limits.JOB_KEPT_DAYS * limits.DAY_MS,
             )  # fmt: skip
-            await self._parts.add(part)  # a repeated step has the same rows
+            await self._parts.add(part)  # a retried step has the same rows
             progress.report_parts, rows = number + 1, []
         progress.report_rows = rows
 
     @staticmethod
-    def begin_again(context: JobContext[object, ReportProgress]) -> None:
-        """Forget the report, for jobs whose step does everything."""
+    def reset(context: JobContext[object, ReportProgress]) -> None:
+        """Clear the report and the job's counts, for a step that starts over."""
         context.job.done, context.job.counts = 0, {}
         progress = context.progress
         progress.report_rows, progress.report_parts, progress.report_name = [], 0, context.job.claim
 
-    async def results(self, record: Record[Job], first: int = 0) -> AsyncGenerator[tuple[int, Result], None]:
+    async def results(
+        self, record: Record[Job], first: int = 0
+    ) -> AsyncGenerator[tuple[int, ItemResult], None]:
         """Results with their numbers, from `first` on."""
         progress, number = msgspec.convert(record.value.state, ReportProgress), 0
         for index in range(progress.report_parts or 0):
-            part = await self._parts.get(record.document.organizer, _part(record.id, progress, index))
-            for each in [] if part is None else part.value:
+            part = await self._parts.get(record.document.organizer, _part_id(record.id, progress, index))
+            for result in [] if part is None else part.value:
                 if number >= first:
-                    yield number, each
+                    yield number, result
                 number += 1
-        for each in progress.report_rows or ():
+        for result in progress.report_rows or ():
             if number >= first:
-                yield number, each
+                yield number, result
             number += 1
 
     @Operation(
@@ -135,12 +141,12 @@ class JobReports:
         scope=Scope.READ,
         by_event=True,
         query=(
-            Param(
+            QueryParam(
                 "result",
                 "Only these results, separated by commas. `explained` are all with an explanation.",
                 {"type": "string"},
             ),
-            Param(
+            QueryParam(
                 "format",
                 "`xlsx`: everything as a workbook; `excel`: as CSV with commas.",
                 {"type": "string", "enum": list(_FORMATS), "default": "json"},
@@ -149,7 +155,7 @@ class JobReports:
             LIMIT,
         ),
         answers={
-            200: Shape(
+            200: BodySchema(
                 ReportPage,
                 meaning="A page, or all rows in another format",
                 also=("text/csv", xlsx_export.XLSX),
@@ -157,73 +163,85 @@ class JobReports:
         },
         problems=("unknown_job", "bad_cursor"),
     )
-    async def read(self, call: Call) -> Sendable:
-        """A page of a report, or all in a file."""
+    async def read(self, call: HttpRequest) -> Sendable:
         query = call.query("result", "format", "cursor", "limit")
         if query.get("format", "json") not in _FORMATS:
             raise invalid_query("format", "wrong_value", expected=", ".join(_FORMATS))
         record = await self._jobs.find(call.organizer_key, call.params["job"])
-        wanted = frozenset(filter(None, query.get("result", "").split(",")))
+        result_filter = frozenset(filter(None, query.get("result", "").split(",")))
         if query.get("format") == "excel":
             headers = [(b"content-disposition", b'attachment; filename="report.csv"')]
-            return StreamedAnswer(lambda: self._lines(record, wanted), _CSV, headers)
+            return StreamingResponse(lambda: self._csv_lines(record, result_filter), _CSV, headers)
         if query.get("format") == "xlsx":
             headers = [(b"content-disposition", b'attachment; filename="report.xlsx"')]
-            sheet = xlsx_export.Sheet(WriteOrder(_COLUMNS, "UTC"), self._rows(record, wanted))
-            written = await xlsx_export.write_workbook(self._isolation, sheet)
-            kind = xlsx_export.XLSX.encode()
-            return StreamedAnswer(lambda: xlsx_export.chunks(written), kind, headers, closed=written.close)
-        limit, of = page_size(query), f"{record.id}?{query.get('result', '')}"
-        first, page, following = read_cursor(query, "report", of, int) or 0, list[Result](), None
-        async for number, each in self.results(record, first):
+            sheet = xlsx_export.Sheet(SheetSpec(_COLUMNS, "UTC"), self._rows(record, result_filter))
+            workbook = await xlsx_export.write_workbook(self._isolation, sheet)
+            content_type = xlsx_export.XLSX.encode()
+            return StreamingResponse(
+                lambda: xlsx_export.chunks(workbook), content_type, headers, closed=workbook.close
+            )
+        limit, cursor_scope = page_size(query), f"{record.id}?{query.get('result', '')}"
+        first, page, next_cursor = (
+            parse_cursor(query, "report", cursor_scope, int) or 0,
+            list[ItemResult](),
+            None,
+        )
+        async for number, result in self.results(record, first):
             if len(page) == limit:
-                following = write_cursor("report", of, number)
+                next_cursor = encode_cursor("report", cursor_scope, number)
                 break
-            if not wanted or each.result in wanted or (each.explanation and EXPLAINED in wanted):
-                page.append(each)
-        return json_answer(ReportPage(await self._named(page), following))
+            if (
+                not result_filter
+                or result.result in result_filter
+                or (result.explanation and EXPLAINED in result_filter)
+            ):
+                page.append(result)
+        return json_response(ReportPage(await self._rows_with_contacts(page), next_cursor))
 
-    async def _lines(self, record: Record[Job], wanted: frozenset[str]) -> AsyncGenerator[bytes, None]:
+    async def _csv_lines(
+        self, record: Record[Job], result_filter: frozenset[str]
+    ) -> AsyncGenerator[bytes, None]:
         yield ("\ufeff" + csv_line(ReportRow.__struct_fields__)).encode()
-        async for rows in self._rows(record, wanted):
+        async for rows in self._rows(record, result_filter):
             yield "".join([csv_line(row, keep_digits=True) for row in rows]).encode()
 
     async def _rows(
-        self, record: Record[Job], wanted: frozenset[str]
+        self, record: Record[Job], result_filter: frozenset[str]
     ) -> AsyncGenerator[list[list[Any]], None]:
         """The cells of a file, in pages."""
-        page: list[Result] = []
-        async for _, each in self.results(record):
-            if not wanted or each.result in wanted:
-                page.append(each)
+        page: list[ItemResult] = []
+        async for _, result in self.results(record):
+            if not result_filter or result.result in result_filter:
+                page.append(result)
             if len(page) == limits.JOB_CHUNK:
                 yield await self._cells(page)
                 page = []
         yield await self._cells(page)
 
-    async def _cells(self, page: list[Result]) -> list[list[Any]]:
+    async def _cells(self, page: list[ItemResult]) -> list[list[Any]]:
         return [[getattr(row, name) or None for name in ReportRow.__struct_fields__]
-                for row in await self._named(page)]  # fmt: skip
+                for row in await self._rows_with_contacts(page)]  # fmt: skip
 
-    async def _named(self, page: list[Result]) -> list[ReportRow]:
-        """The rows with the people's present names."""
+    async def _rows_with_contacts(self, page: list[ItemResult]) -> list[ReportRow]:
+        """Build report rows with the contacts' current names and addresses."""
         queries, rows = self._ports.queries, []
-        found = {each.registration: await queries.registration(each.registration)
-                 for each in page if each.registration}  # fmt: skip
-        there = [each for each in found.values() if each is not None]
-        opened = await decrypt_registrations(self._ports.vault, there)
-        people = {each.id: data.person for each, data in zip(there, opened, strict=True)}
-        for each in page:
-            row = ReportRow(each.result)
-            if each.registration:
-                person = people.get(each.registration)
-                row.registration = each.registration
+        by_id = {result.registration: await queries.registration(result.registration)
+                 for result in page if result.registration}  # fmt: skip
+        registrations = [registration for registration in by_id.values() if registration is not None]
+        decrypted = await decrypt_registrations(self._ports.vault, registrations)
+        contacts = {
+            registration.id: data.person for registration, data in zip(registrations, decrypted, strict=True)
+        }
+        for result in page:
+            row = ReportRow(result.result)
+            if result.registration:
+                person = contacts.get(result.registration)
+                row.registration = result.registration
                 row.name, row.email = (None, None) if person is None else (person.name, person.email)
-            row.row, row.explanation = each.row or UNSET, each.explanation or UNSET
+            row.row, row.explanation = result.row or UNSET, result.explanation or UNSET
             rows.append(row)
         return rows
 
 
-def _part(job: str, progress: ReportProgress, number: int) -> str:
-    """The id of a part of a report."""
+def _part_id(job: str, progress: ReportProgress, number: int) -> str:
     return f"{job}.{progress.report_name}.{number}"

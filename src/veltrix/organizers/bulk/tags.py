@@ -1,5 +1,5 @@
-"""Adds or removes a tag for many people: they are read and written together, because each write waits for the
-disk."""
+"""Adds or removes a tag on many registrations for a bulk action. Their notes are read and written in one
+batch, because each write waits for the disk."""
 
 from __future__ import annotations
 
@@ -9,50 +9,48 @@ from typing import Final
 from veltrix.domain import limits
 from veltrix.domain.registration import Registration
 from veltrix.ports.system import Clock
-from veltrix.records.actors import Actors
-from veltrix.records.notes import Note, NoteChange, Notes, with_tags
+from veltrix.records.actors import ActorDirectory
+from veltrix.records.notes import Note, NoteChange, NoteStore, with_tags
 from veltrix.registrations.note_operations import NoteBody, note_faults
-from veltrix.web.problems import FaultAt, Problem, invalid_body
+from veltrix.web.problems import FieldFault, Problem, invalid_body
 
-_ROUNDS: Final = 10
+_ATTEMPTS: Final = 10
 
 
 class TagChanges:
-    """Changes the tags of many registrations."""
-
-    def __init__(self, clock: Clock, notes: Notes, actors: Actors) -> None:
+    def __init__(self, clock: Clock, notes: NoteStore, actors: ActorDirectory) -> None:
         self._clock = clock
         self._notes = notes
         self._actors = actors
 
     async def change_tags(
-        self, organizer: str, by: str, people: Sequence[Registration], body: NoteBody
+        self, organizer: str, by: str, registrations: Sequence[Registration], body: NoteBody
     ) -> dict[str, Problem]:
         """Change the tags of these registrations as `changeNote` does; returns the problems by registration.
 
-        `by` is the key of whoever does it. Repeating it changes nothing.
+        `by` is the id of the acting API key. Idempotent.
         """
         faults = list(note_faults(body))
         if faults:
-            return {each.id: invalid_body(*faults) for each in people}
+            return {registration.id: invalid_body(*faults) for registration in registrations}
         problems: dict[str, Problem] = {}
-        name, left = await self._actors.name(by), list(people)
-        for _ in range(_ROUNDS):
-            notes = await self._notes.of(organizer, [each.id for each in left])
+        actor_name, remaining = await self._actors.name(by), list(registrations)
+        for _ in range(_ATTEMPTS):
+            notes = await self._notes.latest(organizer, [registration.id for registration in remaining])
             changes = []
-            for registration in left:
-                before = notes.get(registration.id) or NoteChange(registration.id, Note())
-                tags = with_tags(before.note.tags, added=body.add_tags, removed=body.remove_tags)
+            for registration in remaining:
+                previous = notes.get(registration.id) or NoteChange(registration.id, Note())
+                tags = with_tags(previous.note.tags, added=body.add_tags, removed=body.remove_tags)
                 if len(tags) > limits.TAGS_MAX:
-                    fault = FaultAt("/add_tags", "too_many", {"most": limits.TAGS_MAX})
+                    fault = FieldFault("/add_tags", "too_many", {"most": limits.TAGS_MAX})
                     problems[registration.id] = invalid_body(fault)
-                elif tags != before.note.tags:
-                    changes.append((registration, before, Note(before.note.text, tags, name)))
+                elif tags != previous.note.tags:
+                    changes.append((registration, previous, Note(previous.note.text, tags, actor_name)))
             written = await self._notes.write(organizer, changes, self._clock.now_ms())
-            left = [change[0] for change, after in zip(changes, written, strict=True) if after is None]
+            remaining = [change[0] for change, saved in zip(changes, written, strict=True) if saved is None]
             problems |= {
-                each.registration: Problem("person_erased") for each in written if each and each.erased
+                saved.registration: Problem("person_erased") for saved in written if saved and saved.erased
             }
-            if not left:
+            if not remaining:
                 return problems
-        raise Problem("unavailable")  # others kept changing them: the job tries again
+        raise Problem("unavailable")  # repeated write conflicts: the job retries

@@ -1,8 +1,8 @@
-"""One kind of ticket or extra ends for everybody at once, such as a workshop that does not take place.
+"""The bulk actions that discontinue a ticket or add-on category, such as a workshop that does not take place.
 
-Its tickets are cancelled, or moved to another kind. Those who wait for one come first, so that nobody is
-offered what becomes free. Before that it is taken off sale, and people get a message if the organizer wrote
-one.
+The category is taken off sale, and its holders get the organizer's message if there is one. Then `actions`
+cancels its seats or moves them to another category: waitlisted ones first, so that nobody is promoted to a
+freed seat.
 """
 
 from __future__ import annotations
@@ -15,76 +15,85 @@ from msgspec import UNSET
 
 from veltrix.domain.event import EventSpec
 from veltrix.domain.registration import ACTIVE, Registration, Seat
-from veltrix.jobs.api_requests import JobRequests
+from veltrix.jobs.api_requests import JobApiClient
 from veltrix.jobs.runner import AnyJobContext, JobContext
 from veltrix.messaging.message_schemas import Texts
 from veltrix.organizers.bulk.job_reports import ReportProgress
 from veltrix.ports.system import Clock
-from veltrix.schemas.registration_responses import time_of
-from veltrix.web.problems import FaultAt, Problem, invalid_body
+from veltrix.schemas.registration_responses import format_timestamp
+from veltrix.web.problems import FieldFault, Problem, invalid_body
 
-_LOOK_MS: Final = 1_000
-_SENT: Final = ("sent", "stopped")
-_TRIES: Final = 5
+_POLL_MS: Final = 1_000
+_FINAL_MESSAGE_STATUSES: Final = ("sent", "stopped")
+_ATTEMPTS: Final = 5
 
 
-def check(spec: EventSpec, category: str, to: str | None) -> None:
-    """Raise `Problem` unless this kind can end. `to` is the one to move to, None if tickets are cancelled."""
-    kinds = {each.key: each.addon_to is not None for each in spec.categories}
-    if category not in kinds:
-        raise _unknown("/category", category, kinds)
-    others = [key for key, is_addon in kinds.items() if is_addon == kinds[category] and key != category]
+def validate_discontinuation(spec: EventSpec, category: str, to: str | None) -> None:
+    """Raise `Problem` unless the category exists and `to` is a valid target. `to` is None if the seats are
+    cancelled."""
+    is_addon_by_key = {candidate.key: candidate.addon_to is not None for candidate in spec.categories}
+    if category not in is_addon_by_key:
+        raise _unknown_category("/category", category, is_addon_by_key)
+    others = [
+        key
+        for key, is_addon in is_addon_by_key.items()
+        if is_addon == is_addon_by_key[category] and key != category
+    ]
     if to is not None and to not in others:
-        raise _unknown("/to", to, others)
+        raise _unknown_category("/to", to, others)
 
 
-def _unknown(field: str, given: str, known: Iterable[str]) -> Problem:
-    return invalid_body(FaultAt(field, "no_category", {"given": given, "expected": ", ".join(known)}))
+def _unknown_category(field: str, value: str, expected: Iterable[str]) -> Problem:
+    return invalid_body(FieldFault(field, "no_category", {"given": value, "expected": ", ".join(expected)}))
 
 
-def concerns(found: Registration, category: str) -> bool:
-    """Whether a registration has such a ticket or extra, or waits for one."""
-    return found.status in ACTIVE and any(seat.category == category for seat in found.active_seats())
+def has_category(registration: Registration, category: str) -> bool:
+    """Whether a registration has, or is waitlisted for, a seat of this category."""
+    return registration.status in ACTIVE and any(
+        seat.category == category for seat in registration.active_seats()
+    )
 
 
-def requests_for(found: Registration, category: str, to: str) -> list[tuple[str, Any]]:
-    """The requests that end its tickets of this kind; with `to`, they are moved there."""
-    path = f"/v1/registrations/{found.id}"
-    seats = [seat.number for seat in found.active_seats() if seat.category == category]
+def discontinuation_requests(registration: Registration, category: str, to: str) -> list[tuple[str, Any]]:
+    """The requests that cancel a registration's seats of this category, or move them to the category `to`."""
+    path = f"/v1/registrations/{registration.id}"
+    seats = [seat.number for seat in registration.active_seats() if seat.category == category]
     if to:
         return [(f"{path}/move", {"seat": number, "category": to}) for number in seats]
     return [(f"{path}/cancel", {"seat": number}) for number in seats]
 
 
-def give_back_minor(spec: EventSpec, found: Registration, category: str, to: str) -> int:
-    """How much more money is to be given back to this registration than now."""
-    if found.payment is UNSET:
+def discontinuation_refund_minor(spec: EventSpec, registration: Registration, category: str, to: str) -> int:
+    """By how much the discontinuation increases the refund due to this registration."""
+    if registration.payment is UNSET:
         return 0
     target = spec.category(to)
-    ending = {seat.number for seat in found.active_seats() if seat.category == category}
+    discontinued = {seat.number for seat in registration.active_seats() if seat.category == category}
 
     def left_minor(seat: Seat) -> int:
-        ends = seat.number in ending or (seat.addon is not UNSET and seat.addon.ticket in ending)
+        ends = seat.number in discontinued or (seat.addon is not UNSET and seat.addon.ticket in discontinued)
         if not ends:
             return seat.price_minor
-        return target.price_minor if target is not None and seat.number in ending else 0
+        return target.price_minor if target is not None and seat.number in discontinued else 0
 
-    paid_minor, now_minor = found.payment.paid_minor, found.total_minor()
-    then_minor = sum(left_minor(seat) for seat in found.seats if seat.has_place) if now_minor else 0
-    return max(0, paid_minor - then_minor) - max(0, paid_minor - now_minor)
+    paid_minor, old_total_minor = registration.payment.paid_minor, registration.total_minor()
+    new_total_minor = (
+        sum(left_minor(seat) for seat in registration.seats if seat.has_place) if old_total_minor else 0
+    )
+    return max(0, paid_minor - new_total_minor) - max(0, paid_minor - old_total_minor)
 
 
 class DiscontinuationProgress(ReportProgress):
-    """Which parts of `TicketEndings.prepare` are done."""
+    """Which parts of `TicketDiscontinuation.prepare` are done."""
 
     off_sale: bool = msgspec.field(default=False, name="closed")
     message_sent: bool = msgspec.field(default=False, name="told")
 
 
-class TicketEndings:
-    """What is done before the first ticket ends. Each part is safe to repeat."""
+class TicketDiscontinuation:
+    """The idempotent preparations before the first seat is cancelled or moved."""
 
-    def __init__(self, clock: Clock, requests: JobRequests) -> None:
+    def __init__(self, clock: Clock, requests: JobApiClient) -> None:
         self._clock = clock
         self._requests = requests
 
@@ -95,7 +104,8 @@ class TicketEndings:
         people: Mapping[str, str],
         texts: Texts | None,
     ) -> int | None:
-        """Take it off sale, and write to people. Returns when to look again; None if tickets can end now."""
+        """Take the category off sale and send the message. Returns when to poll again; None once the seats
+        can be processed."""
         progress = context.progress
         if not progress.off_sale:
             await self._take_off_sale(context, category)
@@ -104,29 +114,31 @@ class TicketEndings:
             return None
         path = f"/v1/events/{context.event}/messages"
         message = {"to": people, "texts": texts, "send": {"when": "now"}}
-        made = await self._requests.ask(context, "POST", path, message, key="message")
-        view = await self._requests.ask(context, "GET", f"{path}/{made['message']['id']}")
-        if view["message"]["status"] not in _SENT:  # it chooses people while it is sent
-            return self._clock.now_ms() + _LOOK_MS
+        created = await self._requests.send(context, "POST", path, message, key="message")
+        view = await self._requests.send(context, "GET", f"{path}/{created['message']['id']}")
+        if (
+            view["message"]["status"] not in _FINAL_MESSAGE_STATUSES
+        ):  # recipients are selected while it is being sent
+            return self._clock.now_ms() + _POLL_MS
         progress.message_sent = True
         return None
 
     async def _take_off_sale(self, context: AnyJobContext, category: str) -> None:
-        """End the sale of this kind, if it goes on."""
+        """End the category's sale now, unless it has already ended."""
         path, now_ms = f"/v1/events/{context.event}", self._clock.now_ms()
-        for turn in range(_TRIES):
-            event = await self._requests.ask(context, "GET", path)
-            kinds = event["categories"]
-            (kind,) = (each for each in kinds if each["key"] == category)
-            if kind.get("closes_at") and kind["closes_at"] <= time_of(now_ms):
+        for attempt in range(_ATTEMPTS):
+            event = await self._requests.send(context, "GET", path)
+            categories = event["categories"]
+            (category_body,) = (candidate for candidate in categories if candidate["key"] == category)
+            if category_body.get("closes_at") and category_body["closes_at"] <= format_timestamp(now_ms):
                 return
-            kind["closes_at"] = time_of(now_ms)
-            if kind.get("opens_at") and kind["opens_at"] >= kind["closes_at"]:
-                kind["opens_at"] = None
-            version, key = event["version"], f"off-sale-{turn}-{event['version']}"
-            body = {"categories": kinds}
+            category_body["closes_at"] = format_timestamp(now_ms)
+            if category_body.get("opens_at") and category_body["opens_at"] >= category_body["closes_at"]:
+                category_body["opens_at"] = None
+            version, key = event["version"], f"off-sale-{attempt}-{event['version']}"
+            body = {"categories": categories}
             try:
-                await self._requests.ask(context, "PATCH", path, body, key=key, version=version)
+                await self._requests.send(context, "PATCH", path, body, key=key, version=version)
             except Problem as problem:
                 if problem.status not in (409, 412):  # somebody else changed the event
                     raise

@@ -1,7 +1,8 @@
-"""Reports all stored data about a person: registrations, requests, notices and mail preferences.
+"""Exports all stored data about a person, for data access requests: registrations, commands, notices, notes,
+invoices and mail preferences.
 
-Organizers search by e-mail address. People use the link of a registration or of a single ticket, and see only
-what it opens: the link does not prove that the address is theirs.
+Organizers search by e-mail address. Holders use the link of a registration or of a single ticket, and get
+only what that link opens, because it does not prove that they own the address.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from veltrix.domain.outcomes import Decision, split_keys
 from veltrix.domain.registration import EncryptedPayload, Registration, RegistrationStatus
 from veltrix.encoding.encryption import AddressHashes, Person
 from veltrix.encoding.encryption import Answer as FormAnswer
-from veltrix.formatting.email_addresses import canonical_email, spellings
+from veltrix.formatting.email_addresses import canonical_email, stored_email_forms
 from veltrix.messaging.message_schemas import MessageWords
 from veltrix.messaging.message_sending import read_message
 from veltrix.messaging.suppressions import address_hashes, suppressions_of
@@ -30,11 +31,11 @@ from veltrix.ports.notification.notice_partitions import MESSAGE_PARTITION
 from veltrix.ports.notification.notices import Notice, Wanted
 from veltrix.ports.queries import Filter
 from veltrix.ports.registration import NotificationPorts, Ports
-from veltrix.records.notes import Notes
-from veltrix.registrations.actions import Registrations, Subject
-from veltrix.registrations.attendee_lookup import find_registrations, match
+from veltrix.records.notes import NoteStore
+from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.registrations.attendee_lookup import email_matcher, find_registrations
 from veltrix.schemas.personal_data import (
-    RegistrationData,
+    PersonalData,
     decrypt_payloads,
     decrypt_registrations,
 )
@@ -42,17 +43,17 @@ from veltrix.schemas.registration_requests import Buyer, email_spellings
 from veltrix.schemas.registration_responses import (
     Price,
     RegistrationOut,
+    add_attendees,
     add_details,
-    add_seats,
-    hide_others,
+    format_timestamp,
+    hide_other_attendees,
     registration_out,
     row_out,
-    time_of,
 )
-from veltrix.web.authorization import Who
-from veltrix.web.operations import BY_REF, ORGANIZER, PUBLIC, STRONG, Operation, Param, Shape
+from veltrix.web.authorization import Audience
+from veltrix.web.operations import BY_REF, ORGANIZER, PUBLIC, STRONG, BodySchema, Operation, QueryParam
 from veltrix.web.problems import Problem, invalid_query
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 _PAGE: Final = 200
 _ATTRIBUTE: Final = KIND_OF[AttributeKey]
@@ -148,8 +149,8 @@ class PersonInvoice(msgspec.Struct):
     kept_until: str | None
 
 
-InvoicesOf = Callable[[Registration, Collection[int]], Awaitable[list[PersonInvoice]]]
-"""Reads the invoices of a registration that are of these holder versions."""
+LoadPersonInvoices = Callable[[Registration, Collection[int]], Awaitable[list[PersonInvoice]]]
+"""Loads the invoices that a registration got under these values of its holder counter."""
 
 
 class KeptEvent(msgspec.Struct):
@@ -178,22 +179,20 @@ class PersonExport(msgspec.Struct):
     bounced: bool
 
 
-_EXPORT: Final = {200: Shape(PersonExport, meaning="The data")}
+_EXPORT_RESPONSE: Final = {200: BodySchema(PersonExport, meaning="The data")}
 
 
-class PersonalDataReports:
-    """Handlers for reports about a person."""
-
+class PersonalDataExportOperations:
     def __init__(
         self,
         ports: Ports,
         signer: Signer,
         event_cache: EventCache,
-        note_store: Notes,
+        note_store: NoteStore,
         notification_ports: NotificationPorts,
         hashes: AddressHashes,
-        single: Registrations,
-        invoices_of: InvoicesOf,
+        registrations: RegistrationOperations,
+        invoices_of: LoadPersonInvoices,
     ) -> None:
         self._ports = ports
         self._signer = signer
@@ -201,7 +200,7 @@ class PersonalDataReports:
         self._note_store = note_store
         self._notification_ports = notification_ports
         self._hashes = hashes
-        self._single = single
+        self._registrations = registrations
         self._invoices_of = invoices_of
 
     @Operation(
@@ -214,28 +213,29 @@ class PersonalDataReports:
         "request, notices with their attempts, mail preferences, invoices, and seats that others registered "
         "for them.",
         scope=Scope.READ,
-        answers=_EXPORT,
+        answers=_EXPORT_RESPONSE,
         problems=("unknown_event",),
         query=(
-            Param("email", "The person's address.", {"type": "string", "format": "email"}, required=True),
-            Param("event", "Only this event.", {"type": "string", "pattern": "^evt_[0-9a-f]{32}$"}),
+            QueryParam(
+                "email", "The person's address.", {"type": "string", "format": "email"}, required=True
+            ),
+            QueryParam("event", "Only this event.", {"type": "string", "pattern": "^evt_[0-9a-f]{32}$"}),
             STRONG,
         ),
     )
-    async def by_email(self, call: Call) -> Answer:
-        """Everything that the organizer's events store about an e-mail address."""
+    async def by_email(self, call: HttpRequest) -> HttpResponse:
         query = call.query("email", "event", "consistency")
         if "email" not in query:
             raise invalid_query("email", "missing")
         email = email_spellings("query:email", query["email"])[0]
         await wait_for_consistency(self._ports.queries, query)
         organizer = call.organizer_key.organizer
-        kept = [
-            found
-            async for entry in self._entries(organizer, query.get("event"))
-            if (found := await self._of_address(entry, email)) is not None
+        exports = [
+            export
+            async for entry in self._events(organizer, query.get("event"))
+            if (export := await self._export_address(entry, email)) is not None
         ]
-        return await self._answer(organizer, email, kept)
+        return await self._response(organizer, email, exports)
 
     @Operation(
         "GET",
@@ -246,44 +246,48 @@ class PersonalDataReports:
         "By its link, or by its id with an organizer's key. A link only shows this registration, and that of"
         " a single ticket only this ticket, because it does not prove who owns the e-mail address.",
         scope=Scope.READ,
-        open_to=Who.HOLDER,
+        open_to=Audience.HOLDER,
         query=(STRONG,),
-        answers=_EXPORT,
+        answers=_EXPORT_RESPONSE,
         problems=BY_REF,
     )
-    async def by_link(self, call: Call) -> Answer:
-        """Everything that is stored about a registration and its holder."""
+    async def by_link(self, call: HttpRequest) -> HttpResponse:
         await wait_for_consistency(self._ports.queries, call.query("consistency"))
-        subject = await self._single.subject(call)
+        subject = await self._registrations.resolve(call)
         registration, entry = subject.registration, subject.entry
-        (opened,) = await decrypt_registrations(self._ports.vault, [registration])
-        kept: KeptEvent | None
+        (decrypted,) = await decrypt_registrations(self._ports.vault, [registration])
+        export: KeptEvent | None
         if subject.seat is not None:
-            kept, person = await self._of_ticket(subject, opened), opened.seats.get(subject.seat)
+            export, person = await self._export_ticket(subject, decrypted), decrypted.seats.get(subject.seat)
         else:
-            kept, person = await self._of_event(entry, registration.person, registration), opened.person
-            if kept is not None and subject.link is not None:
-                kept.notes = []
+            export, person = (
+                await self._export_person(entry, registration.person, registration),
+                decrypted.person,
+            )
+            if export is not None and subject.link is not None:
+                export.notes = []
         email = None if person is None else canonical_email(person.email)
-        return await self._answer(entry.event.organizer, email, [] if kept is None else [kept])
+        return await self._response(entry.event.organizer, email, [] if export is None else [export])
 
-    async def _answer(self, organizer: str, email: str | None, kept: list[KeptEvent]) -> Answer:
+    async def _response(self, organizer: str, email: str | None, exports: list[KeptEvent]) -> HttpResponse:
         choices: list[KeptChoice] = []
         bounced = False
         if email is not None:
-            addresses = address_hashes(self._hashes, organizer, spellings(email))
+            addresses = address_hashes(self._hashes, organizer, stored_email_forms(email))
             choices = [
-                KeptChoice(each.category, each.reason.value, time_of(each.created_ms))
-                for each in await suppressions_of(self._notification_ports, organizer, addresses)
+                KeptChoice(
+                    suppression.category, suppression.reason.value, format_timestamp(suppression.created_ms)
+                )
+                for suppression in await suppressions_of(self._notification_ports, organizer, addresses)
             ]
             bounced = bool(await self._notification_ports.deliveries.bounced([(organizer, addresses[0])]))
-        now = time_of(self._ports.clock.now_ms())
-        return json_answer(
-            PersonExport(organizer, email, now, kept, choices, bounced),
+        now = format_timestamp(self._ports.clock.now_ms())
+        return json_response(
+            PersonExport(organizer, email, now, exports, choices, bounced),
             headers=[(b"content-disposition", b'attachment; filename="person.json"')],
         )
 
-    async def _entries(self, organizer: str, event: str | None) -> AsyncIterator[CachedEvent]:
+    async def _events(self, organizer: str, event: str | None) -> AsyncIterator[CachedEvent]:
         """All events of the organizer, or only the given one."""
         if event is not None:
             entry = await self._event_cache.find(event)
@@ -300,34 +304,38 @@ class PersonalDataReports:
                     continue  # the event's hash key is destroyed, so nobody can be found in it
             after = page[-1].event.id
 
-    async def _of_address(self, entry: CachedEvent, email: str) -> KeptEvent | None:
-        """What an event stores about an address, of a contact or of an attendee."""
-        same, person = match(email), entry.hashes.person(email)
-        kept = await self._of_event(entry, person, None)
-        if kept is None:
-            kept = KeptEvent(entry.event.id, entry.event.spec.title.best(""), person, [], [], [])
-        _leave_out_others(kept, email)
-        known = {each.id for each in kept.registrations}
-        async for found, opened, numbers in find_registrations(self._ports, Filter(entry.event.id), same):
-            if found.id in known:
+    async def _export_address(self, entry: CachedEvent, email: str) -> KeptEvent | None:
+        """What an event stores about an address, whether it is a contact's or an attendee's."""
+        matches, person = email_matcher(email), entry.hashes.person(email)
+        export = await self._export_person(entry, person, None)
+        if export is None:
+            export = KeptEvent(entry.event.id, entry.event.spec.title.best(""), person, [], [], [])
+        _remove_hash_collisions(export, email)
+        known_ids = {registration.id for registration in export.registrations}
+        async for registration, decrypted, numbers in find_registrations(
+            self._ports, Filter(entry.event.id), matches
+        ):
+            if registration.id in known_ids:
                 continue
-            if opened.person is not None and same(opened.person.email):  # under an older release's hash
-                older = await self._of_event(entry, found.person, found)
+            if decrypted.person is not None and matches(
+                decrypted.person.email
+            ):  # under an older release's hash
+                older = await self._export_person(entry, registration.person, registration)
                 assert older is not None, "there is the registration"
-                kept.registrations += older.registrations
-                kept.decisions += older.decisions
-                kept.notices += older.notices
-                kept.notes += older.notes
-                kept.invoices += older.invoices
+                export.registrations += older.registrations
+                export.decisions += older.decisions
+                export.notices += older.notices
+                export.notes += older.notes
+                export.invoices += older.invoices
             else:
-                kept.seats += self._seats(found, opened, numbers)
-                kept.notices += await self._notices(found.id, person, ())
-        return kept if kept.registrations or kept.decisions or kept.seats else None
+                export.seats += self._seats(registration, decrypted, numbers)
+                export.notices += await self._notices(registration.id, person, ())
+        return export if export.registrations or export.decisions or export.seats else None
 
-    async def _of_ticket(self, subject: Subject, opened: RegistrationData) -> KeptEvent:
-        """What is stored about the attendee whom the link of a single ticket belongs to."""
+    async def _export_ticket(self, subject: RegistrationAccess, decrypted: PersonalData) -> KeptEvent:
+        """What is stored about the attendee of a single ticket."""
         entry, registration = subject.entry, subject.registration
-        holder, person = opened.seats.get(subject.seat or 0), subject.person
+        holder, person = decrypted.seats.get(subject.seat or 0), subject.person
         if holder is not None:  # before rules version 4, only this data named them
             person = entry.hashes.person(canonical_email(holder.email) or "")
         decisions = [
@@ -337,7 +345,7 @@ class PersonalDataReports:
             and _registration_of(decision, fact) == registration.id
             and fact.fact.seat == subject.seat
         ]
-        theirs = [
+        seat_numbers = [
             seat.number
             for seat in registration.seats
             if subject.seat == (seat.number if seat.addon is UNSET else seat.addon.ticket)
@@ -349,53 +357,61 @@ class PersonalDataReports:
             [],
             await self._decisions(entry.event.id, decisions),
             await self._notices(registration.id, person, decisions),
-            list(self._seats(registration, opened, theirs)),
+            list(self._seats(registration, decrypted, seat_numbers)),
         )
 
     def _seats(
-        self, registration: Registration, opened: RegistrationData, numbers: list[int]
+        self, registration: Registration, decrypted: PersonalData, numbers: list[int]
     ) -> Iterator[KeptSeat]:
-        """These seats, without data of the contact or of others."""
+        """The seats with these numbers, without data of the contact or of other attendees."""
         confirmed = registration.status is RegistrationStatus.CONFIRMED
         signer = self._signer
-        shown = add_details(registration_out(registration, None), registration)
-        add_seats(shown, opened)
-        for seat, out in zip(registration.seats, shown.seats, strict=True):
-            if seat.number in numbers and out.attendee:
+        body = add_details(registration_out(registration, None), registration)
+        add_attendees(body, decrypted)
+        for seat, seat_out in zip(registration.seats, body.seats, strict=True):
+            if seat.number in numbers and seat_out.attendee:
                 ticket = signer.ticket(registration.event, seat.number, seat.holder)
                 yield KeptSeat(
                     registration.id,
                     registration.status.value,
                     seat.number,
                     seat.category,
-                    out.price,
-                    out.status,
+                    seat_out.price,
+                    seat_out.status,
                     ticket if confirmed and seat.active and seat.addon is UNSET else None,
-                    out.checked_in_at or None,
-                    out.attendee.name,
-                    out.attendee.email,
-                    out.answers or {},
+                    seat_out.checked_in_at or None,
+                    seat_out.attendee.name,
+                    seat_out.attendee.email,
+                    seat_out.answers or {},
                 )
 
-    async def _of_event(self, entry: CachedEvent, person: str, only: Registration | None) -> KeptEvent | None:
+    async def _export_person(
+        self, entry: CachedEvent, person: str, only: Registration | None
+    ) -> KeptEvent | None:
         """What an event stores about a person; with `only`, about that registration alone."""
         decisions = [
             (decision, fact)
             async for decision, fact in self._history(entry.event.id, person)
             if only is None or _registration_of(decision, fact) == only.id
         ]
-        registrations = [only] if only is not None else [each async for each in self._held(entry, person)]
+        registrations = (
+            [only]
+            if only is not None
+            else [registration async for registration in self._current_registrations(entry, person)]
+        )
         if not decisions and not registrations:
             return None
-        opened = await decrypt_registrations(self._ports.vault, registrations)
+        decrypted = await decrypt_registrations(self._ports.vault, registrations)
         rows = [
-            row_out(add_details(registration_out(each, None), each, entry.event.spec), data)
-            for each, data in zip(registrations, opened, strict=True)
+            row_out(add_details(registration_out(registration, None), registration, entry.event.spec), data)
+            for registration, data in zip(registrations, decrypted, strict=True)
         ]
         if only is not None:  # by its link
-            hide_others(rows[0], opened[0], only)
-        about = {each.id for each in registrations} | {
-            found for each in decisions if (found := _registration_of(*each)) is not None
+            hide_other_attendees(rows[0], decrypted[0], only)
+        registration_ids = {registration.id for registration in registrations} | {
+            registration_id
+            for decided in decisions
+            if (registration_id := _registration_of(*decided)) is not None
         }
         return KeptEvent(
             entry.event.id,
@@ -403,63 +419,76 @@ class PersonalDataReports:
             person,
             rows,
             await self._decisions(entry.event.id, decisions),
-            [each for one in sorted(about) for each in await self._notices(one, person, decisions)],
-            notes=[each for one in sorted(about) for each in await self._notes(entry, one, decisions)],
+            [
+                notice
+                for registration_id in sorted(registration_ids)
+                for notice in await self._notices(registration_id, person, decisions)
+            ],
+            notes=[
+                note
+                for registration_id in sorted(registration_ids)
+                for note in await self._notes(entry, registration_id, decisions)
+            ],
             invoices=await self._invoices(person, registrations, decisions),
         )
 
     async def _invoices(
         self,
         person: str,
-        held: Iterable[Registration],
-        found: Iterable[tuple[Decision, NumberedFact | None]],
+        registrations: Iterable[Registration],
+        decisions: Iterable[tuple[Decision, NumberedFact | None]],
     ) -> list[PersonInvoice]:
-        """The invoices from the time when this person was the contact. The next one did not get them."""
-        present = {each.id: each for each in held}
-        holders = {each.id: {each.holder} for each in held if each.person == person}
-        for _, numbered in found:
-            then = None if numbered is None else numbered.fact.registration
-            if then is not None and then.person == person:
-                holders.setdefault(then.id, set()).add(then.holder)
+        """The invoices issued while this person was the contact. They stay with the person after a ticket
+        transfer."""
+        by_id = {registration.id: registration for registration in registrations}
+        holders = {
+            registration.id: {registration.holder}
+            for registration in registrations
+            if registration.person == person
+        }
+        for _, numbered in decisions:
+            snapshot = None if numbered is None else numbered.fact.registration
+            if snapshot is not None and snapshot.person == person:
+                holders.setdefault(snapshot.id, set()).add(snapshot.holder)
         invoices: list[PersonInvoice] = []
-        for identity, versions in holders.items():
-            now = present.get(identity) or await self._ports.queries.registration(identity)
-            if now is not None:
-                invoices += await self._invoices_of(now, versions)
+        for registration_id, versions in holders.items():
+            current = by_id.get(registration_id) or await self._ports.queries.registration(registration_id)
+            if current is not None:
+                invoices += await self._invoices_of(current, versions)
         return invoices
 
     async def _notes(
-        self, entry: CachedEvent, registration: str, found: Iterable[tuple[Decision, NumberedFact | None]]
+        self, entry: CachedEvent, registration: str, decisions: Iterable[tuple[Decision, NumberedFact | None]]
     ) -> list[KeptNote]:
-        """The notes about a registration that are this person's: those under their keys."""
-        keys = {key for decision, _ in found for key in split_keys(decision.key_id)}
+        """The versions of a registration's note that are encrypted under this person's keys."""
+        keys = {key for decision, _ in decisions for key in split_keys(decision.key_id)}
         return [
-            KeptNote(registration, time_of(each.at_ms), each.note.text, each.note.tags)
-            for each in await self._note_store.changes(entry.event.organizer, registration)
-            if each.key_id in keys and not each.erased
+            KeptNote(registration, format_timestamp(change.at_ms), change.note.text, change.note.tags)
+            for change in await self._note_store.changes(entry.event.organizer, registration)
+            if change.key_id in keys and not change.erased
         ]
 
-    async def _held(self, entry: CachedEvent, person: str) -> AsyncIterator[Registration]:
+    async def _current_registrations(self, entry: CachedEvent, person: str) -> AsyncIterator[Registration]:
         after = -1
-        wanted = Filter(entry.event.id, person=person)
-        while page := await self._ports.queries.registrations(wanted, after, _PAGE):
-            for each in page:
-                yield each
+        query = Filter(entry.event.id, person=person)
+        while page := await self._ports.queries.registrations(query, after, _PAGE):
+            for registration in page:
+                yield registration
             after = page[-1].arrival
 
     async def _history(self, event: str, person: str) -> AsyncIterator[tuple[Decision, NumberedFact | None]]:
         after = -1
         while page := await self._ports.queries.history(event, person, after, _PAGE):
-            for each in page:
-                if each[0].kind != _ATTRIBUTE:  # part of an erasure, without data
-                    yield each
+            for item in page:
+                if item[0].kind != _ATTRIBUTE:  # part of an erasure, without data
+                    yield item
             after = page[-1][0].offset
 
     async def _decisions(
-        self, event: str, found: Iterable[tuple[Decision, NumberedFact | None]]
+        self, event: str, decisions: Iterable[tuple[Decision, NumberedFact | None]]
     ) -> list[KeptDecision]:
-        found = list(found)
-        boxes = [await self._box_of(decision, fact) for decision, fact in found]
+        decisions = list(decisions)
+        boxes = [await self._payload_of(decision, fact) for decision, fact in decisions]
         data = await decrypt_payloads(self._ports.vault, event, boxes)
         return [
             KeptDecision(
@@ -467,16 +496,16 @@ class PersonalDataReports:
                 decision.outcome.value,
                 None if decision.refusal is None else decision.refusal.value,
                 _registration_of(decision, fact),
-                time_of(decision.log_time_ms),
+                format_timestamp(decision.log_time_ms),
                 decision.partition,
                 decision.offset,
                 person,
                 box is not None and person is None,
             )
-            for (decision, fact), box, person in zip(found, boxes, data, strict=True)
+            for (decision, fact), box, person in zip(decisions, boxes, data, strict=True)
         ]
 
-    async def _box_of(self, decision: Decision, fact: NumberedFact | None) -> EncryptedPayload | None:
+    async def _payload_of(self, decision: Decision, fact: NumberedFact | None) -> EncryptedPayload | None:
         """The encrypted payload of a decision, from its facts."""
         registration = None if fact is None else fact.fact.registration
         if fact is None or registration is None or not decision.key_id:
@@ -490,59 +519,73 @@ class PersonalDataReports:
         return next((box for box in boxes if box is not None and box.key_id == key_id), None)
 
     async def _notices(
-        self, registration: str, person: str, found: Iterable[tuple[Decision, NumberedFact | None]]
+        self, registration: str, person: str, decisions: Iterable[tuple[Decision, NumberedFact | None]]
     ) -> list[KeptNotice]:
         """Notices to this person about a registration, found by their hash or by their keys."""
-        keys = {key for decision, _ in found for key in split_keys(decision.key_id)}
-        kept: list[KeptNotice] = []
+        keys = {key for decision, _ in decisions for key in split_keys(decision.key_id)}
+        notices: list[KeptNotice] = []
         before: int | None = None
         while page := await self._notification_ports.deliveries.search(
             Wanted(registration=registration), before, _PAGE
         ):
-            for each in page:
-                notice = each.notice
-                theirs = notice.recipient == person or notice.key_id in keys
-                if notice.to_endpoint or not theirs:
+            for delivery in page:
+                notice = delivery.notice
+                is_recipient = notice.recipient == person or notice.key_id in keys
+                if notice.to_endpoint or not is_recipient:
                     continue
                 attempts = await self._notification_ports.deliveries.attempts(notice.id)
-                kept.append(
+                notices.append(
                     KeptNotice(
                         notice.id,
                         notice.kind,
                         notice.channel,
                         registration,
-                        each.told,
-                        time_of(notice.created_ms),
+                        delivery.told,
+                        format_timestamp(notice.created_ms),
                         [
-                            KeptAttempt(one.number, time_of(one.started_ms), one.outcome, one.code)
-                            for one in attempts
+                            KeptAttempt(
+                                attempt.number,
+                                format_timestamp(attempt.started_ms),
+                                attempt.outcome,
+                                attempt.code,
+                            )
+                            for attempt in attempts
                         ],
-                        await self._message(notice),
+                        await self._message_texts(notice),
                     )
                 )
             before = page[-1].place
-        return kept
+        return notices
 
-    async def _message(self, notice: Notice) -> dict[str, MessageWords] | UnsetType:
-        """The texts of a message."""
+    async def _message_texts(self, notice: Notice) -> dict[str, MessageWords] | UnsetType:
         if notice.partition != MESSAGE_PARTITION:
             return UNSET
         content = await read_message(self._notification_ports, notice.organizer, notice.seq)
         if content is None:
             return {}
-        return {each.locale: MessageWords(each.subject, each.text) for each in content.texts}
+        return {text.locale: MessageWords(text.subject, text.text) for text in content.texts}
 
 
-def _leave_out_others(kept: KeptEvent, email: str) -> None:
+def _remove_hash_collisions(export: KeptEvent, email: str) -> None:
     """Remove data of another person to whose address release 0.1 gave the same hash."""
 
     def is_other(text: str) -> bool:
-        return email in spellings(text)[1:]
+        return email in stored_email_forms(text)[1:]
 
-    theirs = {each.id for each in kept.registrations if each.contact and is_other(each.contact.email)}
-    kept.registrations = [each for each in kept.registrations if each.id not in theirs]
-    kept.notices = [each for each in kept.notices if each.registration not in theirs]
-    kept.decisions = [each for each in kept.decisions if each.data is None or not is_other(each.data.email)]
+    foreign_ids = {
+        registration.id
+        for registration in export.registrations
+        if registration.contact and is_other(registration.contact.email)
+    }
+    export.registrations = [
+        registration for registration in export.registrations if registration.id not in foreign_ids
+    ]
+    export.notices = [notice for notice in export.notices if notice.registration not in foreign_ids]
+    export.decisions = [
+        decision
+        for decision in export.decisions
+        if decision.data is None or not is_other(decision.data.email)
+    ]
 
 
 def _registration_of(decision: Decision, fact: NumberedFact | None) -> str | None:

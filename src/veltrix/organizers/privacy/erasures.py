@@ -1,7 +1,8 @@
-"""Erases people: POST /v1/events/{event}/erasures.
+"""Erases a person's data from an event: POST /v1/events/{event}/erasures.
 
-An erasure destroys the encryption keys of a person's data in an event. Attendees are named in the data of the
-contact who registered them. That is encrypted again without them first, under a new key.
+The log is immutable, so an erasure destroys the keys under which the person's data is encrypted. This module
+scans the log for those keys. If the person is an attendee in another contact's data, that data is first
+re-encrypted without them under a new key.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from msgspec import UNSET
 
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.settings import LiveSettings
-from veltrix.commands.submitter import CommandSubmitter, content_of
+from veltrix.commands.submitter import CommandSubmitter, fingerprint_content
 from veltrix.domain import limits
 from veltrix.domain.commands import (
     AttributeKey,
@@ -34,26 +35,26 @@ from veltrix.domain.facts import ADDRESS_CORRECTED, NumberedFact
 from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.domain.outcomes import Decision, split_keys
 from veltrix.domain.registration import Registration
-from veltrix.encoding.encryption import NONCE_BYTES, Person, seal
+from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
 from veltrix.encoding.wire import WireError, decode_command
-from veltrix.events.operations import owned
-from veltrix.formatting.email_addresses import spellings
-from veltrix.jobs.system_commands import SystemCommands, identity_of
-from veltrix.messaging.message_sending import forget_address
-from veltrix.messaging.suppressions import hashes_of
+from veltrix.events.operations import load_own_event
+from veltrix.formatting.email_addresses import stored_email_forms
+from veltrix.jobs.system_commands import SystemCommands, system_command_id
+from veltrix.messaging.message_sending import delete_messages_mentioning
+from veltrix.messaging.suppressions import email_hashes
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Filter
 from veltrix.ports.registration import NotificationPorts, Ports
-from veltrix.registrations.attendee_lookup import Match, match, slices
+from veltrix.registrations.attendee_lookup import EmailMatcher, email_matcher, small_batches
 from veltrix.schemas.personal_data import decrypt_payloads, decrypt_registrations
 from veltrix.schemas.registration_requests import Email, email_spellings
 from veltrix.schemas.registration_responses import Erased, KeptInvoice, NotReturned
-from veltrix.web.operations import ORGANIZER, Operation, Shape
+from veltrix.web.operations import ORGANIZER, BodySchema, Operation
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 _ERASE: Final = "POST /v1/events/{event}/erasures"
-_ROUNDS: Final = 5
+_ATTEMPTS: Final = 5
 
 
 class EraseBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -66,11 +67,11 @@ _decoder = msgspec.json.Decoder(EraseBody)
 
 
 @dataclass(slots=True)
-class _Named:
-    """Encrypted data that names the person: its key, its command, and the registration that this made, if
-    any.
+class _KeyUsage:
+    """An encryption key that protects data about the person, the command with that data, and the resulting
+    registration, if any.
 
-    `whole`: the data belongs to the person, not to a contact who registered them.
+    `whole`: the data is the person's own, rather than that of a contact who registered them.
     """
 
     key_id: str
@@ -79,68 +80,72 @@ class _Named:
     registration: str = ""
 
 
-class _Search:
-    """Collects the data of a person in an event, and chooses the hash under which they are search.
+class _KeySearch:
+    """Collects the keys of a person's data in an event, and chooses the hash under which they are erased.
 
-    That is the usual hash of the address. But release 0.1 gave some pairs of addresses the same hash: see
-    `spellings`. If the event has data of both people, erasing that hash would erase both. Then a separate
-    hash is used, and all keys of the person are attributed to it first.
+    That is normally the hash of the address. But release 0.1 gave some pairs of addresses the same hash (see
+    `stored_email_forms`). If the event has data of both, erasing that hash would erase both people. Then a
+    separate hash is used, and all keys of the person are first attributed to it.
     """
 
     def __init__(self, entry: CachedEvent, email: str) -> None:
         self._email = email
-        self._usual = entry.hashes.person(email)
-        self._separate = entry.hashes.person(f"{email} alone")  # no e-mail address has a space
-        self._same = match(email)
-        self._shared = False
-        self._named: dict[str, _Named] = {}
-        self._under_usual: dict[str, _Named] = {}
+        self._usual_hash = entry.hashes.person(email)
+        self._separate_hash = entry.hashes.person(f"{email} alone")  # no e-mail address has a space
+        self._matches = email_matcher(email)
+        self._hash_is_shared = False
+        self._under_other_hashes: dict[str, _KeyUsage] = {}
+        self._under_usual_hash: dict[str, _KeyUsage] = {}
 
     @property
     def person(self) -> str:
         """The hash to erase."""
-        return self._separate if self._shared else self._usual
+        return self._separate_hash if self._hash_is_shared else self._usual_hash
 
     @property
-    def named(self) -> dict[str, _Named]:
-        """The person's data whose keys must be attributed to that hash, by key id."""
-        return self._named | self._under_usual if self._shared else self._named
+    def keys_to_attribute(self) -> dict[str, _KeyUsage]:
+        """The keys that must be attributed to the hash before it is erased, by key id."""
+        return (
+            self._under_other_hashes | self._under_usual_hash
+            if self._hash_is_shared
+            else self._under_other_hashes
+        )
 
-    def same(self, email: str | None) -> bool:
+    def matches(self, email: str | None) -> bool:
         """Whether an address is the person's."""
-        return self._same(email)
+        return self._matches(email)
 
     def add_corrected(self, decision: Decision) -> None:
-        """Add data that the person gave under a wrong address."""
+        """Add the keys of data that the person submitted under an address that was later corrected."""
         for key_id in split_keys(decision.key_id):
-            known = _Named(key_id, decision.command, whole=True, registration=decision.subject)
-            self._named.setdefault(key_id, known)
+            usage = _KeyUsage(key_id, decision.command, whole=True, registration=decision.subject)
+            self._under_other_hashes.setdefault(key_id, usage)
 
     def add_guests(self, envelope: Envelope) -> None:
-        """Check the attendees with own data in a command. Their hash is enough: release 0.1, which gave some
-        addresses the same one, had no such data."""
+        """Add the person's keys as a guest in a command. Comparing hashes is enough, because release 0.1,
+        whose hashes could collide, had no guest data."""
         body = envelope.body
         for guest in body.guests or () if isinstance(body, Register) else ():
-            if guest is not None and guest.person == self._usual:
+            if guest is not None and guest.person == self._usual_hash:
                 key_id = guest.box.key_id
-                self._named.setdefault(key_id, _Named(key_id, envelope.id, whole=True))
+                self._under_other_hashes.setdefault(key_id, _KeyUsage(key_id, envelope.id, whole=True))
 
     def add(self, envelope: Envelope, key_id: str, data: Person) -> None:
-        """Check the data of one command."""
-        if envelope.person == self._separate:
+        """Add a command's key if its data mentions the person."""
+        if envelope.person == self._separate_hash:
             return
-        usual = envelope.person == self._usual
-        other = usual and self._email in spellings(data.email)[1:]
-        self._shared = self._shared or other
-        whole = self._same(data.email) or (usual and not other)
-        if whole or any(each is not None and self._same(each.email) for each in data.attendees):
-            found = self._under_usual if usual else self._named
-            found.setdefault(key_id, _Named(key_id, envelope.id, whole))
+        has_usual_hash = envelope.person == self._usual_hash
+        is_other_person = has_usual_hash and self._email in stored_email_forms(data.email)[1:]
+        self._hash_is_shared = self._hash_is_shared or is_other_person
+        whole = self._matches(data.email) or (has_usual_hash and not is_other_person)
+        if whole or any(
+            attendee is not None and self._matches(attendee.email) for attendee in data.attendees
+        ):
+            usages = self._under_usual_hash if has_usual_hash else self._under_other_hashes
+            usages.setdefault(key_id, _KeyUsage(key_id, envelope.id, whole))
 
 
-class Erasures:
-    """The handler for erasures."""
-
+class ErasureOperations:
     def __init__(
         self,
         ports: Ports,
@@ -153,15 +158,15 @@ class Erasures:
         forget_files: Callable[[str, str], Awaitable[None]],
         forget_wish: Callable[[Registration], Awaitable[None]],
     ) -> None:
-        """`forget_files` deletes an organizer's files about an event, and `forget_wish` the address for an
-        invoice that was never written."""
+        """The callbacks delete an event's temporary files, and the billing address for an invoice that was
+        never issued."""
         self._ports = ports
         self._settings = settings
         self._signer = signer
         self._event_cache = event_cache
         self._submitter = submitter
-        self._forget_files = forget_files
-        self._forget_wish = forget_wish
+        self._delete_files = forget_files
+        self._delete_invoice_request = forget_wish
         self._notification_ports = notification_ports
         self._commands = system_commands
 
@@ -177,77 +182,82 @@ class Erasures:
         scope=Scope.WRITE,
         keyed=True,
         waits=True,
-        body=(Shape(EraseBody, example={"email": "ada@example.org"}),),
-        answers={200: Shape(Erased, meaning="The erasure is decided")},
+        body=(BodySchema(EraseBody, example={"email": "ada@example.org"}),),
+        answers={200: BodySchema(Erased, meaning="The erasure is decided")},
         problems=("unknown_event",),
     )
-    async def erase(self, call: Call) -> Answer:
-        """Erase a person from an event."""
+    async def erase(self, call: HttpRequest) -> HttpResponse:
         body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        entry = await owned(self._event_cache, call)
+        entry = await load_own_event(self._event_cache, call)
         email = email_spellings("/email", body.email)[0]
         if self._notification_ports is not None:
-            # Test mails of release 0.1 do not say to whom they went: each may have gone to this address.
-            addresses = [*hashes_of(self._signer, entry.event.organizer, email), ""]
+            # Test mails of release 0.1 have no stored recipient, so any of them may have gone to this
+            # address.
+            addresses = [*email_hashes(self._signer, entry.event.organizer, email), ""]
             await self._notification_ports.notification_settings.forget_mails(
                 entry.event.organizer, addresses
             )
-            await forget_address(self._ports, self._signer, self._notification_ports, entry.event, email)
+            await delete_messages_mentioning(
+                self._ports, self._signer, self._notification_ports, entry.event, email
+            )
         request = self._submitter.request(call, _ERASE)
         person = entry.hashes.person(email)
-        envelope = self._submitter.envelope(request, entry, ErasePerson(person), content_of((_ERASE, person)))
+        envelope = self._submitter.envelope(
+            request, entry, ErasePerson(person), fingerprint_content((_ERASE, person))
+        )
         if await self._submitter.gateway.first_decision(envelope.id, envelope.fingerprint) is None:
-            envelope.body = ErasePerson(await self._prepare(entry, email, call.trace))
-        answer = await self._submitter.submit(call, request, envelope, entry.partition)
-        await self._forget_files(entry.event.organizer, entry.event.id)
-        if answer.status != HTTPStatus.OK:
-            return answer
-        erased = msgspec.json.decode(answer.body, type=Erased)
-        left = await self._ports.queries.registrations(
+            envelope.body = ErasePerson(await self._attribute_keys(entry, email, call.trace))
+        response = await self._submitter.submit(call, request, envelope, entry.partition)
+        await self._delete_files(entry.event.organizer, entry.event.id)
+        if response.status != HTTPStatus.OK:
+            return response
+        erased = msgspec.json.decode(response.body, type=Erased)
+        registrations = await self._ports.queries.registrations(
             Filter(entry.event.id, person=person), -1, limits.PAGE_MAX_ROWS
         )
-        erased.kept_invoices = await self._kept_invoices(left) or UNSET
-        erased.not_returned = list(_not_returned(left)) or UNSET
-        return json_answer(erased, answer.status, answer.headers)
+        erased.kept_invoices = await self._kept_invoices(registrations) or UNSET
+        erased.not_returned = list(_refunds_due(registrations)) or UNSET
+        return json_response(erased, response.status, response.headers)
 
-    async def _kept_invoices(self, found: Sequence[Registration]) -> list[KeptInvoice]:
-        """The invoices of a person, which have keys of their own."""
+    async def _kept_invoices(self, registrations: Sequence[Registration]) -> list[KeptInvoice]:
+        """Delete pending invoice requests, and list the issued invoices, which have their own keys and must
+        be retained."""
         years = self._settings.current.invoice_years
-        for registration in found:
-            await self._forget_wish(registration)
+        for registration in registrations:
+            await self._delete_invoice_request(registration)
         return [
             KeptInvoice(invoice.name, registration.kept_until(invoice, years))
-            for registration in found
+            for registration in registrations
             for invoice in registration.invoices or ()
         ]
 
-    async def _prepare(self, entry: CachedEvent, email: str, trace: str) -> str:
+    async def _attribute_keys(self, entry: CachedEvent, email: str, trace: str) -> str:
         """Record which keys of the event protect data of this address, so that the erasure destroys all of
         them and no others. Returns the hash to erase. Raises `Problem` if this is not possible now.
 
         If the person was registered by a contact, the contact's data is first encrypted again without them.
         """
-        search = _Search(entry, email)
+        search = _KeySearch(entry, email)
         first, _ = await self._ports.log.bounds(entry.partition)
-        for _ in range(_ROUNDS):
+        for _ in range(_ATTEMPTS):
             _, end = await self._ports.log.bounds(entry.partition)
-            await self._search(entry, first, end, search)
+            await self._scan_log(entry, first, end, search)
             await self._search_corrected(entry.event.id, search)
             first = end
-            if not search.named:
+            if not search.keys_to_attribute:
                 return search.person
             await self._check_rules(entry.partition)
-            await self._commands.decided(entry.partition, end)
+            await self._commands.wait_until_decided(entry.partition, end)
             # A lagging replica would show no registration for a key, and the contact's data would be lost.
             await self._ports.queries.barrier()
-            for each in search.named.values():
-                each.registration = each.registration or await self._registration_of(each.command)
-            if not await self._remove(entry, search, trace):
+            for usage in search.keys_to_attribute.values():
+                usage.registration = usage.registration or await self._registration_of(usage.command)
+            if not await self._reencrypt_registrations(entry, search, trace):
                 commands = [
-                    AttributeKey(search.person, each.key_id, each.registration, each.whole)
-                    for each in search.named.values()
+                    AttributeKey(search.person, usage.key_id, usage.registration, usage.whole)
+                    for usage in search.keys_to_attribute.values()
                 ]
-                if await self._commands.ask(entry, commands, trace):
+                if await self._commands.submit_all(entry, commands, trace):
                     return search.person
         raise Problem("unavailable").retry_after(1)  # the data kept changing
 
@@ -256,52 +266,56 @@ class Erasures:
         if head is None or head.rules_version < ATTENDEES_RULES:  # during an upgrade
             raise Problem("unavailable").retry_after(60)
 
-    async def _search(self, entry: CachedEvent, first: int, end: int, search: _Search) -> None:
-        """Check all data of the event in a part of the log."""
+    async def _scan_log(self, entry: CachedEvent, first: int, end: int, search: _KeySearch) -> None:
+        """Search the event's commands between two log offsets for the person's data."""
         ports, event = self._ports, entry.event.id
         marker = event.encode()
         while first < end:
-            most = min(limits.READ_BATCH_MAX, end - first)
-            records = await ports.log.read(entry.partition, first, most, limits.READ_WAIT_S)
+            batch_size = min(limits.READ_BATCH_MAX, end - first)
+            records = await ports.log.read(entry.partition, first, batch_size, limits.READ_WAIT_S)
             if not records:
                 raise Problem("unavailable").retry_after(1)
             first = records[-1].offset + 1
-            for some in slices([each.value for each in records if marker in each.value]):
-                found = [
+            for batch in small_batches([record.value for record in records if marker in record.value]):
+                payloads = [
                     (envelope, envelope.box)
-                    for envelope in _decoded(some)
+                    for envelope in _decode_commands(batch)
                     if envelope.event == event
                     and envelope.box is not None
-                    and not isinstance(envelope.body, IssueInvoice)  # kept as long as the law wants
+                    and not isinstance(envelope.body, IssueInvoice)  # invoices are retained by law
                 ]
-                opened = await decrypt_payloads(ports.vault, event, [box for _, box in found])
-                for (envelope, box), data in zip(found, opened, strict=True):
+                decrypted = await decrypt_payloads(ports.vault, event, [box for _, box in payloads])
+                for (envelope, box), data in zip(payloads, decrypted, strict=True):
                     search.add_guests(envelope)
                     if data is not None:
                         search.add(envelope, box.key_id, data)
                 await asyncio.sleep(0)
 
-    async def _search_corrected(self, event: str, search: _Search) -> None:
+    async def _search_corrected(self, event: str, search: _KeySearch) -> None:
         """Find the data of registrations from before their address was corrected to the person's."""
-        waiting = [(search.person, "")]
-        for person, only in waiting:
+        queue = [(search.person, "")]
+        for person, only_registration in queue:
             async for decision, numbered in self._history(event, person):
                 fact = None if numbered is None else numbered.fact
-                if fact is None or fact.reason != ADDRESS_CORRECTED or only not in ("", decision.subject):
+                if (
+                    fact is None
+                    or fact.reason != ADDRESS_CORRECTED
+                    or only_registration not in ("", decision.subject)
+                ):
                     continue
                 assert fact.previous is not None, "it had another address"
-                wrong = fact.previous.person
-                async for earlier, _ in self._history(event, wrong):
+                wrong_hash = fact.previous.person
+                async for earlier, _ in self._history(event, wrong_hash):
                     if earlier.subject == decision.subject:
                         search.add_corrected(earlier)
-                if (wrong, decision.subject) not in waiting:
-                    waiting.append((wrong, decision.subject))
+                if (wrong_hash, decision.subject) not in queue:
+                    queue.append((wrong_hash, decision.subject))
 
     async def _history(self, event: str, person: str) -> AsyncIterator[tuple[Decision, NumberedFact | None]]:
         after = -1
         while page := await self._ports.queries.history(event, person, after, limits.PAGE_MAX_ROWS):
-            for each in page:
-                yield each
+            for item in page:
+                yield item
             after = page[-1][0].offset
 
     async def _registration_of(self, command: str) -> str:
@@ -309,61 +323,79 @@ class Erasures:
         subject = "" if decided is None else decided[0].subject
         return subject if is_id(REGISTRATION, subject) else ""
 
-    async def _remove(self, entry: CachedEvent, search: _Search, trace: str) -> bool:
-        """Replace registrations' data that is encrypted under one of these keys; whether there was any.
+    async def _reencrypt_registrations(self, entry: CachedEvent, search: _KeySearch, trace: str) -> bool:
+        """Re-encrypt, without the person, the registrations that use one of the keys. Returns whether there
+        were any.
 
-        A change that was made from the old data is refused afterwards, so it cannot bring the person back.
+        A change based on the old data is refused afterwards, so it cannot bring the person back.
         """
         commands, versions = list[Command](), list[int]()
-        named = search.named
-        for registration in dict.fromkeys(each.registration for each in named.values() if each.registration):
-            found = await self._ports.queries.registration(registration)
-            if found is None or found.box.key_id not in named:
+        usages = search.keys_to_attribute
+        for registration_id in dict.fromkeys(
+            usage.registration for usage in usages.values() if usage.registration
+        ):
+            registration = await self._ports.queries.registration(registration_id)
+            if registration is None or registration.box.key_id not in usages:
                 continue
-            (opened,) = await decrypt_registrations(self._ports.vault, [found])
-            if opened.person is None:
+            (decrypted,) = await decrypt_registrations(self._ports.vault, [registration])
+            if decrypted.person is None:
                 continue
-            if named[found.box.key_id].whole:
-                nothing = Person("", "", opened.person.locale)
-                commands.append(await self._replaced(entry, found, search.person, nothing))
+            if usages[registration.box.key_id].whole:
+                empty_person = Person("", "", decrypted.person.locale)
+                commands.append(
+                    await self._reencrypt_command(entry, registration, search.person, empty_person)
+                )
             else:
-                left = _without(opened.person, search.same)
-                commands.append(await self._replaced(entry, found, found.person, left))
-            versions.append(found.version)
+                remaining = _without_attendee(decrypted.person, search.matches)
+                commands.append(
+                    await self._reencrypt_command(entry, registration, registration.person, remaining)
+                )
+            versions.append(registration.version)
         if commands:
-            await self._commands.ask(entry, commands, trace, versions)
+            await self._commands.submit_all(entry, commands, trace, versions)
         return bool(commands)
 
-    async def _replaced(
-        self, entry: CachedEvent, found: Registration, person: str, data: Person
+    async def _reencrypt_command(
+        self, entry: CachedEvent, registration: Registration, person: str, data: Person
     ) -> RemoveAttendee:
-        """The command that gives a registration this data, under a new key that is the person's."""
+        """Build the command that replaces a registration's data, under a new key that is attributed to
+        `person`."""
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
-        command = identity_of(entry, found.id, key_id)
-        nonce, form = self._submitter.random_bytes.token(NONCE_BYTES), found.box.form_version
-        return RemoveAttendee(found.id, person, seal(data, key, nonce, entry.event.id, command, key_id, form))
+        identity = system_command_id(entry, registration.id, key_id)
+        nonce, form = self._submitter.random_bytes.token(NONCE_BYTES), registration.box.form_version
+        return RemoveAttendee(
+            registration.id, person, encrypt_person(data, key, nonce, entry.event.id, identity, key_id, form)
+        )
 
 
-def _not_returned(found: Sequence[Registration]) -> Iterator[NotReturned]:
-    """What a person is still owed."""
-    for each in found:
-        paid_minor = 0 if each.payment is UNSET else each.payment.paid_minor
-        if paid_minor > each.total_minor() and not each.is_practice:
-            yield NotReturned(each.id, paid_minor - each.total_minor(), each.seats[0].currency)
+def _refunds_due(registrations: Sequence[Registration]) -> Iterator[NotReturned]:
+    """The refunds that are still due for these registrations."""
+    for registration in registrations:
+        paid_minor = 0 if registration.payment is UNSET else registration.payment.paid_minor
+        if paid_minor > registration.total_minor() and not registration.is_practice:
+            yield NotReturned(
+                registration.id, paid_minor - registration.total_minor(), registration.seats[0].currency
+            )
 
 
-def _without(person: Person, same: Match) -> Person:
-    """A contact's data without somebody whom they registered."""
-    gone = {index for index, each in enumerate(person.attendees) if each is not None and same(each.email)}
+def _without_attendee(person: Person, matches: EmailMatcher) -> Person:
+    """A contact's data without the matching attendees and their answers."""
+    removed = {
+        index
+        for index, attendee in enumerate(person.attendees)
+        if attendee is not None and matches(attendee.email)
+    }
     return msgspec.structs.replace(
         person,
-        attendees=[None if index in gone else each for index, each in enumerate(person.attendees)],
-        seat_answers=[None if index in gone else each for index, each in enumerate(person.seat_answers)],
+        attendees=[None if index in removed else attendee for index, attendee in enumerate(person.attendees)],
+        seat_answers=[
+            None if index in removed else answers for index, answers in enumerate(person.seat_answers)
+        ],
     )
 
 
-def _decoded(values: Iterable[bytes]) -> Iterator[Envelope]:
-    """The records that are readable commands."""
+def _decode_commands(values: Iterable[bytes]) -> Iterator[Envelope]:
+    """Decode log records, and skip unreadable ones."""
     for value in values:
         try:
             yield decode_command(value)

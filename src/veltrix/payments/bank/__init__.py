@@ -1,1 +1,2 @@
-"""Bank transfers: imports statements, matches payments, and writes SEPA files for refunds."""
+"""Bank transfers: imports bank statements, matches payments to registrations, and writes SEPA files for
+refunds."""

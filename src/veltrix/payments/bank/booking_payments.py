@@ -1,4 +1,5 @@
-"""A bank's payment for somebody who booked several dates: it names one of them, and is for all."""
+"""Splits a bank transfer among the registrations of a booking (several occurrences booked at once). The
+payment reference names one registration, but the amount covers all of them."""
 
 from __future__ import annotations
 
@@ -6,26 +7,26 @@ from collections.abc import Iterable, Iterator
 from itertools import accumulate, combinations
 from typing import Final
 
-from veltrix.commands.booked_occurrences import DateTogether, owed_together
+from veltrix.commands.booked_occurrences import BookedOccurrence, total_amount_due
 from veltrix.domain.commands import RecordPayment
 from veltrix.domain.registration import Money, MoneySource, Registration, RegistrationStatus
 from veltrix.payments.bank.match_suggestions import owes_minor
-from veltrix.payments.bank.unmatched_payments import Payer
+from veltrix.payments.bank.unmatched_payments import BankPayerDetails
 from veltrix.ports.access import ApiKey
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
-from veltrix.records.refund_accounts import BankAccount, RefundAccounts
-from veltrix.series.bookings.booking_actions import AllDates, SharedPayment, is_given_up
-from veltrix.series.rebooking import money_of
+from veltrix.records.refund_accounts import BankAccount, RefundAccountStore
+from veltrix.series.bookings.booking_actions import BookingActions, SharedPayment, all_cancelled
+from veltrix.series.rebooking import payments_to_move
 
 _SHARES_APART_MS: Final = 60_000
 
 
-class SharedTransfers:
+class BookingTransferAllocator:
     """Knows what somebody owes for all their dates, and shares a transfer among them."""
 
     def __init__(
-        self, queries: Queries, clock: Clock, refund_accounts: RefundAccounts, all_dates: AllDates
+        self, queries: Queries, clock: Clock, refund_accounts: RefundAccountStore, all_dates: BookingActions
     ) -> None:
         self._queries = queries
         self._clock = clock
@@ -34,7 +35,7 @@ class SharedTransfers:
 
     async def owes_minor(self, key: ApiKey, found: Registration) -> int:
         """What money could be used for, with the dates that were booked together."""
-        return owes_minor(found) + owed_together(await self._others(key, found))
+        return owes_minor(found) + total_amount_due(await self._others(key, found))
 
     async def amounts_by_hand(self, key: ApiKey, found: Registration) -> set[int]:
         """The amounts that were perhaps recorded by hand, and not from a file. Of a payment for several dates
@@ -56,8 +57,8 @@ class SharedTransfers:
             return False
         if await self._queries.decision(identity) is not None:
             return True
-        is_late = found.status is RegistrationStatus.CANCELLED and is_given_up(others)
-        if not owed_together(others) and not is_late:
+        is_late = found.status is RegistrationStatus.CANCELLED and all_cancelled(others)
+        if not total_amount_due(others) and not is_late:
             return False
         payment = SharedPayment(
             "recordPayment", command.amount_minor, command.reference, MoneySource.TRANSFER,
@@ -66,22 +67,26 @@ class SharedTransfers:
         await self._all.pay(key, found, payment, identity)
         return True
 
-    async def learn_account(self, key: ApiKey, paid: Registration, payer: Payer) -> None:
+    async def learn_account(self, key: ApiKey, paid: Registration, payer: BankPayerDetails) -> None:
         """Remember the account that a payment came from: refunds go back there, for any of the dates."""
         account = BankAccount(payer.name, "".join(payer.account.split()).upper())
         for each in (paid, *(other.registration for other in await self._others(key, paid))):
-            await self._refund_accounts.learn(key.organizer, each, account, self._clock.now_ms())
+            await self._refund_accounts.save_from_statement(
+                key.organizer, each, account, self._clock.now_ms()
+            )
 
-    async def _others(self, key: ApiKey, found: Registration) -> list[DateTogether]:
+    async def _others(self, key: ApiKey, found: Registration) -> list[BookedOccurrence]:
         """The other dates; none if the key is only for some of them."""
-        others = [each for each in await self._all.dates.of(found) if each.registration.id != found.id]
+        others = [
+            each for each in await self._all.dates.occurrences_of(found) if each.registration.id != found.id
+        ]
         return others if all(key.sees(each.event.id) for each in others) else []
 
 
 def _by_hand(found: Registration) -> Iterator[Money]:
     """The money that did not come online or with a bank's file, as far as that is known."""
     known = (MoneySource.TRANSFER, MoneySource.PROVIDER)
-    return (each for each in money_of(found) if each.source not in known or not each.reference)
+    return (each for each in payments_to_move(found) if each.source not in known or not each.reference)
 
 
 def _in_a_row(money: Iterable[Money]) -> list[list[int]]:

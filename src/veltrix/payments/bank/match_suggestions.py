@@ -1,4 +1,5 @@
-"""Finds for whom a payment probably is: by invoice, name and amount, among those who owe money."""
+"""Suggests the registration that an unmatched bank transfer is for, by comparing invoice number, payer name
+and amount with the registrations that have an amount due."""
 
 from __future__ import annotations
 
@@ -11,13 +12,13 @@ from typing import NamedTuple
 from msgspec import UNSET
 
 from veltrix.domain.registration import SEATED, Registration, RegistrationStatus
-from veltrix.formatting.name_matching import sounding
+from veltrix.formatting.name_matching import phonetic_key
 from veltrix.payments.bank.unmatched_payments import Part
 
 _WANTS_PLACES = (RegistrationStatus.WAITLISTED, RegistrationStatus.EXPIRED)
 
 
-class Suggestion(NamedTuple):
+class MatchSuggestion(NamedTuple):
     """For whom a payment probably is, and whether that was found by `reference`, `name` or `amount`."""
 
     parts: tuple[Part, ...] = ()
@@ -64,7 +65,7 @@ def still_suggested(by: str, parts: Sequence[Part], debts: Mapping[str, int]) ->
     return list(parts) if by == "reference" or any(owed) else []
 
 
-class Debtors:
+class DebtorIndex:
     """Those of an event who owe money."""
 
     def __init__(self, debtors: Sequence[Debtor]) -> None:
@@ -79,24 +80,24 @@ class Debtors:
             if each.words:
                 self._by_word[max(each.words, key=len)].append(each)
 
-    def suggest(self, amount_minor: int, text: str) -> Suggestion:
+    def suggest(self, amount_minor: int, text: str) -> MatchSuggestion:
         """For whom a payment with this text probably is: somebody whose invoice or name it has, or else the
         only one, or the only two, who owe exactly that."""
         if invoiced := self._invoiced(text):
-            return Suggestion(shared(amount_minor, _owed(invoiced)), "name")
-        words = set(sounding(text).split())
+            return MatchSuggestion(shared(amount_minor, _owed(invoiced)), "name")
+        words = set(phonetic_key(text).split())
         named = [each for word in words for each in self._by_word.get(word, ()) if each.words <= words]
         exact = [each for each in named if each.owes_minor == amount_minor]
         if exact:
-            return Suggestion((Part(exact[0].registration.id, amount_minor),), "name")
+            return MatchSuggestion((Part(exact[0].registration.id, amount_minor),), "name")
         if named:
             named.sort(key=lambda each: each.registration.arrival)
-            return Suggestion(shared(amount_minor, _owed(named)), "name")
+            return MatchSuggestion(shared(amount_minor, _owed(named)), "name")
         alone = self._by_amount.get(amount_minor, [])
         if len(alone) == 1:
-            return Suggestion((Part(alone[0].registration.id, amount_minor),), "amount")
+            return MatchSuggestion((Part(alone[0].registration.id, amount_minor),), "amount")
         pair = [] if alone else self._pair(amount_minor)
-        return Suggestion(shared(amount_minor, _owed(pair)), "amount") if pair else Suggestion()
+        return MatchSuggestion(shared(amount_minor, _owed(pair)), "amount") if pair else MatchSuggestion()
 
     def _invoiced(self, text: str) -> list[Debtor]:
         """Those whose invoices a text names. Banks and people drop or change the signs in a number."""

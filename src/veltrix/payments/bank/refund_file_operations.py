@@ -1,4 +1,5 @@
-"""Operations with which money goes back by bank transfer: who is owed some, their accounts, and the files."""
+"""API operations for refunds by bank transfer: list the refunds due, store the recipients' bank accounts, and
+manage the SEPA files that the organizer uploads to the bank."""
 
 from __future__ import annotations
 
@@ -12,7 +13,7 @@ from zoneinfo import ZoneInfo
 import msgspec
 from msgspec import Meta
 
-from veltrix.commands.booked_occurrences import DateTogether
+from veltrix.commands.booked_occurrences import BookedOccurrence
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter
@@ -23,33 +24,33 @@ from veltrix.domain.money.payment_reference import payment_reference
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import MoneySource, Registration
 from veltrix.domain.rules.version_6 import MONEY_SOURCES
-from veltrix.events.operations import owned
-from veltrix.payments.bank.refund_files import Entry, FileState, RefundFile, RefundFiles
-from veltrix.payments.bank.sepa import Sender, Transfer, credit_transfers
+from veltrix.events.operations import load_own_event
+from veltrix.payments.bank.refund_files import FileState, RefundFile, RefundFileEntry, RefundFileStore
+from veltrix.payments.bank.sepa import SepaCreditTransfer, SepaDebtorAccount, credit_transfers
 from veltrix.payments.bank.statement_import import decided
 from veltrix.ports.access import Scope
 from veltrix.ports.registration import Ports
 from veltrix.records.refund_accounts import BankAccount
 from veltrix.records.store import Record
-from veltrix.registrations.actions import Registrations
+from veltrix.registrations.actions import RegistrationOperations
 from veltrix.schemas.payment_methods import is_iban, is_sepa
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_requests import check_line
-from veltrix.schemas.registration_responses import time_of
+from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.series.bookings.mails import BookingMails
-from veltrix.web.authorization import Who
-from veltrix.web.cursors import page_size, read_cursor, write_cursor
+from veltrix.web.authorization import Audience
+from veltrix.web.cursors import encode_cursor, page_size, parse_cursor
 from veltrix.web.operations import (
     BY_REF,
     CURSOR,
     LIMIT,
     ORGANIZER,
     PUBLIC,
+    BodySchema,
     Operation,
-    Shape,
 )
-from veltrix.web.problems import FaultAt, Problem, invalid_body
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 XML: Final = "application/xml"
 _AT_ONCE: Final = 64
@@ -124,7 +125,7 @@ class RefundFileList(msgspec.Struct):
 
 _account = msgspec.json.Decoder(BankAccountIn)
 _make = msgspec.json.Decoder(RefundFileBody)
-_FILE: Final = {200: Shape(RefundFileOut, meaning="The file")}
+_FILE: Final = {200: BodySchema(RefundFileOut, meaning="The file")}
 
 
 class RefundFileOperations:
@@ -136,8 +137,8 @@ class RefundFileOperations:
         settings: LiveSettings,
         event_cache: EventCache,
         submitter: CommandSubmitter,
-        refund_files: RefundFiles,
-        registrations: Registrations,
+        refund_files: RefundFileStore,
+        registrations: RegistrationOperations,
         mails: BookingMails | None,
     ) -> None:
         self._mails = mails
@@ -158,14 +159,14 @@ class RefundFileOperations:
         " have one sum, which is listed with each of them, and gets into one file.",
         scope=Scope.READ,
         query=(CURSOR, LIMIT),
-        answers={200: Shape(TransferRefundPage, meaning="A page of refunds")},
+        answers={200: BodySchema(TransferRefundPage, meaning="A page of refunds")},
         problems=("unknown_event", "bad_cursor"),
     )
-    async def owed(self, call: Call) -> Answer:
+    async def owed(self, call: HttpRequest) -> HttpResponse:
         """Who is owed money, and the accounts that are known."""
         query = call.query("cursor", "limit")
-        event = (await owned(self._event_cache, call)).event
-        after = read_cursor(query, "transfer-refunds", event.id, int)
+        event = (await load_own_event(self._event_cache, call)).event
+        after = parse_cursor(query, "transfer-refunds", event.id, int)
         found, following = await self._files.owed(
             event, call.organizer_key.sees, -1 if after is None else after, page_size(query)
         )
@@ -183,8 +184,8 @@ class RefundFileOperations:
             )
             for each, data in zip(found, opened, strict=True)
         ]
-        cursor = None if following is None else write_cursor("transfer-refunds", event.id, following)
-        return json_answer(TransferRefundPage(items, cursor))
+        cursor = None if following is None else encode_cursor("transfer-refunds", event.id, following)
+        return json_response(TransferRefundPage(items, cursor))
 
     @Operation(
         "GET",
@@ -194,15 +195,15 @@ class RefundFileOperations:
         ORGANIZER,
         "As the person entered it, or the bank named it with their payment.",
         scope=Scope.READ,
-        answers={200: Shape(RefundAccountOut, meaning="The account")},
+        answers={200: BodySchema(RefundAccountOut, meaning="The account")},
         problems=(*BY_REF, "organizers_only"),
     )
-    async def account(self, call: Call) -> Answer:
+    async def account(self, call: HttpRequest) -> HttpResponse:
         """Somebody's account."""
         call.query()
-        subject = await self._registrations.subject(call)
+        subject = await self._registrations.resolve(call)
         found, _ = await self._files.account(subject.entry.event, subject.registration)
-        return json_answer(RefundAccountOut(_account_out(found)))
+        return json_response(RefundAccountOut(_account_out(found)))
 
     @Operation(
         "PUT",
@@ -212,9 +213,9 @@ class RefundFileOperations:
         PUBLIC,
         "For what was paid by bank transfer. Not while the refund is in a file for the bank.",
         scope=Scope.WRITE,
-        open_to=Who.CONTACT,
+        open_to=Audience.CONTACT,
         body=(
-            Shape(
+            BodySchema(
                 BankAccountIn,
                 example={"account_holder": "Ada Example", "iban": "DE89 3704 0044 0532 0130 00"},
             ),
@@ -222,13 +223,13 @@ class RefundFileOperations:
         answers={204: None},
         problems=(*BY_REF, "person_erased", "refund_in_file"),
     )
-    async def save_account(self, call: Call) -> Answer:
+    async def save_account(self, call: HttpRequest) -> HttpResponse:
         """Store somebody's account."""
         body = await call.json(_account, self._settings.current.body_max_bytes)
-        subject = await self._registrations.subject(call)
+        subject = await self._registrations.resolve(call)
         account = account_of(body.account_holder, body.iban)
         await self._files.enter(subject.entry.event, subject.registration, account)
-        return Answer(204)
+        return HttpResponse(204)
 
     @Operation(
         "POST",
@@ -239,20 +240,20 @@ class RefundFileOperations:
         "A SEPA credit transfer (pain.001.001.09) for everybody who is owed money that came by transfer,"
         " whose account is known, and who is in no other file. It is fixed: get it as often as you need it.",
         scope=Scope.WRITE,
-        body=(Shape(RefundFileBody, example={}),),
+        body=(BodySchema(RefundFileBody, example={}),),
         body_required=False,
         answers=_FILE,
         problems=("unknown_event", "no_bank_account", "no_refund_by_file"),
     )
-    async def make(self, call: Call) -> Answer:
+    async def make(self, call: HttpRequest) -> HttpResponse:
         """Make a file."""
         await call.json(_make, self._settings.current.body_max_bytes, empty=b"{}")
-        entry = await owned(self._event_cache, call)
+        entry = await load_own_event(self._event_cache, call)
         _sender(entry)
         made = await self._files.make(entry.event, call.organizer_key.sees)
         if made is None:
             raise Problem("no_refund_by_file")
-        return json_answer(_file_out(made))
+        return json_response(_file_out(made))
 
     @Operation(
         "GET",
@@ -261,14 +262,14 @@ class RefundFileOperations:
         "List the files with refunds",
         ORGANIZER,
         scope=Scope.READ,
-        answers={200: Shape(RefundFileList, meaning="The files")},
+        answers={200: BodySchema(RefundFileList, meaning="The files")},
         problems=("unknown_event",),
     )
-    async def list(self, call: Call) -> Answer:
+    async def list(self, call: HttpRequest) -> HttpResponse:
         """The files of an event."""
         call.query()
-        event = (await owned(self._event_cache, call)).event
-        return json_answer(RefundFileList([_file_out(each) for each in await self._files.all(event)]))
+        event = (await load_own_event(self._event_cache, call)).event
+        return json_response(RefundFileList([_file_out(each) for each in await self._files.all(event)]))
 
     @Operation(
         "GET",
@@ -278,7 +279,7 @@ class RefundFileOperations:
         ORGANIZER,
         "Not any more once it is marked as sent.",
         scope=Scope.WRITE,
-        answers={200: Shape(None, XML, "The file")},
+        answers={200: BodySchema(None, XML, "The file")},
         problems=(
             "unknown_event",
             "not_found",
@@ -287,10 +288,10 @@ class RefundFileOperations:
             "refund_file_outdated",
         ),
     )
-    async def get(self, call: Call) -> Answer:
+    async def get(self, call: HttpRequest) -> HttpResponse:
         """The file as the bank takes it."""
         call.query()
-        entry = await owned(self._event_cache, call)
+        entry = await load_own_event(self._event_cache, call)
         record, event = await self._found(entry, call), entry.event
         if record.value.state in _CLOSED:
             raise Problem("refund_file_closed")
@@ -303,7 +304,7 @@ class RefundFileOperations:
         now = datetime.fromtimestamp(self._ports.clock.now_ms() / 1000, ZoneInfo(event.spec.time_zone))
         name = f'attachment; filename="{record.id}.xml"'
         headers = [(b"content-disposition", name.encode()), (b"cache-control", b"no-store")]
-        return Answer(200, credit_transfers(record.id, sender, transfers, now), headers, XML.encode())
+        return HttpResponse(200, credit_transfers(record.id, sender, transfers, now), headers, XML.encode())
 
     @Operation(
         "POST",
@@ -316,9 +317,9 @@ class RefundFileOperations:
         answers=_FILE,
         problems=("unknown_event", "not_found", "refund_file_closed", "upgrade_in_progress"),
     )
-    async def sent(self, call: Call) -> Answer:
+    async def sent(self, call: HttpRequest) -> HttpResponse:
         """Record the refunds in a file."""
-        entry = await owned(self._event_cache, call)
+        entry = await load_own_event(self._event_cache, call)
         await self._submitter.rules.require(entry.partition, MONEY_SOURCES)
         record = await self._found(entry, call)
         if record.value.state is FileState.OPEN:
@@ -328,14 +329,14 @@ class RefundFileOperations:
         if record.value.state is FileState.SENDING:
             value, gate = deepcopy(record.value), asyncio.Semaphore(_AT_ONCE)
 
-            async def recorded(refunds: Sequence[Entry]) -> None:
+            async def recorded(refunds: Sequence[RefundFileEntry]) -> None:
                 async with gate:
                     await self._record(call, record.id, refunds)
 
             await asyncio.gather(*map(recorded, value.transfers().values()))
             value.state, value.sent_ms = FileState.SENT, self._ports.clock.now_ms()
             record = await self._files.change(record, value) or await self._found(entry, call)
-        return json_answer(_file_out(record))
+        return json_response(_file_out(record))
 
     @Operation(
         "DELETE",
@@ -348,16 +349,16 @@ class RefundFileOperations:
         answers={204: None},
         problems=("unknown_event", "not_found", "refund_file_closed"),
     )
-    async def discard(self, call: Call) -> Answer:
+    async def discard(self, call: HttpRequest) -> HttpResponse:
         """Forget a file that was not sent."""
-        record = await self._found(await owned(self._event_cache, call), call)
+        record = await self._found(await load_own_event(self._event_cache, call), call)
         if record.value.state is not FileState.DISCARDED:
             if record.value.state is not FileState.OPEN:
                 raise Problem("refund_file_closed")
             await self._moved(record, FileState.DISCARDED)
-        return Answer(204)
+        return HttpResponse(204)
 
-    async def _found(self, entry: CachedEvent, call: Call) -> Record[RefundFile]:
+    async def _found(self, entry: CachedEvent, call: HttpRequest) -> Record[RefundFile]:
         found = await self._files.get(entry.event, call.params["file"])
         if found is None or not all(
             call.organizer_key.sees(each.event) for each in found.value.entries if each.event
@@ -373,8 +374,8 @@ class RefundFileOperations:
         return changed
 
     async def _transfer(
-        self, listed: str, entries: Sequence[Entry], opened: dict[str, BankAccount], title: str
-    ) -> Transfer:
+        self, listed: str, entries: Sequence[RefundFileEntry], opened: dict[str, BankAccount], title: str
+    ) -> SepaCreditTransfer:
         """A refund as the bank wants it. Raises `Problem` if it is not owed any more."""
         for entry in entries:
             owed = owed_by_transfer(await self._registration(entry.registration))
@@ -385,13 +386,15 @@ class RefundFileOperations:
             payment_reference(await self._registration(listed)),
         )
         amount_minor = sum(each.amount_minor for each in entries)
-        return Transfer(account.holder, account.iban, amount_minor, reference, f"{reference} {title}")
+        return SepaCreditTransfer(
+            account.holder, account.iban, amount_minor, reference, f"{reference} {title}"
+        )
 
-    async def _record(self, call: Call, file: str, refunds: Sequence[Entry]) -> None:
+    async def _record(self, call: HttpRequest, file: str, refunds: Sequence[RefundFileEntry]) -> None:
         """Record the refunds of one transfer, once, and note those whose money had gone back otherwise. One
         mail is about all."""
         organizer, told = call.organizer_key.organizer, len(refunds) > 1
-        dates = list[DateTogether]()
+        dates = list[BookedOccurrence]()
         for refund in refunds:
             found = await self._registration(refund.registration)
             entry = await self._event_cache.find(found.event)
@@ -404,11 +407,11 @@ class RefundFileOperations:
                 self._ports.clock, self._submitter.gateway, call, entry, identity, command
             )
             refund.refused = settled.decision.outcome is not Outcome.ACCEPTED
-            dates.append(DateTogether(found, entry.event))
+            dates.append(BookedOccurrence(found, entry.event))
         if told and self._mails is not None:
             dates.sort(key=lambda each: each.event.spec.starts_ms())
             sent_minor = sum(each.amount_minor for each in refunds)
-            await self._mails.tell_money(organizer, f"{file} {refunds[0].listed}", dates, sent_minor)
+            await self._mails.notify_refund(organizer, f"{file} {refunds[0].listed}", dates, sent_minor)
 
     async def _registration(self, registration: str) -> Registration:
         found = await self._ports.queries.registration(registration)
@@ -421,20 +424,20 @@ def account_of(holder: str, iban: str) -> BankAccount:
     plain = "".join(iban.split()).upper()
     faults = list(check_line("/account_holder", holder))
     if not is_iban(plain):
-        faults.append(FaultAt("/iban", "no_iban"))
+        faults.append(FieldFault("/iban", "no_iban"))
     elif not is_sepa(plain):
-        faults.append(FaultAt("/iban", "no_sepa_iban"))
+        faults.append(FieldFault("/iban", "no_sepa_iban"))
     if faults:
         raise invalid_body(*faults)
     return BankAccount(holder.strip(), plain)
 
 
-def _sender(entry: CachedEvent) -> Sender:
+def _sender(entry: CachedEvent) -> SepaDebtorAccount:
     """The account to which people pay, and from which their money goes back. Raises `Problem`."""
     terms = entry.event.spec.payment
     if terms is None or terms.transfer is None:
         raise Problem("no_bank_account")
-    return Sender(terms.transfer.account_holder, terms.transfer.iban, terms.transfer.bic)
+    return SepaDebtorAccount(terms.transfer.account_holder, terms.transfer.iban, terms.transfer.bic)
 
 
 def _account_out(account: BankAccount | None) -> BankAccountOut | None:
@@ -449,7 +452,7 @@ def _file_out(record: Record[RefundFile]) -> RefundFileOut:
         len(value.transfers()),
         value.amount_minor,
         CURRENCY,
-        time_of(record.document.created_ms),
-        time_of(value.sent_ms) if value.sent_ms else None,
+        format_timestamp(record.document.created_ms),
+        format_timestamp(value.sent_ms) if value.sent_ms else None,
         [each.registration for each in value.entries if each.refused],
     )

@@ -1,8 +1,8 @@
-"""Files for the bank, with which money goes back that came by bank transfer.
+"""Stores refund files: batches of refunds by bank transfer, which the organizer uploads to the bank.
 
-A file is fixed when it is made: whoever is in it is in no other one. Once it is marked as sent, each refund
-is recorded under an id that is made of the file's, so that repeating this records nothing twice. Dates that
-were booked together have an entry each, and share one transfer.
+A file's entries are fixed at creation, and a refund is in only one file. When the file is marked as sent,
+each refund is recorded under an id derived from the file's id, which makes that step idempotent. The
+occurrences of a booking have one entry each, but share one bank transfer.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec import UNSET
 
-from veltrix.commands.booked_occurrences import DatesTogether, DateTogether
+from veltrix.commands.booked_occurrences import BookedOccurrence, BookingLookup
 from veltrix.commands.feature_interfaces import SeriesReader
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
@@ -24,9 +24,9 @@ from veltrix.domain.registration import PaymentState, Registration, Registration
 from veltrix.domain.rules.version_10 import VERSION_10
 from veltrix.ports.queries import Filter
 from veltrix.ports.registration import Ports
-from veltrix.records.locks import Turns
-from veltrix.records.refund_accounts import BankAccount, RefundAccounts, SealedAccount
-from veltrix.records.store import Record, Records
+from veltrix.records.locks import Locks
+from veltrix.records.refund_accounts import BankAccount, EncryptedAccount, RefundAccountStore
+from veltrix.records.store import Record, RecordStore
 from veltrix.web.problems import Problem
 
 PREFIX: Final = "refund-"
@@ -41,7 +41,7 @@ class FileState(StrEnum):
     DISCARDED = "discarded"
 
 
-class Entry(msgspec.Struct):
+class RefundFileEntry(msgspec.Struct):
     """A refund in a file. `money` is the reference of the payment that it is taken from first. `account` is
     encrypted. `refused`: it could not be recorded, because the money had gone back otherwise. If it shares a
     transfer with other dates, that is `listed` with this registration, and `event` is the entry's own."""
@@ -49,7 +49,7 @@ class Entry(msgspec.Struct):
     registration: str
     amount_minor: int
     money: str
-    account: SealedAccount
+    account: EncryptedAccount
     refused: bool = False
     listed: str = ""
     event: str = ""
@@ -58,7 +58,7 @@ class Entry(msgspec.Struct):
 class RefundFile(msgspec.Struct):
     """A file, by the id that the bank sees."""
 
-    entries: list[Entry]
+    entries: list[RefundFileEntry]
     state: FileState = FileState.OPEN
     sent_ms: int = 0
 
@@ -67,30 +67,30 @@ class RefundFile(msgspec.Struct):
         """What all its refunds come to."""
         return sum(each.amount_minor for each in self.entries)
 
-    def transfers(self) -> dict[str, list[Entry]]:
+    def transfers(self) -> dict[str, list[RefundFileEntry]]:
         """The entries of each transfer, by the registration that it is listed with."""
-        found = dict[str, list[Entry]]()
+        found = dict[str, list[RefundFileEntry]]()
         for each in self.entries:
             found.setdefault(each.listed or each.registration, []).append(each)
         return found
 
 
-class Waiting(NamedTuple):
+class PendingFileRefund(NamedTuple):
     """The file that a refund is in until it is recorded, the event of that file, and the account in it."""
 
     file: str
     event: str
-    account: SealedAccount
+    account: EncryptedAccount
 
 
-class Refund(NamedTuple):
+class BankRefund(NamedTuple):
     """One transfer to somebody: for this registration, or for dates that were booked with it. `account` is
     None if it is not known."""
 
     registration: Registration
-    entries: list[tuple[Owed, SealedAccount | None]]
+    entries: list[tuple[Owed, EncryptedAccount | None]]
     account: BankAccount | None
-    waiting: Waiting | None
+    waiting: PendingFileRefund | None
 
     @property
     def amount_minor(self) -> int:
@@ -98,7 +98,7 @@ class Refund(NamedTuple):
         return sum(owed.amount_minor for owed, _ in self.entries)
 
 
-class RefundFiles:
+class RefundFileStore:
     """The files of all events."""
 
     def __init__(
@@ -106,25 +106,25 @@ class RefundFiles:
         ports: Ports,
         signer: Signer,
         series_reader: SeriesReader,
-        booked_occurrences: DatesTogether,
-        refund_accounts: RefundAccounts,
-        locks: Turns,
+        booked_occurrences: BookingLookup,
+        refund_accounts: RefundAccountStore,
+        locks: Locks,
     ) -> None:
         self._ports = ports
         self._series_reader = series_reader
         self._refund_accounts = refund_accounts
         self._locks = locks
         self._dates = booked_occurrences
-        self._records = Records(ports.documents, signer, ports.entropy, "refund-file", RefundFile)
+        self._records = RecordStore(ports.documents, signer, ports.entropy, "refund-file", RefundFile)
 
     async def owed(
         self, event: Event, sees: Callable[[str], bool], after: int, limit: int
-    ) -> tuple[list[Refund], int | None]:
+    ) -> tuple[list[BankRefund], int | None]:
         """Some people of an event to whom money should go back by transfer, by arrival, and after whom the
         next ones come. With it goes that of their other dates, if the reader `sees` those."""
         queries = self._ports.queries
         wanted = [Filter(event.id, payments=frozenset({PaymentState.REFUND_OWED}))]
-        if not await self._series_reader.is_alone(
+        if not await self._series_reader.is_sold_individually(
             event
         ):  # this date may have kept all its money as the course's fee
             wanted.append(Filter(event.id, frozenset({RegistrationStatus.CANCELLED})))
@@ -135,7 +135,7 @@ class RefundFiles:
         owed = [(each, await self._owed_with(event, each, sees)) for each in page]
         parts = [part.registration for _, some in owed for part in some]
         waiting = await self.waiting(event, parts)
-        sealed = await self._refund_accounts.sealed(event.organizer, parts)
+        sealed = await self._refund_accounts.load_encrypted(event.organizer, parts)
         sealed |= {each.id: waiting[each.id].account for each in parts if each.id in waiting}
         known = await self.opened({each.id: each.event for each in parts}, sealed)
 
@@ -148,7 +148,7 @@ class RefundFiles:
             if some:
                 lead = some[0].registration.id
                 same = [(one, sealed.get(one.registration.id)) for one in some if way(one) == way(some[0])]
-                found.append(Refund(each, same, known.get(lead), waiting.get(lead)))
+                found.append(BankRefund(each, same, known.get(lead), waiting.get(lead)))
         return found, page[-1].arrival if len(page) == limit else None
 
     async def _owed_with(self, event: Event, found: Registration, sees: Callable[[str], bool]) -> list[Owed]:
@@ -156,22 +156,22 @@ class RefundFiles:
         same account. Processes before rules version 10 know only files for one event."""
         others = [
             each
-            for each in await self._dates.of(found)
+            for each in await self._dates.occurrences_of(found)
             if each.registration.id != found.id and sees(each.event.id) and _iban(each.event) == _iban(event)
         ]
-        if not await self._dates.have_rules(others, VERSION_10):
+        if not await self._dates.have_rules_version(others, VERSION_10):
             others = []
         dates = (found, *(each.registration for each in others))
         return [owed for each in dates if (owed := owed_by_transfer(each)) is not None]
 
     async def opened(
-        self, events: dict[str, str], sealed: dict[str, SealedAccount]
+        self, events: dict[str, str], sealed: dict[str, EncryptedAccount]
     ) -> dict[str, BankAccount]:
         """The accounts of registrations with these events, without those of people who were erased."""
         found = dict[str, BankAccount]()
         for event in dict.fromkeys(events.values()):
             own = {each: account for each, account in sealed.items() if events[each] == event}
-            found |= await self._refund_accounts.opened(event, own)
+            found |= await self._refund_accounts.decrypt(event, own)
         return found
 
     async def all(self, event: Event) -> list[Record[RefundFile]]:
@@ -188,17 +188,17 @@ class RefundFiles:
         """Store a change; None if somebody else was faster."""
         return await self._records.change(record, value)
 
-    async def waiting(self, event: Event, owed: Sequence[Registration]) -> dict[str, Waiting]:
+    async def waiting(self, event: Event, owed: Sequence[Registration]) -> dict[str, PendingFileRefund]:
         """Who is in a file whose refunds are not recorded yet, by registration, at least of these. Whoever
         booked several dates may be in the file of any of them."""
         of_event = event.id if all(each.booking is UNSET for each in owed) else ""
-        found, before = dict[str, Waiting](), None
+        found, before = dict[str, PendingFileRefund](), None
         while True:
             page = await self._records.page(
                 event.organizer, limits.PAGE_MAX_ROWS, event=of_event, before=before
             )
             found |= {
-                entry.registration: Waiting(each.id, each.document.event, entry.account)
+                entry.registration: PendingFileRefund(each.id, each.document.event, entry.account)
                 for each in page
                 if each.value.state in (FileState.OPEN, FileState.SENDING)
                 for entry in each.value.entries
@@ -209,24 +209,24 @@ class RefundFiles:
 
     async def account(self, event: Event, owed: Registration) -> tuple[BankAccount | None, bool]:
         """To which account a registration's money goes, and whether that is fixed: it is in a file."""
-        return await self.account_of_all([DateTogether(owed, event)])
+        return await self.account_of_all([BookedOccurrence(owed, event)])
 
-    async def account_of_all(self, dates: Sequence[DateTogether]) -> tuple[BankAccount | None, bool]:
+    async def account_of_all(self, dates: Sequence[BookedOccurrence]) -> tuple[BankAccount | None, bool]:
         """The same for one or more dates that are shown as one sum. If their accounts differ, it is one that
         is missing, or else one that can be changed."""
         accounts, found = self._refund_accounts, list[tuple[BankAccount | None, bool]]()
         waiting = await self.waiting(dates[0].event, [each.registration for each in dates])
         for owed, event in dates:
             if owed.id in waiting:
-                opened = await accounts.opened(event.id, {owed.id: waiting[owed.id].account})
+                opened = await accounts.decrypt(event.id, {owed.id: waiting[owed.id].account})
                 found.append((opened.get(owed.id), True))
             else:
-                found.append((await accounts.of(event.organizer, owed), False))
+                found.append((await accounts.get(event.organizer, owed), False))
         if len({account for account, _ in found}) == 1:
             return found[0][0], any(fixed for _, fixed in found)
         return min(found, key=lambda each: (each[0] is not None, each[1]))
 
-    async def enter_for_all(self, dates: Sequence[DateTogether], account: BankAccount) -> None:
+    async def enter_for_all(self, dates: Sequence[BookedOccurrence], account: BankAccount) -> None:
         """Store an account for those of the dates that are in no file. Raises `Problem` if all are."""
         waiting = await self.waiting(dates[0].event, [each.registration for each in dates])
         free = [each for each in dates if each.registration.id not in waiting]
@@ -238,19 +238,19 @@ class RefundFiles:
         now_ms = self._ports.clock.now_ms()
         if owed.id in await self.waiting(event, [owed]):
             raise Problem("refund_in_file")
-        if not await self._refund_accounts.enter(event.organizer, owed, account, now_ms):
+        if not await self._refund_accounts.save_entered(event.organizer, owed, account, now_ms):
             raise Problem("person_erased")
         fixed = (await self.waiting(event, [owed])).get(owed.id)  # it may have been made at the same time
         if fixed is not None:
-            opened = await self._refund_accounts.opened(event.id, {owed.id: fixed.account})
+            opened = await self._refund_accounts.decrypt(event.id, {owed.id: fixed.account})
             if opened.get(owed.id) != account:
                 raise Problem("refund_in_file")
 
     async def make(self, event: Event, sees: Callable[[str], bool]) -> Record[RefundFile] | None:
         """A file for everybody who is owed money, is in no other file, and whose account is known. None if
         there is nobody. An organizer's are made one at a time, because dates share their people."""
-        refunds, after = list[Refund](), -1
-        async with self._locks.take(event.organizer, "refunds") as turn:
+        refunds, after = list[BankRefund](), -1
+        async with self._locks.hold(event.organizer, "refunds") as turn:
             await self._ports.queries.barrier()
             while len(refunds) < limits.REFUND_FILE_MAX_PEOPLE:
                 page, following = await self.owed(event, sees, after, limits.PAGE_MAX_ROWS)
@@ -271,13 +271,13 @@ class RefundFiles:
             return made
 
 
-def _entries(refunds: Sequence[Refund]) -> list[Entry]:
+def _entries(refunds: Sequence[BankRefund]) -> list[RefundFileEntry]:
     """What a file has of these refunds. Two registrations for one date may lead to the same other ones."""
-    found = dict[str, Entry]()
+    found = dict[str, RefundFileEntry]()
     for refund in refunds:
         for (own, amount_minor, money), account in refund.entries:
             assert account is not None, "it was opened"
-            entry = Entry(
+            entry = RefundFileEntry(
                 own.id, amount_minor, money, account, listed=refund.registration.id, event=own.event
             )
             found.setdefault(own.id, entry)

@@ -1,6 +1,7 @@
-"""Writes credit transfers as banks take them: ISO 20022 pain.001.001.09, with the rules of SEPA.
+"""Writes SEPA credit transfer files (ISO 20022 pain.001.001.09).
 
-Banks refuse a whole file because of one character, so texts are spelled with those that all of them take.
+Banks reject a whole file for one unsupported character, so texts are transliterated to the characters that
+all banks accept.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ _REFUSED: Final = re.compile(r"[^A-Za-z0-9/?:().,'+ -]+")
 _TWICE: Final = re.compile(r"([ /])\1+")
 
 
-class Transfer(NamedTuple):
+class SepaCreditTransfer(NamedTuple):
     """A transfer to somebody, in cents. `reference` is unique in the file."""
 
     name: str
@@ -38,7 +39,7 @@ class Transfer(NamedTuple):
     text: str
 
 
-class Sender(NamedTuple):
+class SepaDebtorAccount(NamedTuple):
     """The account that the money comes from."""
 
     name: str
@@ -46,7 +47,9 @@ class Sender(NamedTuple):
     bic: str = ""
 
 
-def credit_transfers(identity: str, sender: Sender, transfers: Sequence[Transfer], made: datetime) -> bytes:
+def credit_transfers(
+    identity: str, sender: SepaDebtorAccount, transfers: Sequence[SepaCreditTransfer], made: datetime
+) -> bytes:
     """The file. Banks carry it out on the day when it is `made`, and refuse a second one with the same
     identity."""
     root = ElementTree.Element("Document", xmlns=_NAMESPACE)

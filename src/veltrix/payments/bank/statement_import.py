@@ -1,4 +1,5 @@
-"""Records the payments in a bank's file, and keeps those in question for the organizer."""
+"""Imports a bank statement: records the payments that match a registration, and stores the unmatched ones for
+the organizer to decide."""
 
 from __future__ import annotations
 
@@ -11,7 +12,7 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from veltrix.commands.event_cache import CachedEvent, EventCache
-from veltrix.commands.gateway import CommandGateway, Queued, Settled
+from veltrix.commands.gateway import CommandGateway, DecidedCommand, QueuedCommand
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
@@ -20,24 +21,24 @@ from veltrix.domain.identifiers import command_id
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import MoneySource, PaymentState, Registration, RegistrationStatus
 from veltrix.domain.rules.version_6 import MONEY_SOURCES
-from veltrix.events.operations import owned
-from veltrix.formatting.name_matching import sounding
+from veltrix.events.operations import load_own_event
+from veltrix.formatting.name_matching import phonetic_key
 from veltrix.observability.logging import get_logger
-from veltrix.payments.bank.booking_payments import SharedTransfers
-from veltrix.payments.bank.match_suggestions import Debtor, Debtors, Suggestion, owes_minor, shared
+from veltrix.payments.bank.booking_payments import BookingTransferAllocator
+from veltrix.payments.bank.match_suggestions import Debtor, DebtorIndex, MatchSuggestion, owes_minor, shared
 from veltrix.payments.bank.statements.reader import (
-    BankFile,
-    BankOrder,
-    BankRow,
+    ParsedStatement,
+    StatementParseParams,
+    StatementPayment,
     look_at_bank_file,
     read_bank_file,
 )
 from veltrix.payments.bank.unmatched_payments import (
+    BankPayerDetails,
     Part,
-    Payer,
-    PaymentQuestions,
-    Question,
     Reason,
+    UnmatchedPayment,
+    UnmatchedPaymentStore,
     question_id,
 )
 from veltrix.payments.operations import bank_day
@@ -46,16 +47,16 @@ from veltrix.ports.isolation import Isolation, Limits, Task, TaskFailed
 from veltrix.ports.queries import Filter
 from veltrix.ports.registration import Ports
 from veltrix.ports.system import Clock
-from veltrix.records.locks import Turns
-from veltrix.registrations.transfers import received_from
+from veltrix.records.locks import Locks
+from veltrix.registrations.transfers import follow_transfers
 from veltrix.schemas.personal_data import decrypt_registrations
-from veltrix.schemas.registration_responses import BalanceOut, balance
-from veltrix.spreadsheets.reader_protocol import Overview
+from veltrix.schemas.registration_responses import BalanceOut, balance_out
+from veltrix.spreadsheets.reader_protocol import FileOverview
 from veltrix.spreadsheets.xlsx_export import XLSX
-from veltrix.web.disconnects import unless_gone
-from veltrix.web.operations import ORGANIZER, Operation, Param, Shape
-from veltrix.web.problems import FaultAt, OtherEvent, Problem, invalid_body, invalid_query
-from veltrix.web.requests import Answer, Call, json_answer, require_type
+from veltrix.web.disconnects import cancel_on_disconnect
+from veltrix.web.operations import ORGANIZER, BodySchema, Operation, QueryParam
+from veltrix.web.problems import FieldFault, OtherEvent, Problem, invalid_body, invalid_query
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response, require_media_type
 
 _log = get_logger("registration")
 T = TypeVar("T")
@@ -66,7 +67,7 @@ TYPES: Final = (
 )
 """The media types of banks' files."""
 _AT_ONCE: Final = 64
-_NOBODY: Final = Suggestion()
+_NOBODY: Final = MatchSuggestion()
 _LIMITS: Final = Limits(
     limits.SPREADSHEET_MEMORY_MAX_BYTES,
     limits.SPREADSHEET_READ_FILE_MAX_BYTES,
@@ -137,15 +138,15 @@ class _Balance:
 class _Plan:
     """What is to be done with a payment: record it for `balance`, ask, or nothing."""
 
-    row: BankRow
+    row: StatementPayment
     balances: list[_Balance]
     reason: Reason | None = None
     known: bool = False
     other_event: bool = False
-    suggestion: Suggestion = _NOBODY
+    suggestion: MatchSuggestion = _NOBODY
 
 
-class BankImport:
+class StatementImportOperations:
     """The handler of bank files."""
 
     def __init__(
@@ -154,9 +155,9 @@ class BankImport:
         settings: LiveSettings,
         event_cache: EventCache,
         submitter: CommandSubmitter,
-        locks: Turns,
-        questions: PaymentQuestions,
-        transfers: SharedTransfers,
+        locks: Locks,
+        questions: UnmatchedPaymentStore,
+        transfers: BookingTransferAllocator,
         isolation: Isolation,
     ) -> None:
         self._ports = ports
@@ -179,41 +180,41 @@ class BankImport:
         " file again records nothing twice.",
         scope=Scope.WRITE,
         query=(
-            Param(
+            QueryParam(
                 "dry_run",
                 "`true`: only say what would happen.",
                 {"type": "string", "enum": ["false", "true"], "default": "false"},
             ),
         ),
-        body=tuple(Shape(None, media_type, "The export") for media_type in TYPES),
-        answers={200: Shape(BankReport, meaning="What became of each payment")},
+        body=tuple(BodySchema(None, media_type, "The export") for media_type in TYPES),
+        answers={200: BodySchema(BankReport, meaning="What became of each payment")},
         problems=("unknown_event", "upgrade_in_progress"),
     )
-    async def record_all(self, call: Call) -> Answer:
+    async def record_all(self, call: HttpRequest) -> HttpResponse:
         """Record the payments in a file."""
-        require_type(call.headers.get(b"content-type"), TYPES)
+        require_media_type(call.headers.get(b"content-type"), TYPES)
         dry_run = call.query("dry_run").get("dry_run", "false")
         if dry_run not in ("false", "true"):
             raise invalid_query("dry_run", "wrong_value", expected="false, true")
-        entry = await owned(self._event_cache, call)
+        entry = await load_own_event(self._event_cache, call)
         await self._submitter.rules.require(entry.partition, MONEY_SOURCES)
         raw = await call.body(self._settings.current.import_max_bytes)
-        rows = await unless_gone(call, self.read(raw, entry))
-        return json_answer(await self.take(call, entry, rows, dry_run=dry_run == "true"))
+        rows = await cancel_on_disconnect(call, self.read(raw, entry))
+        return json_response(await self.take(call, entry, rows, dry_run=dry_run == "true"))
 
     async def read(
         self, raw: bytes, entry: CachedEvent, columns: dict[str, str] | None = None, decimal: str = ""
-    ) -> list[BankRow]:
+    ) -> list[StatementPayment]:
         """The incoming payments in a file. Raises `Problem`.
 
-        `columns` and `decimal` are what somebody chose, as in `BankOrder`.
+        `columns` and `decimal` are what somebody chose, as in `StatementParseParams`.
         """
         order = self._order(entry)
         order.columns, order.decimal = columns or {}, decimal
         order.others = await self._other_events(entry)
-        found = await self._isolated(read_bank_file, raw, order, BankFile)
+        found = await self._isolated(read_bank_file, raw, order, ParsedStatement)
         if found.faults:
-            raise invalid_body(*(FaultAt(each.field, each.code, each.params) for each in found.faults))
+            raise invalid_body(*(FieldFault(each.field, each.code, each.params) for each in found.faults))
         return found.rows
 
     async def _other_events(self, entry: CachedEvent) -> list[str]:
@@ -224,18 +225,18 @@ class BankImport:
             after = page[-1].event.id
         return found
 
-    async def look(self, raw: bytes, entry: CachedEvent) -> Overview:
+    async def look(self, raw: bytes, entry: CachedEvent) -> FileOverview:
         """The columns of a file. Raises `Problem`."""
-        found = await self._isolated(look_at_bank_file, raw, self._order(entry), Overview)
+        found = await self._isolated(look_at_bank_file, raw, self._order(entry), FileOverview)
         if found.faults:
-            raise invalid_body(*(FaultAt(each.field, each.code, each.params) for each in found.faults))
+            raise invalid_body(*(FieldFault(each.field, each.code, each.params) for each in found.faults))
         return found
 
-    def _order(self, entry: CachedEvent) -> BankOrder:
+    def _order(self, entry: CachedEvent) -> StatementParseParams:
         most = self._settings.current.import_max_rows
-        return BankOrder(most, event=entry.event.id, currency=currency_of(entry))
+        return StatementParseParams(most, event=entry.event.id, currency=currency_of(entry))
 
-    async def _isolated(self, task: Task, raw: bytes, order: BankOrder, kind: type[T]) -> T:
+    async def _isolated(self, task: Task, raw: bytes, order: StatementParseParams, kind: type[T]) -> T:
         async def content() -> AsyncIterator[bytes]:
             yield msgspec.json.encode(order) + b"\n"
             yield raw
@@ -244,21 +245,21 @@ class BankImport:
             output = await self._isolation.run(task, content(), _LIMITS)
         except TaskFailed as error:
             _log.warning("spreadsheet_not_read", error=str(error), bytes=len(raw))
-            raise invalid_body(FaultAt("", "no_bank_file")) from None
+            raise invalid_body(FieldFault("", "no_bank_file")) from None
         with output:
             return msgspec.json.decode(output.read(), type=kind)
 
     async def take(
-        self, call: Call, entry: CachedEvent, rows: Sequence[BankRow], *, dry_run: bool
+        self, call: HttpRequest, entry: CachedEvent, rows: Sequence[StatementPayment], *, dry_run: bool
     ) -> BankReport:
         """Record these payments, or keep them as questions. Files of an event take turns, because each must
         see what the one before recorded."""
         event = entry.event
-        async with self._locks.take(event.organizer, f"payments {event.id}"):
+        async with self._locks.hold(event.organizer, f"payments {event.id}"):
             return await self._take(call, entry, rows, dry_run=dry_run)
 
     async def _take(
-        self, call: Call, entry: CachedEvent, rows: Sequence[BankRow], *, dry_run: bool
+        self, call: HttpRequest, entry: CachedEvent, rows: Sequence[StatementPayment], *, dry_run: bool
     ) -> BankReport:
         plans = await self._plans(call.organizer_key, entry, rows)
         gate = asyncio.Semaphore(_AT_ONCE)
@@ -279,7 +280,7 @@ class BankImport:
             await self._ask(call, entry, list(zip(plans, made, strict=True)))
         return BankReport(made, dry_run, _summary(made, currency_of(entry)))
 
-    async def _plans(self, key: ApiKey, entry: CachedEvent, rows: Sequence[BankRow]) -> list[_Plan]:
+    async def _plans(self, key: ApiKey, entry: CachedEvent, rows: Sequence[StatementPayment]) -> list[_Plan]:
         """What to do with each payment, in their order."""
         event = entry.event
         known = await self._questions.known(event.organizer, event.id)
@@ -320,7 +321,7 @@ class BankImport:
         return False
 
     async def _balances(
-        self, key: ApiKey, entry: CachedEvent, rows: Iterable[BankRow]
+        self, key: ApiKey, entry: CachedEvent, rows: Iterable[StatementPayment]
     ) -> dict[int, _Balance]:
         """The registrations that references name, by the number of their first ticket."""
         queries, wanted = self._ports.queries, {number for row in rows for number in row.references}
@@ -342,10 +343,10 @@ class BankImport:
         paid_minor = 0 if found.payment is UNSET else found.payment.paid_minor
         by_hand = await self._shared.amounts_by_hand(key, found)
         made = _Balance(found, await self._shared.owes_minor(key, found), paid_minor, by_hand)
-        made.owes_minor += sum(map(owes_minor, await received_from(self._ports.queries, found)))
+        made.owes_minor += sum(map(owes_minor, await follow_transfers(self._ports.queries, found)))
         return made
 
-    async def _debtors(self, key: ApiKey, entry: CachedEvent, named: Collection[str]) -> Debtors:
+    async def _debtors(self, key: ApiKey, entry: CachedEvent, named: Collection[str]) -> DebtorIndex:
         """Everybody of the event who owes money, or whose time to pay is over, with their names. Those whom
         references in the file name are left out."""
         ports, debtors, event = self._ports, list[Debtor](), entry.event.id
@@ -360,12 +361,14 @@ class BankImport:
                     for each, data in zip(some, await decrypt_registrations(ports.vault, some), strict=True):
                         name = "" if data.person is None else data.person.name
                         owed_minor = await self._shared.owes_minor(key, each)
-                        debtors.append(Debtor(each, owed_minor, frozenset(sounding(name).split())))
+                        debtors.append(Debtor(each, owed_minor, frozenset(phonetic_key(name).split())))
                     await asyncio.sleep(0)
                 after = page[-1].arrival
-        return Debtors([each for each in debtors if each.owes_minor and each.registration.id not in named])
+        return DebtorIndex(
+            [each for each in debtors if each.owes_minor and each.registration.id not in named]
+        )
 
-    async def _record(self, call: Call, entry: CachedEvent, plan: _Plan) -> BankPayment:
+    async def _record(self, call: HttpRequest, entry: CachedEvent, plan: _Plan) -> BankPayment:
         made, registration, row = _reported(plan), plan.balances[0].registration, plan.row
         # The text has the payer's name and account, so only its hash is stored.
         day = await bank_day(self._ports.clock, self._submitter.rules, entry, registration, row.day)
@@ -386,12 +389,16 @@ class BankImport:
                 return made
             made.result = "known" if settled.replayed else "recorded"
             after = None if settled.own is None else settled.own.fact.registration
-        await self._shared.learn_account(key, registration, Payer(row.text, row.payer, row.account))
+        await self._shared.learn_account(
+            key, registration, BankPayerDetails(row.text, row.payer, row.account)
+        )
         if after is not None:
-            made.status, made.balance = after.status.value, balance(after)
+            made.status, made.balance = after.status.value, balance_out(after)
         return made
 
-    async def _ask(self, call: Call, entry: CachedEvent, made: Sequence[tuple[_Plan, BankPayment]]) -> None:
+    async def _ask(
+        self, call: HttpRequest, entry: CachedEvent, made: Sequence[tuple[_Plan, BankPayment]]
+    ) -> None:
         """Keep the payments in question, the clearest first if there are too many."""
         event, now_ms = entry.event, self._ports.clock.now_ms()
         known = await self._questions.known(event.organizer, event.id)
@@ -405,7 +412,7 @@ class BankImport:
                     continue
                 left -= 1
                 assert plan.reason is not None, "only payments in question are asked about"
-                question = Question(
+                question = UnmatchedPayment(
                     plan.reason,
                     row.amount_minor,
                     row.currency,
@@ -415,7 +422,7 @@ class BankImport:
                     elsewhere=bool(row.elsewhere),
                 )
                 people = await self._people(suggestion)
-                payer = Payer(row.text, row.payer, row.account)
+                payer = BankPayerDetails(row.text, row.payer, row.account)
                 await self._questions.add(
                     event.organizer, event.id, identity, question, payer, people, now_ms
                 )
@@ -425,7 +432,7 @@ class BankImport:
                     self._ports.clock, self._submitter.gateway, call, entry, part.registration, identity
                 )
 
-    async def _people(self, suggestion: Suggestion) -> list[Registration]:
+    async def _people(self, suggestion: MatchSuggestion) -> list[Registration]:
         found = [await self._ports.queries.registration(each.registration) for each in suggestion.parts]
         return [each for each in found if each is not None]
 
@@ -443,7 +450,7 @@ def bank_reference(key: str) -> str:
 async def mark(
     clock: Clock,
     gateway: CommandGateway,
-    call: Call,
+    call: HttpRequest,
     entry: CachedEvent,
     registration: str,
     question: str,
@@ -461,12 +468,12 @@ async def mark(
 async def decided(
     clock: Clock,
     gateway: CommandGateway,
-    call: Call,
+    call: HttpRequest,
     entry: CachedEvent,
     identity: str,
     command: Command,
     fingerprint: str = "",
-) -> Settled:
+) -> DecidedCommand:
     """Append a command under this id, and wait for its decision. Raises `Problem` if that takes too long: the
     same request may be sent again."""
     envelope = Envelope(
@@ -474,7 +481,7 @@ async def decided(
         clock.now_ms(), fingerprint,
     )  # fmt: skip
     settled = await gateway.append_and_wait(envelope, entry.partition, limits.WAIT_MAX_S, call.trace)
-    if isinstance(settled, Queued):
+    if isinstance(settled, QueuedCommand):
         raise Problem("unavailable").retry_after(5)
     return settled
 
@@ -509,7 +516,7 @@ def _judge(plan: _Plan, currency: str) -> None:
             found.paid_minor += row.amount_minor
 
 
-def _suggested(plan: _Plan) -> Suggestion:
+def _suggested(plan: _Plan) -> MatchSuggestion:
     """For whom a payment in question probably is."""
     if not plan.balances or plan.reason is Reason.OTHER_CURRENCY:
         return plan.suggestion
@@ -517,7 +524,7 @@ def _suggested(plan: _Plan) -> Suggestion:
     amount_minor = plan.row.amount_minor
     if plan.row.elsewhere:  # the rest is for the other event
         amount_minor = min(amount_minor, sum(owes_minor for _, owes_minor in owed))
-    return Suggestion(shared(amount_minor, owed), "reference")
+    return MatchSuggestion(shared(amount_minor, owed), "reference")
 
 
 def _reported(plan: _Plan) -> BankPayment:

@@ -1,5 +1,5 @@
-"""Bank files whose columns nobody can recognize: stored encrypted for a day, and recorded once the organizer
-said what the columns are."""
+"""Handles bank statements whose columns are not recognized automatically. The upload is stored encrypted for
+a day, and imported once the organizer has mapped its columns."""
 
 from __future__ import annotations
 
@@ -10,29 +10,29 @@ import msgspec
 from msgspec import Meta
 
 from veltrix.commands.event_cache import EventCache
-from veltrix.commands.rules_versions import RulesInForce
+from veltrix.commands.rules_versions import RulesVersions
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.rules.version_6 import MONEY_SOURCES
-from veltrix.events.operations import owned
-from veltrix.jobs.files import Files, StoredFile, files_of
-from veltrix.payments.bank.statement_import import TYPES, BankImport, BankReport
-from veltrix.payments.bank.statements.columns import Field
+from veltrix.events.operations import load_own_event
+from veltrix.jobs.files import StoredFile, TemporaryFiles, event_files_subject
+from veltrix.payments.bank.statement_import import TYPES, BankReport, StatementImportOperations
+from veltrix.payments.bank.statements.columns import StatementField
 from veltrix.ports.access import Scope
 from veltrix.ports.registration import Ports
-from veltrix.records.store import Records
-from veltrix.spreadsheets.reader_protocol import Overview, SeenColumn
-from veltrix.web.disconnects import unless_gone
-from veltrix.web.operations import ORGANIZER, Operation, Shape
-from veltrix.web.problems import FaultAt, Problem, invalid_body
-from veltrix.web.requests import Answer, Call, json_answer, require_type
+from veltrix.records.store import RecordStore
+from veltrix.spreadsheets.reader_protocol import FileOverview, SeenColumn
+from veltrix.web.disconnects import cancel_on_disconnect
+from veltrix.web.operations import ORGANIZER, BodySchema, Operation
+from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response, require_media_type
 
 UPLOAD: Final = "pay_"
 _BODY_TIMEOUT_S: Final = 600.0
 _SIGNS: Final = {"": "", "point": ".", "comma": ","}
-_MONEY: Final = (Field.AMOUNT, Field.CREDIT)
-_SEVERAL: Final = (Field.TEXT, Field.PAYER)
+_MONEY: Final = (StatementField.AMOUNT, StatementField.CREDIT)
+_SEVERAL: Final = (StatementField.TEXT, StatementField.PAYER)
 
 
 class BankUploadOut(msgspec.Struct):
@@ -66,13 +66,13 @@ class _Upload(msgspec.Struct):
     """What is stored about a file."""
 
     file: StoredFile
-    seen: Overview
+    seen: FileOverview
 
 
 _decoder = msgspec.json.Decoder(BankColumns)
 
 
-class BankUploads:
+class StatementUploadOperations:
     """Takes bank files, shows their columns, and records them as the organizer reads them."""
 
     def __init__(
@@ -81,9 +81,9 @@ class BankUploads:
         settings: LiveSettings,
         signer: Signer,
         event_cache: EventCache,
-        rules: RulesInForce,
-        files: Files,
-        payments: BankImport,
+        rules: RulesVersions,
+        files: TemporaryFiles,
+        payments: StatementImportOperations,
     ) -> None:
         self._ports = ports
         self._settings = settings
@@ -91,7 +91,7 @@ class BankUploads:
         self._rules = rules
         self._files = files
         self._payments = payments
-        self._uploads = Records(ports.documents, signer, ports.entropy, "bank-file", _Upload)
+        self._uploads = RecordStore(ports.documents, signer, ports.entropy, "bank-file", _Upload)
 
     @Operation(
         "POST",
@@ -102,16 +102,16 @@ class BankUploads:
         "For tables in which `importPayments` does not find the amounts. Nothing is recorded before"
         " `recordUploadedPayments`. The file is deleted after a day.",
         scope=Scope.WRITE,
-        body=tuple(Shape(None, media_type, "The file") for media_type in TYPES),
-        answers={201: Shape(BankUploadOut, meaning="The file's columns")},
+        body=tuple(BodySchema(None, media_type, "The file") for media_type in TYPES),
+        answers={201: BodySchema(BankUploadOut, meaning="The file's columns")},
         problems=("unknown_event",),
     )
-    async def upload(self, call: Call) -> Answer:
+    async def upload(self, call: HttpRequest) -> HttpResponse:
         """Store a file and look at its columns."""
-        kind = require_type(call.headers.get(b"content-type"), TYPES)
-        entry = await owned(self._event_cache, call)
+        kind = require_media_type(call.headers.get(b"content-type"), TYPES)
+        entry = await load_own_event(self._event_cache, call)
         event, raw = entry.event, await call.body(self._settings.current.import_max_bytes, _BODY_TIMEOUT_S)
-        seen = await unless_gone(call, self._payments.look(raw, entry))
+        seen = await cancel_on_disconnect(call, self._payments.look(raw, entry))
 
         async def content() -> AsyncIterator[bytes]:
             yield raw
@@ -120,11 +120,11 @@ class BankUploads:
         upload, now_ms = UPLOAD + self._ports.entropy.token(16).hex(), self._ports.clock.now_ms()
         record = self._uploads.new(
             event.organizer, upload, _Upload(file, seen), now_ms,
-            event=event.id, about=files_of(event.id), expires_ms=file.expires_ms,
+            event=event.id, about=event_files_subject(event.id), expires_ms=file.expires_ms,
         )  # fmt: skip
         await self._uploads.add(record)
         path = f"/v1/events/{event.id}/payments/uploads/{upload}"
-        return json_answer(_out(upload, seen), 201, [(b"location", path.encode())])
+        return json_response(_out(upload, seen), 201, [(b"location", path.encode())])
 
     @Operation(
         "GET",
@@ -133,14 +133,14 @@ class BankUploads:
         "Read the columns of an uploaded bank file",
         ORGANIZER,
         scope=Scope.WRITE,
-        answers={200: Shape(BankUploadOut, meaning="The file's columns")},
+        answers={200: BodySchema(BankUploadOut, meaning="The file's columns")},
         problems=("unknown_event", "unknown_file"),
     )
-    async def read(self, call: Call) -> Answer:
+    async def read(self, call: HttpRequest) -> HttpResponse:
         """The columns again."""
-        event = (await owned(self._event_cache, call)).event
+        event = (await load_own_event(self._event_cache, call)).event
         found = await self._find(event.organizer, event.id, call.params["upload"])
-        return json_answer(_out(call.params["upload"], found.seen))
+        return json_response(_out(call.params["upload"], found.seen))
 
     @Operation(
         "POST",
@@ -150,14 +150,14 @@ class BankUploads:
         ORGANIZER,
         "Like `importPayments`, with the columns that you choose.",
         scope=Scope.WRITE,
-        body=(Shape(BankColumns, example={"columns": {"A": "day", "B": "text", "C": "amount"}}),),
-        answers={200: Shape(BankReport, meaning="What became of each payment")},
+        body=(BodySchema(BankColumns, example={"columns": {"A": "day", "B": "text", "C": "amount"}}),),
+        answers={200: BodySchema(BankReport, meaning="What became of each payment")},
         problems=("unknown_event", "unknown_file", "upgrade_in_progress"),
     )
-    async def record(self, call: Call) -> Answer:
+    async def record(self, call: HttpRequest) -> HttpResponse:
         """Record the payments with these columns."""
         body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        entry = await owned(self._event_cache, call)
+        entry = await load_own_event(self._event_cache, call)
         event = entry.event
         await self._rules.require(entry.partition, MONEY_SOURCES)
         found = await self._find(event.organizer, event.id, call.params["upload"])
@@ -165,8 +165,10 @@ class BankUploads:
             raise invalid_body(*faults)
         raw = b"".join([part async for part in self._files.read(event.organizer, found.file)])
         rows = self._payments.read(raw, entry, body.columns, _SIGNS[body.decimal])
-        report = await self._payments.take(call, entry, await unless_gone(call, rows), dry_run=body.dry_run)
-        return json_answer(report)
+        report = await self._payments.take(
+            call, entry, await cancel_on_disconnect(call, rows), dry_run=body.dry_run
+        )
+        return json_response(report)
 
     async def _find(self, organizer: str, event: str, upload: str) -> _Upload:
         """An uploaded file. Raises `Problem` unknown_file."""
@@ -176,17 +178,17 @@ class BankUploads:
         return found.value
 
 
-def _out(upload: str, seen: Overview) -> BankUploadOut:
-    return BankUploadOut(upload, seen.rows, seen.columns, [field.value for field in Field])
+def _out(upload: str, seen: FileOverview) -> BankUploadOut:
+    return BankUploadOut(upload, seen.rows, seen.columns, [field.value for field in StatementField])
 
 
-def _faults(body: BankColumns) -> Iterator[FaultAt]:
+def _faults(body: BankColumns) -> Iterator[FieldFault]:
     """What is wrong with the chosen columns."""
-    known, chosen = [field.value for field in Field], list(body.columns.values())
+    known, chosen = [field.value for field in StatementField], list(body.columns.values())
     for column, field in body.columns.items():
         if field not in known:
-            yield FaultAt(f"/columns/{column}", "wrong_value", {"expected": ", ".join(known)})
+            yield FieldFault(f"/columns/{column}", "wrong_value", {"expected": ", ".join(known)})
         elif chosen.count(field) > 1 and field not in _SEVERAL:
-            yield FaultAt(f"/columns/{column}", "twice")
+            yield FieldFault(f"/columns/{column}", "twice")
     if not set(_MONEY) & set(chosen):
-        yield FaultAt("/amount", "not_chosen")
+        yield FieldFault("/amount", "not_chosen")

@@ -1,4 +1,5 @@
-"""Operations on payments that wait for the organizer's decision."""
+"""API operations on unmatched payments ("payment questions" in the API): bank transfers that could not be
+recorded automatically. The organizer lists them, and assigns them to registrations or dismisses them."""
 
 from __future__ import annotations
 
@@ -16,20 +17,25 @@ from veltrix.domain.identifiers import command_id
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import MoneySource, Registration
 from veltrix.domain.rules.version_6 import MONEY_SOURCES
-from veltrix.events.operations import owned
-from veltrix.payments.bank.booking_payments import SharedTransfers
+from veltrix.events.operations import load_own_event
+from veltrix.payments.bank.booking_payments import BookingTransferAllocator
 from veltrix.payments.bank.match_suggestions import still_suggested
 from veltrix.payments.bank.statement_import import bank_reference, decided, mark
-from veltrix.payments.bank.unmatched_payments import Part, Payer, PaymentQuestions, Question
+from veltrix.payments.bank.unmatched_payments import (
+    BankPayerDetails,
+    Part,
+    UnmatchedPayment,
+    UnmatchedPaymentStore,
+)
 from veltrix.payments.operations import bank_day
 from veltrix.ports.access import Scope
 from veltrix.ports.registration import Ports
 from veltrix.records.store import Record
 from veltrix.schemas.personal_data import decrypt_registrations
-from veltrix.schemas.registration_responses import time_of
-from veltrix.web.operations import ORGANIZER, Operation, Shape
-from veltrix.web.problems import FaultAt, Problem, Sum, invalid_body
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.schemas.registration_responses import format_timestamp
+from veltrix.web.operations import ORGANIZER, BodySchema, Operation
+from veltrix.web.problems import FieldFault, MoneyParam, Problem, invalid_body
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 _PARTS_MAX: Final = 20
 RegistrationId = Annotated[str, Meta(pattern="^reg_[0-9a-f]{32}$")]
@@ -98,7 +104,7 @@ class Settled(msgspec.Struct):
 _answer = msgspec.json.Decoder(AnswerBody)
 
 
-class PaymentQuestionOperations:
+class UnmatchedPaymentOperations:
     """Handlers of payments in question."""
 
     def __init__(
@@ -107,8 +113,8 @@ class PaymentQuestionOperations:
         settings: LiveSettings,
         event_cache: EventCache,
         submitter: CommandSubmitter,
-        questions: PaymentQuestions,
-        transfers: SharedTransfers,
+        questions: UnmatchedPaymentStore,
+        transfers: BookingTransferAllocator,
     ) -> None:
         self._ports = ports
         self._settings = settings
@@ -125,13 +131,13 @@ class PaymentQuestionOperations:
         ORGANIZER,
         "Those of a bank's file that are not clear: without a reference, too much, or a little too little.",
         scope=Scope.READ,
-        answers={200: Shape(PaymentQuestionList, meaning="The payments in question")},
+        answers={200: BodySchema(PaymentQuestionList, meaning="The payments in question")},
         problems=("unknown_event",),
     )
-    async def open(self, call: Call) -> Answer:
+    async def open(self, call: HttpRequest) -> HttpResponse:
         """All open questions of an event."""
         call.query()
-        entry = await owned(self._event_cache, call)
+        entry = await load_own_event(self._event_cache, call)
         found = await self._questions.all(entry.event.organizer, entry.event.id)
         payers = await self._questions.payers(found)
         ids = {part.registration for each in found for part in each.value.suggestion}
@@ -143,7 +149,7 @@ class PaymentQuestionOperations:
             for each, data in zip(registrations, opened, strict=True)
         }
         debts = await self._debts(call, registrations)
-        return json_answer(
+        return json_response(
             PaymentQuestionList(
                 [_question_out(each, payer, names, debts) for each, payer in zip(found, payers, strict=True)]
             )
@@ -157,19 +163,19 @@ class PaymentQuestionOperations:
         ORGANIZER,
         "As suggested, or for the registrations that you name. The amounts must add up to the payment's.",
         scope=Scope.WRITE,
-        body=(Shape(AnswerBody, example={}),),
+        body=(BodySchema(AnswerBody, example={}),),
         body_required=False,
-        answers={200: Shape(Settled, meaning="The payment is recorded")},
+        answers={200: BodySchema(Settled, meaning="The payment is recorded")},
         problems=("unknown_event", "unknown_payment", "upgrade_in_progress"),
     )
-    async def record(self, call: Call) -> Answer:
+    async def record(self, call: HttpRequest) -> HttpResponse:
         """Record a payment as the organizer says."""
         body = await call.json(_answer, self._settings.current.body_max_bytes, empty=b"{}")
-        entry = await owned(self._event_cache, call)
+        entry = await load_own_event(self._event_cache, call)
         await self._submitter.rules.require(entry.partition, MONEY_SOURCES)
         question = await self._find(call, entry)
         if question is None:
-            return json_answer(Settled([]))
+            return json_response(Settled([]))
         if not question.value.decided:
             parts = await self._suggested(call, question.value)
             if body.parts is not None:
@@ -180,7 +186,7 @@ class PaymentQuestionOperations:
                 raise Problem("unavailable").retry_after(1)
             question = stored
         await self._carry_out(call, entry, question)
-        return json_answer(Settled(question.value.decided))
+        return json_response(Settled(question.value.decided))
 
     @Operation(
         "POST",
@@ -190,19 +196,19 @@ class PaymentQuestionOperations:
         ORGANIZER,
         "It has nothing to do with this event, or was recorded by hand. It is not asked about again.",
         scope=Scope.WRITE,
-        answers={200: Shape(Settled, meaning="The payment is dismissed")},
+        answers={200: BodySchema(Settled, meaning="The payment is dismissed")},
         problems=("unknown_event", "unknown_payment", "upgrade_in_progress"),
     )
-    async def dismiss(self, call: Call) -> Answer:
+    async def dismiss(self, call: HttpRequest) -> HttpResponse:
         """Close a question without recording anything."""
-        entry = await owned(self._event_cache, call)
+        entry = await load_own_event(self._event_cache, call)
         await self._submitter.rules.require(entry.partition, MONEY_SOURCES)
         question = await self._find(call, entry)
         if question is not None:
             await self._carry_out(call, entry, question)
-        return json_answer(Settled([] if question is None else question.value.decided))
+        return json_response(Settled([] if question is None else question.value.decided))
 
-    async def _find(self, call: Call, entry: CachedEvent) -> Record[Question] | None:
+    async def _find(self, call: HttpRequest, entry: CachedEvent) -> Record[UnmatchedPayment] | None:
         """The open question in the path; None if it was answered before. Raises `Problem` unknown_payment."""
         organizer, identity = entry.event.organizer, call.params["payment"]
         found = await self._questions.get(organizer, entry.event.id, identity)
@@ -210,36 +216,40 @@ class PaymentQuestionOperations:
             raise Problem("unknown_payment")
         return found
 
-    async def _suggested(self, call: Call, question: Question) -> list[Part]:
+    async def _suggested(self, call: HttpRequest, question: UnmatchedPayment) -> list[Part]:
         """For whom the payment still seems to be."""
         ids = [each.registration for each in question.suggestion]
         people = [await self._ports.queries.registration(each) for each in ids]
         debts = await self._debts(call, [each for each in people if each is not None])
         return still_suggested(question.by, question.suggestion, debts)
 
-    async def _debts(self, call: Call, people: list[Registration]) -> dict[str, int]:
+    async def _debts(self, call: HttpRequest, people: list[Registration]) -> dict[str, int]:
         """What each of them owes."""
         return {each.id: await self._shared.owes_minor(call.organizer_key, each) for each in people}
 
-    async def _check(self, entry: CachedEvent, question: Question, parts: list[Part]) -> None:
+    async def _check(self, entry: CachedEvent, question: UnmatchedPayment, parts: list[Part]) -> None:
         """Raise `Problem` if a payment cannot be recorded like this."""
         if not parts:
-            raise invalid_body(FaultAt("/parts", "missing"))
+            raise invalid_body(FieldFault("/parts", "missing"))
         sum_minor = sum(each.amount_minor for each in parts)
         if sum_minor > question.amount_minor or (
             sum_minor < question.amount_minor and not question.elsewhere
         ):
             raise invalid_body(
-                FaultAt("/parts", "wrong_sum", {"most": Sum(question.amount_minor, question.currency)})
+                FieldFault(
+                    "/parts", "wrong_sum", {"most": MoneyParam(question.amount_minor, question.currency)}
+                )
             )
         seen: set[str] = set()
         for index, part in enumerate(parts):
             found = await self._ports.queries.registration(part.registration)
             if found is None or found.event != entry.event.id or found.id in seen:
-                raise invalid_body(FaultAt(f"/parts/{index}/registration", "no_registration"))
+                raise invalid_body(FieldFault(f"/parts/{index}/registration", "no_registration"))
             seen.add(found.id)
 
-    async def _carry_out(self, call: Call, entry: CachedEvent, question: Record[Question]) -> None:
+    async def _carry_out(
+        self, call: HttpRequest, entry: CachedEvent, question: Record[UnmatchedPayment]
+    ) -> None:
         """Record what was decided, and close the question. The next answer continues what was interrupted."""
         event, value = entry.event, question.value
         (payer,) = await self._questions.payers([question])
@@ -275,7 +285,10 @@ class PaymentQuestionOperations:
 
 
 def _question_out(
-    record: Record[Question], payer: Payer | None, names: dict[str, str | None], debts: dict[str, int]
+    record: Record[UnmatchedPayment],
+    payer: BankPayerDetails | None,
+    names: dict[str, str | None],
+    debts: dict[str, int],
 ) -> PaymentQuestion:
     question = record.value
     suggestion = still_suggested(question.by, question.suggestion, debts)
@@ -299,5 +312,5 @@ def _question_out(
             for part in suggestion
             if part.registration in names
         ],
-        created_at=time_of(record.document.created_ms),
+        created_at=format_timestamp(record.document.created_ms),
     )

@@ -1,8 +1,7 @@
-"""Keeps payments that wait for the organizer's decision.
+"""Stores unmatched payments: bank transfers that wait for the organizer's decision.
 
-What the bank says about the payer is encrypted with the keys of everybody whom the payment may be from, so
-erasing one of them erases it. Of an answered question only the id remains: the same payment in a later file
-is known by it.
+The payer's details are encrypted with the keys of every person who may be the payer, so erasing any of them
+erases the details. Of a resolved payment only the id remains, to recognize it in a later bank statement.
 """
 
 from __future__ import annotations
@@ -18,11 +17,11 @@ import msgspec
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.registration import Registration
-from veltrix.encoding.encryption import NONCE_BYTES, open_secret, seal_secret
+from veltrix.encoding.encryption import NONCE_BYTES, decrypt_secret, encrypt_secret
 from veltrix.ports.documents import Documents
 from veltrix.ports.system import Entropy
 from veltrix.ports.vault import Vault
-from veltrix.records.store import Record, Records
+from veltrix.records.store import Record, RecordStore
 
 PREFIX: Final = "pay_"
 _OPEN: Final = "payment-question"
@@ -47,7 +46,7 @@ class Part(msgspec.Struct, frozen=True):
     amount_minor: int
 
 
-class Payer(msgspec.Struct, frozen=True):
+class BankPayerDetails(msgspec.Struct, frozen=True):
     """What the bank says about a payment and who sent it."""
 
     text: str
@@ -55,7 +54,7 @@ class Payer(msgspec.Struct, frozen=True):
     account: str = ""
 
 
-class Question(msgspec.Struct, omit_defaults=True):
+class UnmatchedPayment(msgspec.Struct, omit_defaults=True):
     """A payment in question. `suggestion` is for whom it probably is, found `by` reference, name or amount.
 
     `elsewhere`: it is for another event too, so only a part of it may be recorded here.
@@ -76,7 +75,7 @@ class Question(msgspec.Struct, omit_defaults=True):
 
 
 @dataclass(frozen=True, slots=True)
-class Known:
+class UnmatchedPaymentIds:
     """The ids of an event's payments in question: those that are open, and those that were answered."""
 
     open: frozenset[str]
@@ -88,25 +87,25 @@ def question_id(event: str, key: str) -> str:
     return PREFIX + hashlib.blake2b(f"{event}\0{key}".encode(), digest_size=16).hexdigest()
 
 
-class PaymentQuestions:
+class UnmatchedPaymentStore:
     """The payments in question of all events."""
 
     def __init__(self, documents: Documents, vault: Vault, signer: Signer, entropy: Entropy) -> None:
-        self._open = Records(documents, signer, entropy, _OPEN, Question)
-        self._answered = Records(documents, signer, entropy, _ANSWERED, bytes)
+        self._open = RecordStore(documents, signer, entropy, _OPEN, UnmatchedPayment)
+        self._answered = RecordStore(documents, signer, entropy, _ANSWERED, bytes)
         self._vault = vault
         self._entropy = entropy
 
-    async def known(self, organizer: str, event: str) -> Known:
+    async def known(self, organizer: str, event: str) -> UnmatchedPaymentIds:
         """The ids of all questions of an event."""
         found = [await _ids(records, organizer, event) for records in (self._open, self._answered)]
-        return Known(*found)
+        return UnmatchedPaymentIds(*found)
 
-    async def all(self, organizer: str, event: str) -> list[Record[Question]]:
+    async def all(self, organizer: str, event: str) -> list[Record[UnmatchedPayment]]:
         """The open questions of an event, the newest first."""
         return await self._open.page(organizer, limits.PAYMENT_QUESTIONS_MAX, event=event)
 
-    async def get(self, organizer: str, event: str, question: str) -> Record[Question] | None:
+    async def get(self, organizer: str, event: str, question: str) -> Record[UnmatchedPayment] | None:
         """An open question of this event."""
         found = await self._open.get(organizer, question)
         return found if found is not None and found.document.event == event else None
@@ -120,8 +119,8 @@ class PaymentQuestions:
         organizer: str,
         event: str,
         identity: str,
-        question: Question,
-        payer: Payer,
+        question: UnmatchedPayment,
+        payer: BankPayerDetails,
         people: Sequence[Registration],
         now_ms: int,
     ) -> None:
@@ -129,7 +128,7 @@ class PaymentQuestions:
         keys = await self._vault.keys([each.box.key_id for each in people]) if people else {}
         content = msgspec.json.encode(payer)
         for key_id, key in keys.items():
-            content = seal_secret(content, key, self._entropy.token(NONCE_BYTES), event, identity)
+            content = encrypt_secret(content, key, self._entropy.token(NONCE_BYTES), event, identity)
             question.keys.append(key_id)
         question.payer = content
         expires_ms = now_ms + limits.PAYMENT_QUESTION_DAYS * limits.DAY_MS
@@ -137,21 +136,21 @@ class PaymentQuestions:
             self._open.new(organizer, identity, question, now_ms, event=event, expires_ms=expires_ms)
         )
 
-    async def payers(self, questions: Sequence[Record[Question]]) -> list[Payer | None]:
+    async def payers(self, questions: Sequence[Record[UnmatchedPayment]]) -> list[BankPayerDetails | None]:
         """Who sent these payments; None where somebody was erased."""
         wanted = list({key for each in questions for key in each.value.keys})
         keys = await self._vault.keys(wanted) if wanted else {}
         return [_payer(each, keys) for each in questions]
 
     async def decide(
-        self, question: Record[Question], parts: list[Part], *, accept_less: bool
-    ) -> Record[Question] | None:
+        self, question: Record[UnmatchedPayment], parts: list[Part], *, accept_less: bool
+    ) -> Record[UnmatchedPayment] | None:
         """Store the organizer's answer before it is recorded, so that nobody else gives another one. None if
         somebody was faster."""
         value = msgspec.structs.replace(question.value, decided=parts, accept_less=accept_less)
         return await self._open.change(question, value)
 
-    async def close(self, question: Record[Question], now_ms: int) -> None:
+    async def close(self, question: Record[UnmatchedPayment], now_ms: int) -> None:
         """Remove a question that is answered. Only its id is kept."""
         document = question.document
         expires_ms = now_ms + limits.PAYMENT_QUESTION_DAYS * limits.DAY_MS
@@ -163,7 +162,9 @@ class PaymentQuestions:
         await self._open.remove(document.organizer, question.id)
 
 
-async def _ids(records: Records[Question] | Records[bytes], organizer: str, event: str) -> frozenset[str]:
+async def _ids(
+    records: RecordStore[UnmatchedPayment] | RecordStore[bytes], organizer: str, event: str
+) -> frozenset[str]:
     found: set[str] = set()
     before = None
     while page := await records.page(organizer, limits.PAGE_MAX_ROWS, event=event, before=before):
@@ -172,10 +173,10 @@ async def _ids(records: Records[Question] | Records[bytes], organizer: str, even
     return frozenset(found)
 
 
-def _payer(question: Record[Question], keys: dict[str, bytes]) -> Payer | None:
+def _payer(question: Record[UnmatchedPayment], keys: dict[str, bytes]) -> BankPayerDetails | None:
     content = question.value.payer
     for key_id in reversed(question.value.keys):
         if key_id not in keys:
             return None
-        content = open_secret(content, keys[key_id], question.document.event, question.id)
-    return msgspec.json.decode(content, type=Payer)
+        content = decrypt_secret(content, keys[key_id], question.document.event, question.id)
+    return msgspec.json.decode(content, type=BankPayerDetails)

@@ -1,1 +1,1 @@
-"""Payments and refunds at organizers' payment providers."""
+"""Online payments and refunds through each organizer's payment provider."""

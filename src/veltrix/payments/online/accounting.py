@@ -1,7 +1,7 @@
-"""The books: what an event earned online, and what each payout of the provider consists of.
+"""Accounting for online payments: an event's revenue, and the breakdown of each payout from the provider.
 
-An event's sums come from our own records, whose fees and disputes are read again every day. Payouts are read
-from the provider, page by page.
+An event's totals come from the stored payment records, whose fees and disputes are refreshed daily. Payouts
+are fetched from the provider, page by page.
 """
 
 from __future__ import annotations
@@ -14,18 +14,18 @@ from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
-from veltrix.events.operations import owned
-from veltrix.payments.online.accounts import StoredAccount
+from veltrix.events.operations import load_own_event
+from veltrix.payments.online.accounts import StoredProviderAccount
 from veltrix.payments.online.lifecycle import OnlinePayments
 from veltrix.payments.online.records import PaymentRecord, Stage
 from veltrix.ports.access import Scope
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
 from veltrix.ports.payment_books import BookedProvider, Movement, MovementKind, Payout, PayoutState
 from veltrix.records.store import Record
-from veltrix.schemas.registration_responses import time_of
-from veltrix.web.operations import CURSOR, ORGANIZER, Operation, Shape
+from veltrix.schemas.registration_responses import format_timestamp
+from veltrix.web.operations import CURSOR, ORGANIZER, BodySchema, Operation
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 T = TypeVar("T")
 _NO_EVENT: Final = ""
@@ -96,7 +96,7 @@ class PayoutShown(msgspec.Struct):
     rest_minor: int
 
 
-class Books:
+class OnlineAccountingOperations:
     """Handlers of the books."""
 
     def __init__(self, event_cache: EventCache, payments: OnlinePayments) -> None:
@@ -111,19 +111,19 @@ class Books:
         ORGANIZER,
         "Payments, fees, refunds and disputes.",
         scope=Scope.READ,
-        answers={200: Shape(EventBooks, meaning="The sums, by currency")},
+        answers={200: BodySchema(EventBooks, meaning="The sums, by currency")},
         problems=("unknown_event",),
     )
-    async def of_event(self, call: Call) -> Answer:
+    async def of_event(self, call: HttpRequest) -> HttpResponse:
         """The sums of an event."""
         call.query()
-        event, sums = (await owned(self._event_cache, call)).event, dict[tuple[bool, str], BookSum]()
+        event, sums = (await load_own_event(self._event_cache, call)).event, dict[tuple[bool, str], BookSum]()
         async for page in self.paid(event.organizer, event.id):
             for each in page:
                 value = each.value
                 made = BookSum(value.currency, practice=value.practice)
                 add(sums.setdefault((value.practice is True, value.currency), made), value)
-        return json_answer(EventBooks(sorted(sums.values(), key=lambda each: each.practice is True)))
+        return json_response(EventBooks(sorted(sums.values(), key=lambda each: each.practice is True)))
 
     @Operation(
         "GET",
@@ -133,14 +133,14 @@ class Books:
         ORGANIZER,
         scope=Scope.READ,
         query=(CURSOR,),
-        answers={200: Shape(PayoutList, meaning="A page of payouts")},
+        answers={200: BodySchema(PayoutList, meaning="A page of payouts")},
         problems=("no_payment_account", "no_payouts", "payment_provider_unavailable"),
     )
-    async def payouts(self, call: Call) -> Answer:
+    async def payouts(self, call: HttpRequest) -> HttpResponse:
         """A page of payouts, as the provider has it."""
         after, account = call.query("cursor").get("cursor", ""), await self.account(call)
         found = await told(self.provider(account).payouts(account.opened, after))
-        return json_answer(PayoutList([_payout_out(each) for each in found.items], found.after or None))
+        return json_response(PayoutList([_payout_out(each) for each in found.items], found.after or None))
 
     @Operation(
         "GET",
@@ -149,10 +149,10 @@ class Books:
         "Read what a payout consists of",
         ORGANIZER,
         scope=Scope.READ,
-        answers={200: Shape(PayoutShown, meaning="The payout")},
+        answers={200: BodySchema(PayoutShown, meaning="The payout")},
         problems=("no_payment_account", "no_payouts", "payment_provider_unavailable"),
     )
-    async def payout(self, call: Call) -> Answer:
+    async def payout(self, call: HttpRequest) -> HttpResponse:
         """The parts of a payout, by event."""
         call.query()
         account, organizer = await self.account(call), call.organizer_key.organizer
@@ -177,7 +177,7 @@ class Books:
                 break
         order = list(MovementKind)
         listed = sorted(parts.values(), key=lambda each: (each.title or "\uffff", order.index(each.kind)))
-        return json_answer(PayoutShown(_payout_out(payout), listed, rest_minor))
+        return json_response(PayoutShown(_payout_out(payout), listed, rest_minor))
 
     async def paid(self, organizer: str, event: str = "") -> AsyncIterator[list[Record[PaymentRecord]]]:
         """The payments that were made, of an event or all, in pages, the newest first."""
@@ -191,7 +191,7 @@ class Books:
                 return
             before = page[-1].document.created_ms, page[-1].id
 
-    async def movements(self, account: StoredAccount, payout: str) -> AsyncIterator[list[Movement]]:
+    async def movements(self, account: StoredProviderAccount, payout: str) -> AsyncIterator[list[Movement]]:
         """What a payout consists of, in pages. Raises `Problem`."""
         provider, after = self.provider(account), ""
         while True:
@@ -216,11 +216,11 @@ class Books:
         """The record of a payment, if it is one of ours."""
         return await self._payments.records.get(organizer, payment)
 
-    def provider(self, account: StoredAccount) -> BookedProvider:
+    def provider(self, account: StoredProviderAccount) -> BookedProvider:
         """The provider of an account."""
         return self._payments.accounts.providers[account.provider]
 
-    async def account(self, call: Call) -> StoredAccount:
+    async def account(self, call: HttpRequest) -> StoredProviderAccount:
         """The organizer's account. Raises `Problem`."""
         found = await self._payments.accounts.of(call.organizer_key.organizer)
         if found is None:
@@ -250,4 +250,6 @@ def add(total: BookSum, value: PaymentRecord) -> None:
 
 
 def _payout_out(payout: Payout) -> PayoutOut:
-    return PayoutOut(payout.id, payout.state, payout.amount_minor, payout.currency, time_of(payout.at_ms))
+    return PayoutOut(
+        payout.id, payout.state, payout.amount_minor, payout.currency, format_timestamp(payout.at_ms)
+    )

@@ -1,5 +1,5 @@
-"""The books as spreadsheets: an event's online payments, and what a payout consists of. Written row by row,
-so that memory use does not depend on their length."""
+"""Exports an event's online payments, or the breakdown of a payout, as a spreadsheet. Rows are streamed, so
+memory use does not depend on their number."""
 
 from __future__ import annotations
 
@@ -7,35 +7,35 @@ from collections.abc import AsyncGenerator, AsyncIterator, Iterator
 from typing import Any, Final
 
 from veltrix.commands.event_cache import EventCache
-from veltrix.events.operations import owned
+from veltrix.events.operations import load_own_event
 from veltrix.formatting.formats import language_of
-from veltrix.payments.online.accounting import Books, told
-from veltrix.payments.online.accounts import StoredAccount
+from veltrix.payments.online.accounting import OnlineAccountingOperations, told
+from veltrix.payments.online.accounts import StoredProviderAccount
 from veltrix.payments.online.records import PaymentRecord
 from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
 from veltrix.ports.payment_books import Movement, MovementKind
 from veltrix.records.store import Record
-from veltrix.schemas.registration_responses import time_of
+from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.spreadsheets import xlsx_export
 from veltrix.spreadsheets.csv_writer import csv_line
-from veltrix.spreadsheets.xlsx_writer import Column, Kind, WriteOrder
+from veltrix.spreadsheets.xlsx_writer import Column, ColumnType, SheetSpec
 from veltrix.texts import texts
-from veltrix.web.disconnects import unless_gone
-from veltrix.web.operations import ORGANIZER, Operation, Param, Shape
+from veltrix.web.disconnects import cancel_on_disconnect
+from veltrix.web.operations import ORGANIZER, BodySchema, Operation, QueryParam
 from veltrix.web.problems import invalid_query
-from veltrix.web.requests import Call, StreamedAnswer
+from veltrix.web.requests import HttpRequest, StreamingResponse
 
 _CSV: Final = "text/csv"
 _BYTE_ORDER_MARK: Final = "\ufeff"
 _FORMATS: Final = ("xlsx", "csv", "excel")
-_FORMAT: Final = Param(
+_FORMAT: Final = QueryParam(
     "format",
     "`xlsx` is a workbook, `excel` is CSV for spreadsheet programs.",
     {"type": "string", "enum": [*_FORMATS], "default": "xlsx"},
 )
-_FILE: Final = {200: Shape(None, xlsx_export.XLSX, "The rows; also as `text/csv`", also=(_CSV,))}
-_KINDS: Final = {"time": Kind.TIME, "amount_minor": Kind.PRICE, "fee_minor": Kind.PRICE}
+_FILE: Final = {200: BodySchema(None, xlsx_export.XLSX, "The rows; also as `text/csv`", also=(_CSV,))}
+_KINDS: Final = {"time": ColumnType.TIME, "amount_minor": ColumnType.PRICE, "fee_minor": ColumnType.PRICE}
 _OF_EVENT: Final = (
     *("time", "kind", "amount_minor", "fee_minor", "currency", "state"),
     *("registration", "payment", "provider_id"),
@@ -48,10 +48,12 @@ _OF_PAYOUT: Final = (
 Rows = AsyncIterator[list[list[Any]]]
 
 
-class BookFiles:
+class OnlineAccountingExports:
     """Handlers of these spreadsheets."""
 
-    def __init__(self, event_cache: EventCache, isolation: Isolation, books: Books) -> None:
+    def __init__(
+        self, event_cache: EventCache, isolation: Isolation, books: OnlineAccountingOperations
+    ) -> None:
         self._event_cache = event_cache
         self._isolation = isolation
         self._books = books
@@ -68,9 +70,9 @@ class BookFiles:
         answers=_FILE,
         problems=("unknown_event",),
     )
-    async def of_event(self, call: Call) -> StreamedAnswer:
+    async def of_event(self, call: HttpRequest) -> StreamingResponse:
         """The payments of an event."""
-        form, event = _format_of(call), (await owned(self._event_cache, call)).event
+        form, event = _format_of(call), (await load_own_event(self._event_cache, call)).event
 
         async def rows() -> Rows:
             async for page in self._books.paid(event.organizer, event.id):
@@ -90,14 +92,14 @@ class BookFiles:
         answers=_FILE,
         problems=("no_payment_account", "no_payouts", "payment_provider_unavailable"),
     )
-    async def of_payout(self, call: Call) -> StreamedAnswer:
+    async def of_payout(self, call: HttpRequest) -> StreamingResponse:
         """What moved for a payout."""
         form, account, payout = _format_of(call), await self._books.account(call), call.params["payout"]
         await told(self._books.provider(account).payout(account.opened, payout))
         rows = self._moved(call.organizer_key.organizer, account, payout)
         return await self._answer(call, f"payout-{payout}", _OF_PAYOUT, rows, form, "UTC")
 
-    async def _moved(self, organizer: str, account: StoredAccount, payout: str) -> Rows:
+    async def _moved(self, organizer: str, account: StoredProviderAccount, payout: str) -> Rows:
         async for page in self._books.movements(account, payout):
             events = await self._books.events_of(organizer, page)
             titles = {each: await self._books.title_of(each) for each in set(events)}
@@ -106,23 +108,24 @@ class BookFiles:
             ]
 
     async def _answer(
-        self, call: Call, name: str, columns: tuple[str, ...], rows: Rows, form: str, time_zone: str
-    ) -> StreamedAnswer:
+        self, call: HttpRequest, name: str, columns: tuple[str, ...], rows: Rows, form: str, time_zone: str
+    ) -> StreamingResponse:
         """The file in the format that was asked for."""
         suffix = "xlsx" if form == "xlsx" else "csv"
         headers = [(b"content-disposition", f'attachment; filename="{name}.{suffix}"'.encode())]
         if form != "xlsx":
-            return StreamedAnswer(
+            return StreamingResponse(
                 lambda: _lines(columns, rows, form == "excel"), f"{_CSV}; charset=utf-8".encode(), headers
             )
         words = texts(language_of(call.language), "console")["book_columns"]
-        order = WriteOrder(
-            [Column(_column(each), _KINDS.get(each, Kind.TEXT), words[each]) for each in columns], time_zone
+        order = SheetSpec(
+            [Column(_column(each), _KINDS.get(each, ColumnType.TEXT), words[each]) for each in columns],
+            time_zone,
         )
-        written = await unless_gone(
+        written = await cancel_on_disconnect(
             call, xlsx_export.write_workbook(self._isolation, xlsx_export.Sheet(order, rows))
         )
-        return StreamedAnswer(
+        return StreamingResponse(
             lambda: xlsx_export.chunks(written), xlsx_export.XLSX.encode(), headers, closed=written.close
         )
 
@@ -133,7 +136,7 @@ async def _lines(columns: tuple[str, ...], rows: Rows, for_spreadsheets: bool) -
         yield "".join([csv_line(row, keep_digits=for_spreadsheets) for row in page]).encode()
 
 
-def _format_of(call: Call) -> str:
+def _format_of(call: HttpRequest) -> str:
     form = call.query("format").get("format", "xlsx")
     if form not in _FORMATS:
         raise invalid_query("format", "wrong_value", expected=", ".join(_FORMATS))
@@ -150,24 +153,24 @@ def _rows_of(record: Record[PaymentRecord]) -> Iterator[list[Any]]:
     value = record.value
     about, end = [value.currency], [record.id, value.reference or value.provider_id]
     yield [
-        time_of(value.paid_ms), MovementKind.PAYMENT.value, value.amount_minor, value.fee_minor, *about,
-        value.stage.value, value.registration, *end,
+        format_timestamp(value.paid_ms), MovementKind.PAYMENT.value, value.amount_minor, value.fee_minor,
+        *about, value.stage.value, value.registration, *end,
     ]  # fmt: skip
     for each in value.refunds:
         amount_minor = 0 if each.state == "failed" else -each.amount_minor
         yield [
-            time_of(each.at_ms), MovementKind.REFUND.value, amount_minor, 0, *about,
+            format_timestamp(each.at_ms), MovementKind.REFUND.value, amount_minor, 0, *about,
             each.state.value, each.registration, record.id, each.provider_id,
         ]  # fmt: skip
     if value.withdrawn_minor:
         yield [
-            time_of(value.looked_ms or value.paid_ms), MovementKind.DISPUTE.value, -value.withdrawn_minor, 0,
-            *about, "", value.registration, *end,
+            format_timestamp(value.looked_ms or value.paid_ms), MovementKind.DISPUTE.value,
+            -value.withdrawn_minor, 0, *about, "", value.registration, *end,
         ]  # fmt: skip
 
 
 def _row_of(moved: Movement, event: str, title: str) -> list[Any]:
     return [
-        time_of(moved.at_ms), moved.kind.value, moved.amount_minor, moved.fee_minor, moved.currency,
+        format_timestamp(moved.at_ms), moved.kind.value, moved.amount_minor, moved.fee_minor, moved.currency,
         title, event, moved.payment, moved.id,
     ]  # fmt: skip

@@ -1,4 +1,5 @@
-"""Organizers' accounts at payment providers."""
+"""Organizers' accounts at payment providers: the API operations to manage them, and their lookup for
+payments. Accounts are stored encrypted."""
 
 from __future__ import annotations
 
@@ -14,18 +15,18 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event
 from veltrix.domain.outcomes import Refusal
 from veltrix.payments.online.practice_provider import PRACTICE
-from veltrix.payments.online.practice_tickets import PracticeTickets
+from veltrix.payments.online.practice_tickets import PracticeTicketCleanup
 from veltrix.ports.access import Scope
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
 from veltrix.ports.payment_books import BookedProvider
 from veltrix.ports.payment_provider import ProviderAccount
 from veltrix.ports.registration import Ports
 from veltrix.ports.system import Clock
-from veltrix.records.cache import RecentRecords
-from veltrix.records.store import Records
-from veltrix.web.operations import ORGANIZER, Operation, Shape
-from veltrix.web.problems import FaultAt, Problem, invalid_body
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.records.cache import RecordCache
+from veltrix.records.store import RecordStore
+from veltrix.web.operations import ORGANIZER, BodySchema, Operation
+from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 KIND: Final = "payment_account"
 """Of its records, which are always due: so `veltrix doctor` finds those of all organizers."""
@@ -38,7 +39,7 @@ NOT_SET_UP: Final = "not_set_up"
 _METHOD: Final = r"^[a-z][a-z0-9_]{1,30}$"
 
 
-class StoredAccount(msgspec.Struct):
+class StoredProviderAccount(msgspec.Struct):
     """An account as it is stored, encrypted. `test`: nobody pays real money. `former` are the last accounts
     at other providers, for what was paid there."""
 
@@ -50,14 +51,14 @@ class StoredAccount(msgspec.Struct):
     test: bool = False
     checked_ms: int = 0
     books_secret: str = ""
-    former: dict[str, StoredAccount] = {}
+    former: dict[str, StoredProviderAccount] = {}
 
-    def at(self, provider: str) -> StoredAccount:
+    def at(self, provider: str) -> StoredProviderAccount:
         """The account at this provider. If it is forgotten, that gets a key which it refuses, and not the one
         of another provider."""
         if provider == self.provider:
             return self
-        return self.former.get(provider) or StoredAccount(provider, _FORGOTTEN)
+        return self.former.get(provider) or StoredProviderAccount(provider, _FORGOTTEN)
 
     @property
     def opened(self) -> ProviderAccount:
@@ -94,10 +95,10 @@ class AccountOut(msgspec.Struct):
 
 
 _decoder = msgspec.json.Decoder(AccountIn)
-_SHOWN: Final = {200: Shape(AccountOut, meaning="The account")}
+_SHOWN: Final = {200: BodySchema(AccountOut, meaning="The account")}
 
 
-def _former(known: StoredAccount, provider: str) -> dict[str, StoredAccount]:
+def _former(known: StoredProviderAccount, provider: str) -> dict[str, StoredProviderAccount]:
     """The accounts to keep beside a new one at this provider."""
     found = known.former | {known.provider: msgspec.structs.replace(known, former={})}
     return {name: each for name, each in found.items() if name not in (provider, PRACTICE)}
@@ -108,12 +109,15 @@ class AccountStore:
 
     def __init__(self, ports: Ports, signer: Signer, providers: Mapping[str, BookedProvider]) -> None:
         self.providers = providers
-        self.records = Records(ports.documents, signer, ports.entropy, KIND, StoredAccount)
-        self.recent = RecentRecords(
-            self.records, ports.clock, StoredAccount("", ""), unread=StoredAccount(_UNREAD, "")
+        self.records = RecordStore(ports.documents, signer, ports.entropy, KIND, StoredProviderAccount)
+        self.recent = RecordCache(
+            self.records,
+            ports.clock,
+            StoredProviderAccount("", ""),
+            unread=StoredProviderAccount(_UNREAD, ""),
         )
 
-    async def of(self, organizer: str) -> StoredAccount | None:
+    async def of(self, organizer: str) -> StoredProviderAccount | None:
         """The organizer's account, if they have one at a provider that this version knows."""
         found = await self.records.get(organizer, _ID)
         return None if found is None or found.value.provider not in self.providers else found.value
@@ -130,7 +134,7 @@ class AccountStore:
         """Whether people could pay the organizer online a few seconds ago, also in practice."""
         return bool((await self.recent.get(organizer, _ID)).provider)
 
-    async def takes_money(self, event: Event) -> bool:
+    async def accepts_real_payments(self, event: Event) -> bool:
         """Whether buyers can pay for the event online with real money."""
         if event.spec.payment is None or event.spec.payment.online is None:
             return False
@@ -138,11 +142,15 @@ class AccountStore:
         return account is None or account.provider != PRACTICE
 
 
-class Accounts:
+class ProviderAccounts:
     """Handlers of accounts."""
 
     def __init__(
-        self, clock: Clock, settings: LiveSettings, store: AccountStore, practice_tickets: PracticeTickets
+        self,
+        clock: Clock,
+        settings: LiveSettings,
+        store: AccountStore,
+        practice_tickets: PracticeTicketCleanup,
     ) -> None:
         self._clock = clock
         self._settings = settings
@@ -159,7 +167,7 @@ class Accounts:
         answers=_SHOWN,
         problems=("no_payment_account",),
     )
-    async def read(self, call: Call) -> Answer:
+    async def read(self, call: HttpRequest) -> HttpResponse:
         """The account without its secrets."""
         call.query()
         return await self._shown(call, await self._known(call.organizer_key.organizer))
@@ -173,21 +181,21 @@ class Accounts:
         "The key is checked at the provider, and stored encrypted. If you practised until now, tickets that"
         " were bought in practice are deleted.",
         scope=Scope.ADMIN,
-        body=(Shape(AccountIn, example={"provider": "stripe", "secret": "rk_live_…"}),),
+        body=(BodySchema(AccountIn, example={"provider": "stripe", "secret": "rk_live_…"}),),
         answers=_SHOWN,
         problems=("payment_provider_unavailable",),
     )
-    async def save(self, call: Call) -> Answer:
+    async def save(self, call: HttpRequest) -> HttpResponse:
         """Check the key, and store the account."""
         body = await call.json(_decoder, self._settings.current.body_max_bytes)
         organizer, now_ms = call.organizer_key.organizer, self._clock.now_ms()
         provider = self._store.providers.get(body.provider)
         if provider is None:
             expected = ", ".join(self._store.providers)
-            raise invalid_body(FaultAt("/provider", "wrong_value", {"expected": expected}))
+            raise invalid_body(FieldFault("/provider", "wrong_value", {"expected": expected}))
         known = await self._store.records.get(organizer, _ID)
         before = None if known is None or known.value.provider != body.provider else known.value
-        value = StoredAccount(
+        value = StoredProviderAccount(
             body.provider,
             body.secret.strip() or (before.secret if before else ""),
             body.notice_secret.strip() or (before.notice_secret if before else ""),
@@ -200,17 +208,17 @@ class Accounts:
         if body.provider == PRACTICE:
             value.secret = organizer  # its payments are found by it
         elif not (value.secret and value.secret.isascii()):
-            raise invalid_body(FaultAt("/secret", "provider_key"))
+            raise invalid_body(FieldFault("/secret", "provider_key"))
         try:
             found = await provider.check(value.opened)
         except Rejected as error:
-            raise invalid_body(FaultAt("/secret", "provider_key_refused", {"why": str(error)})) from None
+            raise invalid_body(FieldFault("/secret", "provider_key_refused", {"why": str(error)})) from None
         except (Unavailable, OutcomeUnknown) as error:
             raise Problem("payment_provider_unavailable").retry_after(limits.PROVIDER_RETRY_S) from error
         value.name, value.test = found.name, found.test
         if not await self._store.records.put(organizer, _ID, known, value, now_ms, due_ms=1):
             raise Problem(Refusal.VERSION_CONFLICT.value, status=409)
-        self._store.recent.forget(organizer, _ID)
+        self._store.recent.invalidate(organizer, _ID)
         if known is not None and known.value.provider == PRACTICE != value.provider:
             await self._practice_tickets.end(organizer)
         return await self._shown(call, value)
@@ -227,24 +235,24 @@ class Accounts:
         answers={204: None},
         problems=("no_payment_account",),
     )
-    async def remove(self, call: Call) -> Answer:
+    async def remove(self, call: HttpRequest) -> HttpResponse:
         """Forget the account."""
         organizer = call.organizer_key.organizer
         known = await self._store.records.get(organizer, _ID)
         if not await self._store.records.remove(organizer, _ID):
             raise Problem("no_payment_account")
-        self._store.recent.forget(organizer, _ID)
+        self._store.recent.invalidate(organizer, _ID)
         if known is not None and known.value.provider == PRACTICE:
             await self._practice_tickets.end(organizer)
-        return Answer(204)
+        return HttpResponse(204)
 
-    async def _known(self, organizer: str) -> StoredAccount:
+    async def _known(self, organizer: str) -> StoredProviderAccount:
         found = await self._store.of(organizer)
         if found is None:
             raise Problem("no_payment_account")
         return found
 
-    async def _shown(self, call: Call, value: StoredAccount) -> Answer:
+    async def _shown(self, call: HttpRequest, value: StoredProviderAccount) -> HttpResponse:
         organizer = call.organizer_key.organizer
         url = f"{self._settings.current.base_url}/payment-notices/{value.provider}/{organizer}"
         shown = AccountOut(
@@ -252,4 +260,4 @@ class Accounts:
         )
         if value.provider == PRACTICE:
             shown.practised = await self._practice_tickets.count(organizer)
-        return json_answer(shown)
+        return json_response(shown)

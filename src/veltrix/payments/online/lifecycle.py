@@ -1,8 +1,8 @@
-"""Follows online payments from the button to the money.
+"""Drives an online payment from checkout to completion.
 
-A payment is a record that is due whenever something may have to be done. Any registration process does it:
-what the provider says is looked up, and becomes a command. Each step may be repeated after a crash, because
-requests to the provider and commands have ids that are made of the payment's.
+A payment is a stored record that becomes due whenever it may need work. Any registration process then fetches
+its status from the provider and submits the resulting command. Each step is idempotent and may be repeated
+after a crash, because provider requests and commands have ids derived from the payment's id.
 """
 
 from __future__ import annotations
@@ -33,25 +33,25 @@ from veltrix.domain.registration import (
 )
 from veltrix.domain.rules.bookings import is_incomplete
 from veltrix.observability.logging import get_logger
-from veltrix.payments.online.accounts import AccountStore, StoredAccount
-from veltrix.payments.online.payer_mails import PayerMails
+from veltrix.payments.online.accounts import AccountStore, StoredProviderAccount
+from veltrix.payments.online.payer_mails import PayerRefundMails
 from veltrix.payments.online.practice_provider import PRACTICE
-from veltrix.payments.online.practice_tickets import PracticeTickets
-from veltrix.payments.online.problems import PaymentProblems
-from veltrix.payments.online.purchases import Purchases, Recorded, opened_of
+from veltrix.payments.online.practice_tickets import PracticeTicketCleanup
+from veltrix.payments.online.problems import PaymentProblemIndex
+from veltrix.payments.online.purchases import Purchases, RecordedPaymentResult, opened_of
 from veltrix.payments.online.records import (
     PaymentRecord,
     RefundReason,
     Stage,
     payment_id,
 )
-from veltrix.payments.online.refunds import Refunds, left_of
-from veltrix.payments.online.throttle import Pace
+from veltrix.payments.online.refunds import OnlineRefundProcessor, left_of
+from veltrix.payments.online.throttle import ProviderThrottle
 from veltrix.ports.errors import OutcomeUnknown, PortError, Rejected, Unavailable
 from veltrix.ports.payment_provider import Opening, ProviderPayment, ProviderPaymentState, TooManyRequests
 from veltrix.ports.registration import Ports
-from veltrix.records.store import Record, Records
-from veltrix.registrations.transfers import received_from
+from veltrix.records.store import Record, RecordStore
+from veltrix.registrations.transfers import follow_transfers
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.web.links import Links
 from veltrix.web.problems import Problem
@@ -96,11 +96,11 @@ class OnlinePayments:
         settings: LiveSettings,
         links: Links,
         event_cache: EventCache,
-        records: Records[PaymentRecord],
+        records: RecordStore[PaymentRecord],
         accounts: AccountStore,
         purchases: Purchases,
-        practice_tickets: PracticeTickets,
-        payer_mails: PayerMails | None,
+        practice_tickets: PracticeTicketCleanup,
+        payer_mails: PayerRefundMails | None,
     ) -> None:
         self._ports = ports
         self._settings = settings
@@ -110,11 +110,13 @@ class OnlinePayments:
         self.accounts = accounts
         self.purchases = purchases
         self.practice_tickets = practice_tickets
-        self.refunds = Refunds(records, accounts, purchases.submit, self._turn, ports.clock, payer_mails)
-        self.problems = PaymentProblems(
+        self.refunds = OnlineRefundProcessor(
+            records, accounts, purchases.submit, self._turn, ports.clock, payer_mails
+        )
+        self.problems = PaymentProblemIndex(
             ports, links.signer, self.records, self.refunds, self.purchases.submit
         )
-        self._paces: dict[str, Pace] = {}
+        self._paces: dict[str, ProviderThrottle] = {}
         self._wake = asyncio.Event()
         self._overpaid: dict[tuple[str, str], dict[str, int]] = {}
         """The versions of registrations that have too much money, by organizer and payment."""
@@ -219,7 +221,7 @@ class OnlinePayments:
             _log.warning("payment_provider_unavailable", payment=record.id, error=str(error))
             return await self._changed(record, record.value, now_ms + limits.PROVIDER_RETRY_S * 1000)
 
-    async def look_soon(self, organizer: str, registration: Registration) -> None:
+    async def poll_soon(self, organizer: str, registration: Registration) -> None:
         """Somebody is back who may have paid, and the provider's notice may be lost. Those who wait to pay
         come first."""
         record, now_ms = await self.opened(organizer, registration), self._ports.clock.now_ms()
@@ -308,7 +310,7 @@ class OnlinePayments:
         queries = self._ports.queries
         holders = {each.id: each for each in bought}
         for each in bought:
-            holders |= {taker.id: taker for taker in await received_from(queries, each)}
+            holders |= {taker.id: taker for taker in await follow_transfers(queries, each)}
         for identity in value.versions.keys() - holders.keys():
             if (found := await queries.registration(identity)) is not None:
                 holders[identity] = found
@@ -331,7 +333,7 @@ class OnlinePayments:
         return record if added else await self.records.get(organizer, record.id) or record
 
     async def _open(
-        self, record: Record[PaymentRecord], found: Sequence[Registration], account: StoredAccount
+        self, record: Record[PaymentRecord], found: Sequence[Registration], account: StoredProviderAccount
     ) -> Record[PaymentRecord]:
         """Open the payment at the provider, once the decider knows it."""
         now_ms, bought = self._ports.clock.now_ms(), await self.purchases.begun(record, found)
@@ -390,7 +392,7 @@ class OnlinePayments:
         )
 
     async def _look(
-        self, record: Record[PaymentRecord], bought: list[Registration], account: StoredAccount
+        self, record: Record[PaymentRecord], bought: list[Registration], account: StoredProviderAccount
     ) -> Record[PaymentRecord]:
         """Ask the provider what became of an open payment. Close it first if it is not wanted any more."""
         value = deepcopy(record.value)
@@ -408,7 +410,7 @@ class OnlinePayments:
         return await self._changed(record, value, self._next_look_ms(record, bought))
 
     async def _look_again(
-        self, record: Record[PaymentRecord], account: StoredAccount
+        self, record: Record[PaymentRecord], account: StoredProviderAccount
     ) -> Record[PaymentRecord]:
         """Read the fee and whether somebody disputes a payment that was made: both may be known later."""
         now_ms, value = self._ports.clock.now_ms(), deepcopy(record.value)
@@ -443,7 +445,7 @@ class OnlinePayments:
             record = latest  # the provider's notice came at the same moment
 
     async def _with_money(
-        self, record: Record[PaymentRecord], found: ProviderPayment, recorded: Sequence[Recorded]
+        self, record: Record[PaymentRecord], found: ProviderPayment, recorded: Sequence[RecordedPaymentResult]
     ) -> PaymentRecord:
         """The payment once it was made, with the refunds that follow at once."""
         now_ms, value = self._ports.clock.now_ms(), deepcopy(record.value)
@@ -523,8 +525,8 @@ class OnlinePayments:
         """Wait until the organizer's provider takes another request."""
         await self._pace(organizer).turn()
 
-    def _pace(self, organizer: str) -> Pace:
-        return self._paces.setdefault(organizer, Pace(self._ports.clock))
+    def _pace(self, organizer: str) -> ProviderThrottle:
+        return self._paces.setdefault(organizer, ProviderThrottle(self._ports.clock))
 
 
 def ask_again_s(wait_s: float) -> int:

@@ -1,4 +1,5 @@
-"""Operations on online payments: paying, the list of an event, refunds, and notices of providers."""
+"""API operations on online payments: start a payment, list an event's payments, refund, and receive the
+providers' webhooks."""
 
 from __future__ import annotations
 
@@ -14,7 +15,7 @@ from veltrix.domain import limits
 from veltrix.domain.money.refunds import returnable_minor
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import MoneySource
-from veltrix.events.operations import owned
+from veltrix.events.operations import load_own_event
 from veltrix.payments.online.lifecycle import OnlinePayments, ask_again_s
 from veltrix.payments.online.payer import payer_of
 from veltrix.payments.online.records import PaymentRecord, RefundReason, Stage
@@ -24,21 +25,21 @@ from veltrix.ports.errors import Rejected
 from veltrix.ports.payment_provider import RefundState
 from veltrix.ports.registration import Ports
 from veltrix.records.store import Record
-from veltrix.registrations.actions import Registrations
-from veltrix.schemas.registration_responses import time_of
-from veltrix.web.authorization import Who
-from veltrix.web.cursors import page_size, read_position, write_position
+from veltrix.registrations.actions import RegistrationOperations
+from veltrix.schemas.registration_responses import format_timestamp
+from veltrix.web.authorization import Audience
+from veltrix.web.cursors import encode_time_cursor, page_size, parse_time_cursor
 from veltrix.web.operations import (
     BY_REF_CHANGING,
     CURSOR,
     LIMIT,
     ORGANIZER,
     PUBLIC,
+    BodySchema,
     Operation,
-    Shape,
 )
-from veltrix.web.problems import FaultAt, Problem, Sum, invalid_body
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.problems import FieldFault, MoneyParam, Problem, invalid_body
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 
 class PayBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -131,7 +132,7 @@ class OnlinePaymentOperations:
         ports: Ports,
         settings: LiveSettings,
         event_cache: EventCache,
-        registrations: Registrations,
+        registrations: RegistrationOperations,
         payments: OnlinePayments,
     ) -> None:
         self._ports = ports
@@ -149,10 +150,10 @@ class OnlinePaymentOperations:
         "Lead the person to the `url`. Their places stay held while they can pay there. If many people pay,"
         " it is null at first: ask again after `Retry-After`.",
         scope=Scope.WRITE,
-        open_to=Who.CONTACT,
+        open_to=Audience.CONTACT,
         keyed=True,
-        body=(Shape(PayBody, example={}),),
-        answers={200: Shape(PaymentShown, meaning="The payment")},
+        body=(BodySchema(PayBody, example={}),),
+        answers={200: BodySchema(PaymentShown, meaning="The payment")},
         problems=(
             *BY_REF_CHANGING,
             Refusal.PAYMENT_REFUSED,
@@ -161,17 +162,19 @@ class OnlinePaymentOperations:
             "upgrade_in_progress",
         ),
     )
-    async def pay(self, call: Call) -> Answer:
+    async def pay(self, call: HttpRequest) -> HttpResponse:
         """Begin a payment, or return the open one."""
         body = await call.json(_pay, self._settings.current.body_max_bytes, empty=b"{}")
-        subject = await self._registrations.subject(call)
+        subject = await self._registrations.resolve(call)
         record = await self._payments.begin(
             subject.entry.event.organizer,
             subject.registration,
             subject.entry.event.spec.title.default,
-            lambda command: self._registrations.act(call, "online-payments", subject, command, body),
+            lambda command: self._registrations.submit_action(
+                call, "online-payments", subject, command, body
+            ),
         )
-        answer = json_answer(payment_out(record))
+        answer = json_response(payment_out(record))
         if record.value.stage is Stage.WAITING:
             answer.headers.append((b"retry-after", b"%d" % ask_again_s(self._payments.wait_s(record))))
         return answer
@@ -184,20 +187,20 @@ class OnlinePaymentOperations:
         ORGANIZER,
         scope=Scope.READ,
         query=(CURSOR, LIMIT),
-        answers={200: Shape(PaymentList, meaning="A page of payments")},
+        answers={200: BodySchema(PaymentList, meaning="A page of payments")},
         problems=("unknown_event", "bad_cursor"),
     )
-    async def list(self, call: Call) -> Answer:
+    async def list(self, call: HttpRequest) -> HttpResponse:
         """The payments of an event, the newest first."""
-        event = (await owned(self._event_cache, call)).event
+        event = (await load_own_event(self._event_cache, call)).event
         query = call.query("cursor", "limit")
-        limit, before = page_size(query), read_position(query, "online-payments", event.id)
+        limit, before = page_size(query), parse_time_cursor(query, "online-payments", event.id)
         found = await self._payments.records.page(event.organizer, limit + 1, event=event.id, before=before)
         following = None
         if len(found) > limit:
             last = found[limit - 1]
-            following = write_position("online-payments", event.id, last.document.created_ms, last.id)
-        return json_answer(PaymentList([await self._out(each) for each in found[:limit]], following))
+            following = encode_time_cursor("online-payments", event.id, last.document.created_ms, last.id)
+        return json_response(PaymentList([await self._out(each) for each in found[:limit]], following))
 
     @Operation(
         "GET",
@@ -207,13 +210,13 @@ class OnlinePaymentOperations:
         ORGANIZER,
         "Those that can still be made, or of which something is left.",
         scope=Scope.READ,
-        answers={200: Shape(PaymentList, meaning="The payments")},
+        answers={200: BodySchema(PaymentList, meaning="The payments")},
         problems=("unknown_registration",),
     )
-    async def of_registration(self, call: Call) -> Answer:
+    async def of_registration(self, call: HttpRequest) -> HttpResponse:
         """The payments of a registration."""
         call.query()
-        subject = await self._registrations.subject(call)
+        subject = await self._registrations.resolve(call)
         paid = subject.registration.payment
         wanted: list[str] = []
         if paid is not UNSET:
@@ -221,7 +224,7 @@ class OnlinePaymentOperations:
             wanted += [paid.opened.id] if paid.opened is not UNSET else []
         organizer = subject.entry.event.organizer
         found = [await self._payments.records.get(organizer, each) for each in dict.fromkeys(wanted)]
-        return json_answer(PaymentList([await self._out(each) for each in found if each is not None], None))
+        return json_response(PaymentList([await self._out(each) for each in found if each is not None], None))
 
     @Operation(
         "POST",
@@ -232,21 +235,21 @@ class OnlinePaymentOperations:
         "The money goes back to whoever paid, within some days, also if the ticket was passed on.",
         scope=Scope.WRITE,
         keyed=True,
-        body=(Shape(RefundBody, example={"payment": "pay_0123456789abcdef0123456789abcdef"}),),
-        answers={200: Shape(PaymentShown, meaning="The payment with its refunds")},
+        body=(BodySchema(RefundBody, example={"payment": "pay_0123456789abcdef0123456789abcdef"}),),
+        answers={200: BodySchema(PaymentShown, meaning="The payment with its refunds")},
         problems=(*BY_REF_CHANGING, "no_payment_account", "unknown_payment"),
     )
-    async def refund(self, call: Call) -> Answer:
+    async def refund(self, call: HttpRequest) -> HttpResponse:
         """Ask for a refund. Whoever works on the payment at the same moment does not stop that."""
         body = await call.json(_refund, self._settings.current.body_max_bytes)
         for _ in range(_TRIES):
             if (record := await self._with_refund(call, body)) is not None:
-                return json_answer(await self._out(await self._payments.advance(record)))
+                return json_response(await self._out(await self._payments.advance(record)))
         raise Problem("unavailable").retry_after(1)
 
-    async def _with_refund(self, call: Call, body: RefundBody) -> Record[PaymentRecord] | None:
+    async def _with_refund(self, call: HttpRequest, body: RefundBody) -> Record[PaymentRecord] | None:
         """The payment with the refund that is asked for. None if it changed meanwhile. Raises `Problem`."""
-        subject = await self._registrations.subject(call)
+        subject = await self._registrations.resolve(call)
         organizer, registration = subject.entry.event.organizer, subject.registration
         record = await self._payments.records.get(organizer, body.payment)
         if record is None or not (
@@ -260,8 +263,8 @@ class OnlinePaymentOperations:
         left_minor = min(left_of(registration, record.id), record.value.returnable_minor)
         amount_minor = left_minor if body.amount_minor is None else body.amount_minor
         if not 0 < amount_minor <= left_minor:
-            most = Sum(left_minor, record.value.currency)
-            raise invalid_body(FaultAt("/amount_minor", "too_large", {"most": most}))
+            most = MoneyParam(left_minor, record.value.currency)
+            raise invalid_body(FieldFault("/amount_minor", "too_large", {"most": most}))
         value = deepcopy(record.value)
         for earlier in value.refunds:
             earlier.seen = earlier.seen or earlier.state is RefundState.FAILED
@@ -279,15 +282,15 @@ class OnlinePaymentOperations:
         ORGANIZER,
         "Those that somebody disputes at their bank, and those whose refund failed.",
         scope=Scope.READ,
-        answers={200: Shape(PaymentList, meaning="The payments")},
+        answers={200: BodySchema(PaymentList, meaning="The payments")},
         problems=("unknown_event",),
     )
-    async def problems(self, call: Call) -> Answer:
+    async def problems(self, call: HttpRequest) -> HttpResponse:
         """The payments of an event that need somebody."""
         call.query()
-        event = (await owned(self._event_cache, call)).event
+        event = (await load_own_event(self._event_cache, call)).event
         found = await self._payments.problems.of(event.organizer, event.id)
-        return json_answer(PaymentList([await self._out(each) for each in found], None))
+        return json_response(PaymentList([await self._out(each) for each in found], None))
 
     @Operation(
         "GET",
@@ -297,13 +300,13 @@ class OnlinePaymentOperations:
         ORGANIZER,
         "The part of the summary's `returnable_minor` that banks have taken back, or whose refund failed.",
         scope=Scope.READ,
-        answers={200: Shape(UnsentRefunds, meaning="The sum")},
+        answers={200: BodySchema(UnsentRefunds, meaning="The sum")},
         problems=("unknown_event",),
     )
-    async def unsent(self, call: Call) -> Answer:
+    async def unsent(self, call: HttpRequest) -> HttpResponse:
         """The money of an event that does not go back by itself."""
         call.query()
-        event, sums = (await owned(self._event_cache, call)).event, UnsentRefunds()
+        event, sums = (await load_own_event(self._event_cache, call)).event, UnsentRefunds()
         unsent = await self._payments.problems.unsent(event.organizer)
         for registration in unsent.registrations():
             found = await self._ports.queries.registration(registration)
@@ -312,7 +315,7 @@ class OnlinePaymentOperations:
                 unsent_minor = unsent.minor(found, cancelled=True)
                 sums.unsent_minor += unsent_minor
                 sums.registrations += 0 < back_minor == unsent_minor
-        return json_answer(sums)
+        return json_response(sums)
 
     @Operation(
         "POST",
@@ -322,22 +325,22 @@ class OnlinePaymentOperations:
         ORGANIZER,
         "It is listed again if something else happens to it.",
         scope=Scope.WRITE,
-        body=(Shape(DismissBody, example={"returned": True}),),
+        body=(BodySchema(DismissBody, example={"returned": True}),),
         body_required=False,
-        answers={200: Shape(PaymentShown, meaning="The payment")},
+        answers={200: BodySchema(PaymentShown, meaning="The payment")},
         problems=("unknown_event", "unknown_payment"),
     )
-    async def dismiss(self, call: Call) -> Answer:
+    async def dismiss(self, call: HttpRequest) -> HttpResponse:
         """Take a payment off the list. Money that was returned in another way is recorded first."""
         body = await call.json(_dismiss, self._settings.current.body_max_bytes, empty=b"{}")
-        event = (await owned(self._event_cache, call)).event
+        event = (await load_own_event(self._event_cache, call)).event
         record = await self._payments.records.get(event.organizer, call.params["payment"])
         if record is None or record.document.event != event.id:
             raise Problem("unknown_payment")
         changed = await self._payments.problems.dismiss(record, returned=body.returned)
         if changed is None:
             raise Problem("unavailable").retry_after(1)
-        return json_answer(await self._out(changed))
+        return json_response(await self._out(changed))
 
     async def _out(self, record: Record[PaymentRecord]) -> PaymentShown:
         """A payment as its organizer sees it: with whom to send what the provider could not return."""
@@ -356,9 +359,9 @@ class OnlinePaymentOperations:
         "paymentNotice",
         "A notice of a payment provider",
         documented=False,
-        open_to=Who.EVERYBODY,
+        open_to=Audience.EVERYBODY,
     )
-    async def notice(self, call: Call) -> Answer:
+    async def notice(self, call: HttpRequest) -> HttpResponse:
         """See to a payment that the provider names. What happened to it is looked up there."""
         body = await call.body(limits.PROVIDER_NOTICE_MAX_BYTES)
         organizer, account = (
@@ -378,7 +381,7 @@ class OnlinePaymentOperations:
             raise Problem("not_found") from None
         if payment is not None:
             await self._payments.due_now(organizer, payment)
-        return Answer(200)
+        return HttpResponse(200)
 
 
 def payment_out(record: Record[PaymentRecord]) -> PaymentShown:
@@ -392,7 +395,7 @@ def payment_out(record: Record[PaymentRecord]) -> PaymentShown:
         value.amount_minor,
         value.currency,
         value.fee_minor,
-        time_of(value.paid_ms) if value.paid_ms else None,
+        format_timestamp(value.paid_ms) if value.paid_ms else None,
         value.disputed,
         [
             RefundOut(
@@ -401,7 +404,7 @@ def payment_out(record: Record[PaymentRecord]) -> PaymentShown:
                 each.amount_minor,
                 each.state,
                 each.reason,
-                time_of(each.at_ms),
+                format_timestamp(each.at_ms),
                 each.detail,
                 value.waits(each),
                 each.is_owed,

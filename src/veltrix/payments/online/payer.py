@@ -1,4 +1,5 @@
-"""Who made an online payment. Its tickets may be somebody else's by now."""
+"""Looks up the payer of an online payment. After a ticket transfer, the payer is no longer the ticket's
+holder."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The mails about refunds to people who paid for a ticket that somebody else has now."""
+"""Notifies the payer of a refund for a ticket that has been transferred to another holder."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ from dataclasses import dataclass
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain.registration import Registration
 from veltrix.formatting.formats import amount
-from veltrix.messaging.deliverability import MailReach, MailTrouble
+from veltrix.messaging.deliverability import DeliverabilityChecker, DeliveryProblem
 from veltrix.messaging.direct_mail_rendering import DirectMail
-from veltrix.messaging.direct_mails import Letters, mail_language
+from veltrix.messaging.direct_mails import DirectMailer, mail_language
 from veltrix.payments.online.payer import payer_of
-from veltrix.payments.online.records import PaymentRecord, Refund
+from veltrix.payments.online.records import OnlineRefund, PaymentRecord
 from veltrix.ports.payment_provider import RefundState
 from veltrix.ports.queries import Queries
 from veltrix.ports.vault import Vault
@@ -41,11 +41,16 @@ class PayerRefundOtherwiseMail(PayerRefundMail):
     template = "payer_refund_otherwise"
 
 
-class PayerMails:
+class PayerRefundMails:
     """Writes these mails. Whoever has the ticket gets others, and these do not name them."""
 
     def __init__(
-        self, queries: Queries, vault: Vault, event_cache: EventCache, mail_reach: MailReach, letters: Letters
+        self,
+        queries: Queries,
+        vault: Vault,
+        event_cache: EventCache,
+        mail_reach: DeliverabilityChecker,
+        letters: DirectMailer,
     ) -> None:
         self._queries = queries
         self._vault = vault
@@ -53,7 +58,7 @@ class PayerMails:
         self._mail_reach = mail_reach
         self._letters = letters
 
-    async def tell(self, record: Record[PaymentRecord], refund: Refund, owner: Registration) -> None:
+    async def tell(self, record: Record[PaymentRecord], refund: OnlineRefund, owner: Registration) -> None:
         """Tell who paid that money comes back, that this failed, or that it was sent in another way, each
         once. `owner` had the money."""
         organizer = record.document.organizer
@@ -64,8 +69,8 @@ class PayerMails:
         if holder is not None and holder.email == payer.email:
             return
         if await self._mail_reach.mail_trouble(organizer, payer.email) in (
-            MailTrouble.RETURNED,
-            MailTrouble.OFF,
+            DeliveryProblem.RETURNED,
+            DeliveryProblem.OFF,
         ):
             return
         spec = (await self._event_cache.find(owner.event)).event.spec

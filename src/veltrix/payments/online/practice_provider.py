@@ -1,6 +1,7 @@
-"""A provider for practice: its payment page is ours, and no money moves.
+"""The simulated payment provider of practice mode: Veltrix serves the checkout page itself, and no money
+moves.
 
-Organizers buy, decline and refund with it before they have an account anywhere.
+Organizers use it to try payments, declined cards and refunds before they have an account at a real provider.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ from veltrix.ports.payment_provider import (
     RefundState,
 )
 from veltrix.ports.registration import Ports
-from veltrix.records.store import Record, Records
+from veltrix.records.store import Record, RecordStore
 
 PRACTICE: Final = "practice"
 _EVERYBODY: Final = ""
@@ -45,13 +46,15 @@ class PracticePayment(msgspec.Struct):
     refunds: dict[str, int] = {}
 
 
-class Practice:
+class PracticeProvider:
     """The provider."""
 
     def __init__(self, ports: Ports, signer: Signer, base_url: str) -> None:
         self._clock = ports.clock
         self._base_url = base_url
-        self._records = Records(ports.documents, signer, ports.entropy, "practice_payment", PracticePayment)
+        self._records = RecordStore(
+            ports.documents, signer, ports.entropy, "practice_payment", PracticePayment
+        )
 
     async def open(self, account: ProviderAccount, opening: Opening) -> ProviderPayment:
         """Open a payment with our id."""

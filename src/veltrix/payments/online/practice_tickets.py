@@ -1,7 +1,8 @@
-"""Tickets that organizers bought to practise. They are deleted once the organizer's account is another one.
+"""Deletes the tickets bought in practice mode (without real money) once the organizer switches to another
+provider account.
 
-Each practice payment knows what was bought with it. So it is made due then, and goes last: a crash in between
-leaves it due.
+Each practice payment knows its registrations. The switch makes the payment due, and the payment is deleted
+last, so a crash in between leaves it due for another attempt.
 """
 
 from __future__ import annotations
@@ -12,22 +13,22 @@ from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.commands import ClosePayment, EndPractice
-from veltrix.payments.online.practice_provider import Practice
+from veltrix.payments.online.practice_provider import PracticeProvider
 from veltrix.payments.online.records import PaymentRecord, Stage, Submit
 from veltrix.ports.errors import Rejected
 from veltrix.ports.payment_provider import ProviderPaymentState
 from veltrix.ports.system import Clock
-from veltrix.records.store import Record, Records
-from veltrix.registrations.transfers import received_ids
+from veltrix.records.store import Record, RecordStore
+from veltrix.registrations.transfers import transferred_registration_ids
 
 _SOON_MS: Final = 2_000
 
 
-class PracticeTickets:
+class PracticeTicketCleanup:
     """Counts them, and deletes them."""
 
     def __init__(
-        self, records: Records[PaymentRecord], practice: Practice, submit: Submit, clock: Clock
+        self, records: RecordStore[PaymentRecord], practice: PracticeProvider, submit: Submit, clock: Clock
     ) -> None:
         self._records = records
         self._practice = practice
@@ -62,7 +63,7 @@ class PracticeTickets:
             if settled is None:
                 return await self._again(record)
             deleted = None if settled.own is None else settled.own.fact.registration
-            bought += [] if deleted is None else received_ids(deleted)
+            bought += [] if deleted is None else transferred_registration_ids(deleted)
         await self._records.remove(record.document.organizer, record.id)
         return record
 

@@ -1,4 +1,5 @@
-"""Online payments that need somebody: disputed ones, and those whose refund failed."""
+"""Tracks the online payments that need the organizer's attention: disputed payments, and those with a failed
+refund."""
 
 from __future__ import annotations
 
@@ -12,36 +13,43 @@ from veltrix.domain.commands import RecordPayment
 from veltrix.domain.credentials import Signer
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import MoneySource, Registration
-from veltrix.payments.online.records import PaymentRecord, Refund, Submit
-from veltrix.payments.online.refunds import Refunds, left_of
-from veltrix.payments.online.unsent_refunds import Unsent
+from veltrix.payments.online.records import OnlineRefund, PaymentRecord, Submit
+from veltrix.payments.online.refunds import OnlineRefundProcessor, left_of
+from veltrix.payments.online.unsent_refunds import UnrefundablePayments
 from veltrix.ports.payment_provider import RefundState
 from veltrix.ports.registration import Ports
-from veltrix.records.store import Record, Records
+from veltrix.records.store import Record, RecordStore
 
 _TRIES: Final = 5
 
 
-class PaymentProblems:
+class PaymentProblemIndex:
     """Lists them by event, because an event may have very many payments."""
 
     def __init__(
-        self, ports: Ports, signer: Signer, payments: Records[PaymentRecord], refunds: Refunds, submit: Submit
+        self,
+        ports: Ports,
+        signer: Signer,
+        payments: RecordStore[PaymentRecord],
+        refunds: OnlineRefundProcessor,
+        submit: Submit,
     ) -> None:
         self._queries = ports.queries
         self._refunds = refunds
         self._submit = submit
         self._clock = ports.clock
         self._payments = payments
-        self._listed = Records(ports.documents, signer, ports.entropy, "payment_problem", bytes)
+        self._listed = RecordStore(ports.documents, signer, ports.entropy, "payment_problem", bytes)
 
     async def of(self, organizer: str, event: str) -> list[Record[PaymentRecord]]:
         """The payments of an event that need somebody, the newest first."""
         return [each for each in await self._all(organizer, event) if each.value.problems]
 
-    async def unsent(self, organizer: str) -> Unsent:
+    async def unsent(self, organizer: str) -> UnrefundablePayments:
         """The money that does not go back by itself, of all events: one payment may be for several dates."""
-        return Unsent({each.id: each.value for each in await self._all(organizer) if each.value.is_stuck})
+        return UnrefundablePayments(
+            {each.id: each.value for each in await self._all(organizer) if each.value.is_stuck}
+        )
 
     async def _all(self, organizer: str, event: str = "") -> list[Record[PaymentRecord]]:
         present, before = list[Record[PaymentRecord]](), None
@@ -138,7 +146,7 @@ class PaymentProblems:
         return True
 
 
-def _recorded_minor(registration: Registration, payment: str, since: Refund) -> int:
+def _recorded_minor(registration: Registration, payment: str, since: OnlineRefund) -> int:
     """How much of a payment the organizer recorded as given back for a registration, since this refund."""
     returned = () if registration.payment is UNSET else registration.payment.returned or ()
     return sum(

@@ -1,5 +1,5 @@
-"""Which prices the payment providers refuse, by their documentation: organizers learn that before the first
-person wants to pay."""
+"""The currencies and amounts that payment providers reject, according to their documentation. Used to warn
+organizers before the first buyer tries to pay."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ _LEAST_MINOR: Final = {
 """The smallest payments, in minor units. There are others in the currency of the organizer's bank account."""
 
 
-class Refused(NamedTuple):
+class UnpayablePrice(NamedTuple):
     """A price that nobody can pay. `why`: its `currency` is not taken, it is below the `least` amount, or it
     is no multiple of a `coin`; `limit_minor` is that amount."""
 
@@ -47,16 +47,16 @@ class Refused(NamedTuple):
     limit_minor: int = 0
 
 
-def refused_price(provider: str, prices: Iterable[tuple[int, str]]) -> Refused | None:
+def refused_price(provider: str, prices: Iterable[tuple[int, str]]) -> UnpayablePrice | None:
     """The first of these prices that the provider does not take: minor units and currencies."""
     taken, refused = _TAKEN.get(provider), _REFUSED.get(provider, frozenset())
     for price_minor, currency in prices:
         if currency in refused or (taken is not None and currency not in taken):
-            return Refused("currency", price_minor, currency)
+            return UnpayablePrice("currency", price_minor, currency)
         least_minor = _LEAST_MINOR.get(provider, {}).get(currency, 1)
         if price_minor < least_minor:
-            return Refused("least", price_minor, currency, least_minor)
+            return UnpayablePrice("least", price_minor, currency, least_minor)
         coin = coin_minor(currency)
         if price_minor % coin:
-            return Refused("coin", price_minor, currency, coin)
+            return UnpayablePrice("coin", price_minor, currency, coin)
     return None

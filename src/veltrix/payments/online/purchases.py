@@ -1,7 +1,8 @@
-"""What a payment pays for, and the commands that follow from it.
+"""Finds the registrations that an online payment pays for, and submits the commands that follow from the
+payment.
 
-Mostly that is one registration. Dates that were booked together share a payment: each of them is told the
-same, and whoever repeats that after a crash changes nothing.
+Usually that is one registration. The occurrences of a booking share one payment, and each gets its own
+command. The commands are idempotent, so they can be repeated after a crash.
 """
 
 from __future__ import annotations
@@ -13,15 +14,15 @@ from typing import Final, NamedTuple
 from msgspec import UNSET
 
 from veltrix.commands.booked_occurrences import (
-    DatesTogether,
-    DateTogether,
-    not_called_off,
-    owed_together,
+    BookedOccurrence,
+    BookingLookup,
+    total_amount_due,
+    without_cancelled_events,
 )
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.feature_interfaces import OnlineSales
-from veltrix.commands.gateway import Settled
-from veltrix.commands.rules_versions import RulesInForce
+from veltrix.commands.gateway import DecidedCommand
+from veltrix.commands.rules_versions import RulesVersions
 from veltrix.domain import limits
 from veltrix.domain.commands import ClosePayment, Command, OpenPayment, RecordPayment
 from veltrix.domain.credentials import Signer
@@ -43,12 +44,12 @@ _WAITED_MS: Final = 10_000
 """Whoever waited longer for the provider's page has some time there, also if their hold ends."""
 
 
-class Recorded(NamedTuple):
+class RecordedPaymentResult(NamedTuple):
     """Money that was recorded, and what became of that."""
 
     registration: Registration
     amount_minor: int
-    settled: Settled
+    settled: DecidedCommand
 
 
 class Purchases:
@@ -59,10 +60,10 @@ class Purchases:
         ports: Ports,
         signer: Signer,
         event_cache: EventCache,
-        rules: RulesInForce,
+        rules: RulesVersions,
         system_commands: SystemCommands,
         online_sales: OnlineSales,
-        booked_occurrences: DatesTogether,
+        booked_occurrences: BookingLookup,
         mails: BookingMails | None,
     ) -> None:
         self._ports = ports
@@ -80,25 +81,29 @@ class Purchases:
         """What is paid together: this registration, or all dates of its booking that wait for their payment.
         `all_dates`: also those that are confirmed already, because they were to be paid at the door."""
         if not is_incomplete(registration):
-            unpaid = await self.unpaid(registration, await self.dates.of(registration)) if all_dates else []
+            unpaid = (
+                await self.unpaid(registration, await self.dates.occurrences_of(registration))
+                if all_dates
+                else []
+            )
             return unpaid or [registration]
         assert registration.booking is not UNSET, "it was booked with others"
         booking = await self._bookings.get(organizer, registration.booking)
         dates = [] if booking is None else [each.registration for each in booking.value.registrations()]
         unpaid = [each for each in await self._found(dates) if awaits_payment(each)]
-        return await not_called_off(self._event_cache, unpaid) or [registration]
+        return await without_cancelled_events(self._event_cache, unpaid) or [registration]
 
-    async def unpaid(self, own: Registration, dates: Sequence[DateTogether]) -> list[Registration]:
+    async def unpaid(self, own: Registration, dates: Sequence[BookedOccurrence]) -> list[Registration]:
         """The confirmed ones among the dates of `own` that one payment pays: all that are owed, unless a
         payment is open for only some of them."""
         owed = [
             each.registration
             for each in dates
-            if each.stands
+            if each.is_active
             and each.due_minor > 0
             and each.registration.status is RegistrationStatus.CONFIRMED
             and each.registration.seats[0].currency == own.seats[0].currency
-            and await self._online_sales.takes_money(each.event)
+            and await self._online_sales.accepts_real_payments(each.event)
         ]
         first = next((each for each in owed if each.id == own.id), owed[0] if owed else own)
         return [each for each in owed if _opened_id(each) == _opened_id(first)]
@@ -131,7 +136,7 @@ class Purchases:
 
     async def paid(
         self, record: Record[PaymentRecord], bought: Sequence[Registration], paid_minor: int
-    ) -> list[Recorded] | None:
+    ) -> list[RecordedPaymentResult] | None:
         """Record the money with everything that it pays for. None if that is not decided yet."""
         recorded, dates = [], record.value.dates
         for each in bought:
@@ -151,7 +156,7 @@ class Purchases:
             settled = await self.submit(record, body, _named("paid", record, each.id))
             if settled is None:
                 return None
-            recorded.append(Recorded(each, amount_minor, settled))
+            recorded.append(RecordedPaymentResult(each, amount_minor, settled))
         if dates:
             await self._tell_booking(record.document.organizer, recorded[0].registration)
         if record.value.one_mail:
@@ -167,7 +172,7 @@ class Purchases:
                 return False
         return True
 
-    async def submit(self, record: Record[PaymentRecord], body: Command, name: str) -> Settled | None:
+    async def submit(self, record: Record[PaymentRecord], body: Command, name: str) -> DecidedCommand | None:
         """Send a command that follows from a payment; `name` is its part of the id. None if it is not decided
         yet: then send it again later."""
         event, about = record.document.event, getattr(body, "registration")  # noqa: B009 - all of them have it
@@ -181,7 +186,7 @@ class Purchases:
             and not await self._rules.adopted(entry.partition, VERSION_8)
         ):
             body = replace(body, told=UNSET)  # then each refund has a mail of its own
-        return await self._commands.settled(entry, body, "online payment", f"{record.id}/{name}")
+        return await self._commands.submit_named(entry, body, "online payment", f"{record.id}/{name}")
 
     async def _open(
         self, record: Record[PaymentRecord], registration: Registration, name: str
@@ -213,7 +218,9 @@ class Purchases:
             if await self._bookings.change(booking, booking.value, due_ms=self._ports.clock.now_ms()):
                 return
 
-    async def _tell_paid(self, record: Record[PaymentRecord], recorded: Sequence[Recorded]) -> None:
+    async def _tell_paid(
+        self, record: Record[PaymentRecord], recorded: Sequence[RecordedPaymentResult]
+    ) -> None:
         """Have one mail sent about all dates that got money of a payment. Money for a date that somebody does
         not have any more goes back, with a mail of its own."""
         accepted = [each for each in recorded if each.settled.decision.outcome is Outcome.ACCEPTED]
@@ -222,11 +229,11 @@ class Purchases:
         await self._ports.queries.barrier()  # the mail says what is left to pay
         paid = {each.registration.id: each.amount_minor for each in accepted}
         (first,) = await self._found([accepted[0].registration.id])
-        dates = await self.dates.of(first)
-        told = [each for each in dates if each.stands and each.registration.id in paid]
+        dates = await self.dates.occurrences_of(first)
+        told = [each for each in dates if each.is_active and each.registration.id in paid]
         if paid_minor := sum(paid[each.registration.id] for each in told):
-            await self._mails.tell_done(
-                record.document.organizer, record.id, told, paid_minor, owed_together(dates)
+            await self._mails.notify_paid_or_cancelled(
+                record.document.organizer, record.id, told, paid_minor, total_amount_due(dates)
             )
 
     async def _found(self, registrations: list[str]) -> list[Registration]:

@@ -1,4 +1,4 @@
-"""Compares the provider's list of payments with ours, and names every difference."""
+"""Reconciles the stored online payments with the provider's list, and reports every difference."""
 
 from __future__ import annotations
 
@@ -12,8 +12,8 @@ import msgspec
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
 from veltrix.formatting.formats import language_of
-from veltrix.payments.online.accounting import Books, told
-from veltrix.payments.online.accounts import StoredAccount
+from veltrix.payments.online.accounting import OnlineAccountingOperations, told
+from veltrix.payments.online.accounts import StoredProviderAccount
 from veltrix.payments.online.records import PAYMENT, PaymentRecord, Stage
 from veltrix.ports.access import Scope
 from veltrix.ports.payment_books import KnownPayment
@@ -21,9 +21,9 @@ from veltrix.ports.payment_provider import RefundState
 from veltrix.ports.system import Clock
 from veltrix.records.store import Record
 from veltrix.texts import texts
-from veltrix.web.operations import ORGANIZER, Operation, Param, Shape
+from veltrix.web.operations import ORGANIZER, BodySchema, Operation, QueryParam
 from veltrix.web.problems import Problem, invalid_query
-from veltrix.web.requests import Call, StreamedAnswer
+from veltrix.web.requests import HttpRequest, StreamingResponse
 
 _LINES: Final = "application/x-ndjson"
 _THERE: Final = frozenset({RefundState.ON_ITS_WAY, RefundState.DONE})
@@ -67,10 +67,10 @@ class Compared(msgspec.Struct):
     differences: list[DifferenceOut] = []
 
 
-class Comparison:
+class ReconciliationOperations:
     """The handler."""
 
-    def __init__(self, clock: Clock, event_cache: EventCache, books: Books) -> None:
+    def __init__(self, clock: Clock, event_cache: EventCache, books: OnlineAccountingOperations) -> None:
         self._clock = clock
         self._event_cache = event_cache
         self._books = books
@@ -84,14 +84,14 @@ class Comparison:
         "Answered line by line. The last one has `complete`; without it something went wrong: ask again.",
         scope=Scope.READ,
         query=(
-            Param("event", "Only payments of this event.", {"type": "string"}),
-            Param("since", "Only payments begun from this time on. Default: 30 days ago.", _TIME),
-            Param("until", "Only payments begun until then.", _TIME),
+            QueryParam("event", "Only payments of this event.", {"type": "string"}),
+            QueryParam("since", "Only payments begun from this time on. Default: 30 days ago.", _TIME),
+            QueryParam("until", "Only payments begun until then.", _TIME),
         ),
-        answers={200: Shape(Compared, _LINES, "Differences")},
+        answers={200: BodySchema(Compared, _LINES, "Differences")},
         problems=("unknown_event", "no_payment_account", "no_payouts", "payment_provider_unavailable"),
     )
-    async def compare(self, call: Call) -> StreamedAnswer:
+    async def compare(self, call: HttpRequest) -> StreamingResponse:
         """The differences, as they are found."""
         query, account = call.query("event", "since", "until"), await self._books.account(call)
         organizer, event, now_ms = call.organizer_key.organizer, "", self._clock.now_ms()
@@ -117,7 +117,7 @@ class Comparison:
                 yield msgspec.json.encode(Compared(compared, complete=False, differences=found)) + b"\n"
             yield msgspec.json.encode(Compared(compared, complete=True)) + b"\n"
 
-        return StreamedAnswer(lines, _LINES.encode())
+        return StreamingResponse(lines, _LINES.encode())
 
     async def _begun_ms(self, organizer: str, event: str, until_ms: int) -> int:
         """When the first payment of an event was begun, so that no earlier ones are read."""
@@ -127,7 +127,7 @@ class Comparison:
         return first_ms
 
     async def _found(
-        self, organizer: str, account: StoredAccount, event: str, since_ms: int, until_ms: int
+        self, organizer: str, account: StoredProviderAccount, event: str, since_ms: int, until_ms: int
     ) -> AsyncIterator[tuple[list[DifferenceOut], int]]:
         """Differences, and how many payments were compared: first all that the provider knows, then those
         that only we know. Only the ids of payments are kept meanwhile."""

@@ -1,5 +1,5 @@
-"""What is kept of an online payment: where it is, and its refunds. Only the payer's own key opens the
-personal data in it."""
+"""The stored record of an online payment: its stage and its refunds. The personal data in it is encrypted
+with the payer's own key."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Final
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from veltrix.commands.gateway import Settled
+from veltrix.commands.gateway import DecidedCommand
 from veltrix.domain.commands import Command
 from veltrix.domain.credentials import Signer
 from veltrix.domain.identifiers import command_id
@@ -19,7 +19,7 @@ from veltrix.payments.online.practice_provider import PRACTICE
 from veltrix.ports.documents import Documents
 from veltrix.ports.payment_provider import RefundState
 from veltrix.ports.system import Entropy
-from veltrix.records.store import Record, Records
+from veltrix.records.store import Record, RecordStore
 
 PAYMENT: Final = "pay_"
 _DISPUTE: Final = "dispute"
@@ -44,7 +44,7 @@ class RefundReason(StrEnum):
     GIVEN_BACK = "given_back"
 
 
-class Refund(msgspec.Struct):
+class OnlineRefund(msgspec.Struct):
     """Money that goes back. `provider_id` is the provider's. `attempt` counts orders to the provider, and
     `detail` says why it failed. `registration` had the money, unless it was never `recorded`. `seen`: the
     money of a failed one was sent again, or in another way. `key` is that of the request, which may come
@@ -109,7 +109,7 @@ class PaymentRecord(msgspec.Struct):
     dismissed: list[str] = []
     listed: bool = False
     at_door: bool = False
-    refunds: list[Refund] = []
+    refunds: list[OnlineRefund] = []
     dates: dict[str, int] = {}
     payer: EncryptedPayload | None = None
     person: str = ""
@@ -122,7 +122,7 @@ class PaymentRecord(msgspec.Struct):
         """Whether no money moves, as commands say it."""
         return True if self.provider == PRACTICE else UNSET
 
-    def decided(self, settled: Settled) -> Registration | None:
+    def decided(self, settled: DecidedCommand) -> Registration | None:
         """Remember the registration's version after a command of ours, and return the registration."""
         after = None if settled.own is None else settled.own.fact.registration
         if after is not None:
@@ -133,7 +133,7 @@ class PaymentRecord(msgspec.Struct):
         """Remember that a registration's money changed with this version."""
         self.versions[registration] = max(self.versions.get(registration, 0), version)
 
-    def waits(self, refund: Refund) -> bool:
+    def waits(self, refund: OnlineRefund) -> bool:
         """Whether a refund failed, and nobody has dealt with that."""
         return refund.is_owed and refund.id not in self.dismissed
 
@@ -169,7 +169,7 @@ class PaymentRecord(msgspec.Struct):
         return max(0, self.amount_minor - self.refunded_minor - self.withdrawn_minor)
 
 
-Submit = Callable[[Record[PaymentRecord], Command, str], Awaitable[Settled | None]]
+Submit = Callable[[Record[PaymentRecord], Command, str], Awaitable[DecidedCommand | None]]
 """Sends a command that follows from a payment, with its part of the id; None if it is not decided yet."""
 
 
@@ -179,6 +179,6 @@ def payment_id(registration: Registration) -> str:
     return PAYMENT + command_id((registration.id, "pay online", str(registration.version))).partition("_")[2]
 
 
-def payment_records(documents: Documents, signer: Signer, entropy: Entropy) -> Records[PaymentRecord]:
+def payment_records(documents: Documents, signer: Signer, entropy: Entropy) -> RecordStore[PaymentRecord]:
     """The stored online payments."""
-    return Records(documents, signer, entropy, "online_payment", PaymentRecord)
+    return RecordStore(documents, signer, entropy, "online_payment", PaymentRecord)

@@ -11,7 +11,7 @@ from veltrix.observability.logging import get_logger
 from veltrix.payments.online.records import PaymentRecord
 from veltrix.ports.errors import PortError
 from veltrix.ports.system import Clock
-from veltrix.records.store import Records
+from veltrix.records.store import RecordStore
 
 _log = get_logger("registration")
 
@@ -21,7 +21,7 @@ _SURELY_MS: Final = 60_000
 class RefundChecks:
     """Makes payments due; `OnlinePayments` then checks them."""
 
-    def __init__(self, records: Records[PaymentRecord], clock: Clock) -> None:
+    def __init__(self, records: RecordStore[PaymentRecord], clock: Clock) -> None:
         self._records = records
         self._clock = clock
 

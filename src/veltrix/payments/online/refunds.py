@@ -1,7 +1,8 @@
-"""Gives money back the way it came.
+"""Refunds online payments to the original payment method.
 
-A refund is first taken from the registration, so that it cannot be made twice, and then ordered. If the
-provider cannot make it, the money is the registration's again, and the organizer sees that it failed.
+A refund is first deducted from the registration, so that it cannot be made twice, and then requested from the
+provider. If it fails there, the amount is credited to the registration again, and the organizer sees the
+failure.
 """
 
 from __future__ import annotations
@@ -19,13 +20,13 @@ from veltrix.domain.money.payers import shares, sum_minor
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import AddOnStatus, MoneySource, Registration, RegistrationStatus, Seat
 from veltrix.observability.logging import get_logger
-from veltrix.payments.online.accounts import AccountStore, StoredAccount
-from veltrix.payments.online.payer_mails import PayerMails
-from veltrix.payments.online.records import PaymentRecord, Refund, RefundReason, Submit
+from veltrix.payments.online.accounts import AccountStore, StoredProviderAccount
+from veltrix.payments.online.payer_mails import PayerRefundMails
+from veltrix.payments.online.records import OnlineRefund, PaymentRecord, RefundReason, Submit
 from veltrix.ports.errors import OutcomeUnknown, PortError, Rejected
 from veltrix.ports.payment_provider import ProviderRefund, RefundOrder, RefundState
 from veltrix.ports.system import Clock
-from veltrix.records.store import Record, Records
+from veltrix.records.store import Record, RecordStore
 
 _log = get_logger("registration")
 
@@ -37,17 +38,17 @@ _MAY_FAIL: Final = frozenset({RefundState.ON_ITS_WAY, RefundState.DONE})
 """A bank may return money days after it arrived."""
 
 
-class Refunds:
+class OnlineRefundProcessor:
     """Works on the refunds of payments that were made."""
 
     def __init__(
         self,
-        records: Records[PaymentRecord],
+        records: RecordStore[PaymentRecord],
         accounts: AccountStore,
         submit: Submit,
         turn: Callable[[str], Awaitable[None]],
         clock: Clock,
-        payer_mails: PayerMails | None,
+        payer_mails: PayerRefundMails | None,
     ) -> None:
         self._records = records
         self._accounts = accounts
@@ -63,10 +64,12 @@ class Refunds:
         amount_minor: int,
         reason: RefundReason,
         registration: Registration,
-    ) -> Refund:
+    ) -> OnlineRefund:
         """Ask for a refund of money that this registration has, in the record of its payment."""
         number = len(value.refunds) + 1
-        refund = Refund(f"{payment}-{number}", amount_minor, reason, self._clock.now_ms(), registration.id)
+        refund = OnlineRefund(
+            f"{payment}-{number}", amount_minor, reason, self._clock.now_ms(), registration.id
+        )
         value.refunds.append(refund)
         value.saw(registration.id, registration.version)
         return refund
@@ -97,7 +100,7 @@ class Refunds:
         self,
         record: Record[PaymentRecord],
         holders: Mapping[str, Registration],
-        account: StoredAccount,
+        account: StoredProviderAccount,
         late: Container[str] = (),
     ) -> Record[PaymentRecord]:
         """Do one step for each refund that is not done, and ask for one if the payment paid for nothing.
@@ -161,9 +164,9 @@ class Refunds:
         self,
         record: Record[PaymentRecord],
         value: PaymentRecord,
-        refund: Refund,
+        refund: OnlineRefund,
         registration: Registration,
-        account: StoredAccount,
+        account: StoredProviderAccount,
     ) -> None:
         """Take the money from the registration, and order its refund."""
         earlier = value.refunds[: value.refunds.index(refund)]
@@ -207,7 +210,7 @@ class Refunds:
         self,
         record: Record[PaymentRecord],
         value: PaymentRecord,
-        refund: Refund,
+        refund: OnlineRefund,
         registration: Registration,
         found: ProviderRefund,
     ) -> None:
@@ -224,7 +227,7 @@ class Refunds:
             await self.tell_payer(record, refund, registration)
 
     async def tell_payer(
-        self, record: Record[PaymentRecord], refund: Refund, registration: Registration
+        self, record: Record[PaymentRecord], refund: OnlineRefund, registration: Registration
     ) -> None:
         """Tell who paid what became of a refund, if this registration is somebody else's."""
         if self._payer_mails is None:
@@ -235,7 +238,7 @@ class Refunds:
             _log.warning("payer_not_told", refund=refund.id, error=str(error))
 
     def _money(
-        self, record: Record[PaymentRecord], refund: Refund, registration: Registration, sign: int
+        self, record: Record[PaymentRecord], refund: OnlineRefund, registration: Registration, sign: int
     ) -> RecordPayment:
         return RecordPayment(
             registration.id,

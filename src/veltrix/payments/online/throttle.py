@@ -1,8 +1,7 @@
-"""Keeps requests to a provider apart, because it takes only so many a second from an account.
+"""Throttles requests to a payment provider, which limits the requests per second of each account.
 
-All processes share that limit, and none knows how many there are. So each halves its speed when the provider
-says that there were too many requests, and else becomes a little faster every second. That leads to equal
-shares.
+All processes share that limit without knowing their number. Each halves its rate when the provider reports
+too many requests, and otherwise raises it slightly every second (AIMD), which converges to equal shares.
 """
 
 from __future__ import annotations
@@ -23,7 +22,7 @@ _REQUESTS_EACH: Final = 2
 _REMEMBERED, _ENOUGH = 50, 10
 
 
-class Pace:
+class ProviderThrottle:
     """The turns of one account, in order, and the line of payments that are opened later."""
 
     __slots__ = (

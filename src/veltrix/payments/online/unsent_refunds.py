@@ -1,7 +1,5 @@
-"""Money that an organizer gives back and that is not sent: a bank has it, or its refund failed before.
-
-It says beforehand what `Refunds.add_rest` will do.
-"""
+"""Predicts which part of a refund will not be sent online, because of a chargeback or an earlier failed
+refund. It mirrors `add_rest` in refunds.py, so that the organizer can be warned beforehand."""
 
 from __future__ import annotations
 
@@ -15,7 +13,7 @@ from veltrix.payments.online.records import PaymentRecord
 
 
 @dataclass(frozen=True, slots=True)
-class Unsent:
+class UnrefundablePayments:
     """The payments that have such money, by their ids."""
 
     payments: Mapping[str, PaymentRecord]

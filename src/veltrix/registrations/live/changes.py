@@ -27,28 +27,35 @@ from veltrix.ports.errors import PortError
 from veltrix.ports.notification.notices import Deliveries, Wanted
 from veltrix.ports.queries import Queries
 from veltrix.ports.registration import Ports
-from veltrix.registrations.actions import Registrations
-from veltrix.registrations.live.fact_position import FollowedEvent
-from veltrix.schemas.registration_responses import RegistrationView, time_of
-from veltrix.web.authorization import Who
-from veltrix.web.event_streams import Client, Hub, Stream, event_of, last_id, wake_all
-from veltrix.web.operations import BY_REF, ORGANIZER, PUBLIC, Operation, Shape
-from veltrix.web.problem_responses import problem_answer
+from veltrix.registrations.actions import RegistrationOperations
+from veltrix.registrations.live.fact_position import RecentFactsCache
+from veltrix.schemas.registration_responses import RegistrationView, format_timestamp
+from veltrix.web.authorization import Audience
+from veltrix.web.event_streams import (
+    EventStreamResponse,
+    StreamClient,
+    StreamHub,
+    event_of,
+    last_id,
+    wake_all,
+)
+from veltrix.web.operations import BY_REF, ORGANIZER, PUBLIC, BodySchema, Operation
+from veltrix.web.problem_responses import problem_response
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Call
+from veltrix.web.requests import HttpRequest
 
 _log = get_logger("registration")
 _encoder = msgspec.json.Encoder()
 
-_PAGE: Final = 500
-_AGAIN_S: Final = 1.0
+_PAGE_SIZE: Final = 500
+_RETRY_S: Final = 1.0
 _NOTICES_SHOWN: Final = 50
-_LOOK_S: Final = (1.0, 2.0, 4.0, 8.0, 15.0, 30.0, 60.0)
-"""When to check unsent notices again, because no fact says that one was delivered. The last one repeats."""
-_QUIET_BEATS: Final = 16
-"""After so many heartbeats without a change, everything is read again. With each one, 10,000 open pages would
-keep the deciding process busy."""
-_IN_LINE: Final = re.compile(rb'"waitlist_ahead":\d')
+_POLL_DELAYS_S: Final = (1.0, 2.0, 4.0, 8.0, 15.0, 30.0, 60.0)
+"""The delays between polls of unsent notices, because no fact reports a delivery. The last delay repeats."""
+_HEARTBEATS_PER_RELOAD: Final = 16
+"""Everything is reloaded after this many heartbeats without a change. Reloading at every heartbeat would keep
+the deciding process busy with 10,000 open pages."""
+_WAITLIST_POSITION: Final = re.compile(rb'"waitlist_ahead":\d')
 
 
 class Beginning(msgspec.Struct):
@@ -76,128 +83,123 @@ class Notices(msgspec.Struct):
     items: list[NoticeChange]
 
 
-class EventUpdates(FollowedEvent):
-    """The latest facts of one event, encoded once for all clients.
-
-    `_kept` has every fact after `floor`. Older ones are read from the ledger.
-    """
+class EventFactCache(RecentFactsCache):
+    """The latest public facts of one event, encoded once for all clients. Facts up to `floor` are read from
+    the ledger instead."""
 
     def __init__(self, queries: Queries, settings: LiveSettings, event: str) -> None:
         super().__init__(queries, event)
         self._settings = settings
-        self.clients: dict[Client, None] = {}
-        self._given_out = 0
-        self._kept: deque[tuple[int, bytes]] = deque()
+        self.clients: dict[StreamClient, None] = {}
+        self._partition_last_seq = 0
+        self._facts: deque[tuple[int, bytes]] = deque()
 
-    async def _begin(self) -> None:
-        await super()._begin()
-        while self._kept and self._kept[0][0] <= self.floor:
-            self._kept.popleft()
+    async def _load_position(self) -> None:
+        await super()._load_position()
+        while self._facts and self._facts[0][0] <= self.floor:
+            self._facts.popleft()
 
     def publish(self, numbered: NumberedFact) -> None:
-        """Add a published fact of the event."""
-        if numbered.fact.kind not in PUBLIC_KINDS or (self._kept and numbered.seq <= self._kept[-1][0]):
+        if numbered.fact.kind not in PUBLIC_KINDS or (self._facts and numbered.seq <= self._facts[-1][0]):
             return
-        self._kept.append((numbered.seq, encoded(numbered, self._settings)))
+        self._facts.append((numbered.seq, encode_fact_event(numbered, self._settings)))
         self.last = max(self.last, numbered.seq)
-        if len(self._kept) > limits.STREAM_FACTS_KEPT:
-            self.floor = self._kept.popleft()[0]
+        if len(self._facts) > limits.STREAM_FACTS_KEPT:
+            self.floor = self._facts.popleft()[0]
 
-    def lose(self) -> None:
-        """Facts were lost: start again. Clients read what they miss from the ledger."""
-        self._kept.clear()
-        self._begun = None
+    def reset(self) -> None:
+        """Empty the cache after the feed lost facts. Clients read what they missed from the ledger."""
+        self._facts.clear()
+        self._initializing = None
 
-    async def knows(self, seq: int) -> bool:
-        """Whether the partition has reached that sequence number. Raises the ports' errors.
+    async def has_reached(self, seq: int) -> bool:
+        """Whether the partition has reached this sequence number. Raises `PortError`.
 
-        Other events' facts have numbers too. So a client that was connected to another process may be further
-        than `last`.
+        The partition's other events use sequence numbers too, so a client that was connected to another
+        process may be ahead of `last`.
         """
-        if seq > max(self.last, self._given_out):
+        if seq > max(self.last, self._partition_last_seq):
             head = await self._queries.head(self.partition)
-            self._given_out = 0 if head is None else head.next_seq - 1
-        return seq <= max(self.last, self._given_out)
+            self._partition_last_seq = 0 if head is None else head.next_seq - 1
+        return seq <= max(self.last, self._partition_last_seq)
 
-    def after(self, seq: int) -> list[bytes] | None:
-        """The facts after `seq`; None if some may be missing here."""
+    def facts_after(self, seq: int) -> list[bytes] | None:
+        """The encoded facts after `seq`; None if the cache does not reach back that far."""
         if seq < self.floor:
             return None
-        return [written for number, written in self._kept if number > seq]
+        return [message for fact_seq, message in self._facts if fact_seq > seq]
 
 
 class EventFactSource:
     """Sends an event's facts to one client."""
 
-    __slots__ = ("_board", "_client", "_queries", "_settings")
+    __slots__ = ("_cache", "_client", "_queries", "_settings")
 
-    def __init__(self, queries: Queries, settings: LiveSettings, board: EventUpdates) -> None:
+    def __init__(self, queries: Queries, settings: LiveSettings, cache: EventFactCache) -> None:
         self._queries = queries
         self._settings = settings
-        self._board = board
-        self._client: Client | None = None
+        self._cache = cache
+        self._client: StreamClient | None = None
 
-    def join(self, client: Client) -> None:
-        """Start sending."""
+    def join(self, client: StreamClient) -> None:
         self._client = client
-        self._board.clients[client] = None
+        self._cache.clients[client] = None
 
-    def leave(self, client: Client) -> None:
-        """Stop sending."""
-        self._board.clients.pop(client, None)
+    def leave(self, client: StreamClient) -> None:
+        self._cache.clients.pop(client, None)
 
-    async def news(self, seen: str) -> tuple[bytes, str, bool] | None:
+    async def news(self, last_event_id: str) -> tuple[bytes, str, bool] | None:
         """The facts after the last one the client has."""
-        board = self._board
+        cache = self._cache
         try:
-            await board.begin()
-            seq = await self._place(seen)
+            await cache.initialize()
+            seq = await self._parse_last_seq(last_event_id)
             if seq is None:
-                return self._beginning(missed=bool(seen))
-            found = board.after(seq)
-            if found is None:
+                return self._begin_event(missed=bool(last_event_id))
+            messages = cache.facts_after(seq)
+            if messages is None:
                 return await self._from_ledger(seq)
         except PortError as error:
-            _log.warning("changes_not_read", event=board.event, error=str(error))
-            asyncio.get_running_loop().call_later(_AGAIN_S, self._wake)
+            _log.warning("changes_not_read", event=cache.event, error=str(error))
+            asyncio.get_running_loop().call_later(_RETRY_S, self._wake)
             return None
-        return (b"".join(found), f"{board.partition}-{board.last}", False) if found else None
+        return (b"".join(messages), f"{cache.partition}-{cache.last}", False) if messages else None
 
-    async def _place(self, seen: str) -> int | None:
-        """The sequence number in an event id; None if it is invalid or in the future."""
-        partition, _, number = seen.partition("-")
-        if partition != str(self._board.partition) or not (number.isascii() and number.isdecimal()):
+    async def _parse_last_seq(self, last_event_id: str) -> int | None:
+        """The sequence number in a `Last-Event-ID`; None if it is invalid or in the future."""
+        partition, _, number = last_event_id.partition("-")
+        if partition != str(self._cache.partition) or not (number.isascii() and number.isdecimal()):
             return None
         seq = int(number[:SEQUENCE_DIGITS])
-        return seq if await self._board.knows(seq) else None
+        return seq if await self._cache.has_reached(seq) else None
 
-    def _beginning(self, *, missed: bool) -> tuple[bytes, str, bool]:
-        board = self._board
-        identity = f"{board.partition}-{board.last}"
+    def _begin_event(self, *, missed: bool) -> tuple[bytes, str, bool]:
+        cache = self._cache
+        sse_id = f"{cache.partition}-{cache.last}"
         return (
-            event_of("begin", _encoder.encode(Beginning(board.event, identity, missed)), identity),
-            identity,
+            event_of("begin", _encoder.encode(Beginning(cache.event, sse_id, missed)), sse_id),
+            sse_id,
             False,
         )
 
     async def _from_ledger(self, seq: int) -> tuple[bytes, str, bool]:
-        """Missed facts that the board no longer has, read from the ledger."""
-        board, looked_at = self._board, 0
-        if board.floor - seq > limits.STREAM_RESUME_FACTS_MAX:
-            return self._beginning(missed=True)
-        said: list[bytes] = []
-        while seq < board.floor:
-            page = await self._queries.facts(board.partition, seq, min(_PAGE, board.floor - seq))
+        """Missed facts that are no longer cached, read from the ledger."""
+        cache, scanned = self._cache, 0
+        if cache.floor - seq > limits.STREAM_RESUME_FACTS_MAX:
+            return self._begin_event(missed=True)
+        messages: list[bytes] = []
+        while seq < cache.floor:
+            page = await self._queries.facts(cache.partition, seq, min(_PAGE_SIZE, cache.floor - seq))
             if not page:
                 break
-            seq, looked_at = page[-1].seq, looked_at + len(page)
-            said += [
-                encoded(each, self._settings)
-                for each in page
-                if each.fact.event == board.event and each.fact.kind in PUBLIC_KINDS
+            seq, scanned = page[-1].seq, scanned + len(page)
+            messages += [
+                encode_fact_event(numbered, self._settings)
+                for numbered in page
+                if numbered.fact.event == cache.event and numbered.fact.kind in PUBLIC_KINDS
             ]
-        self._wake()  # the board has the rest
-        return b"".join(said) or b": nothing missed\n\n", f"{board.partition}-{seq}", False
+        self._wake()  # the rest comes from the cache
+        return b"".join(messages) or b": nothing missed\n\n", f"{cache.partition}-{seq}", False
 
     def _wake(self) -> None:
         if self._client is not None:
@@ -205,8 +207,8 @@ class EventFactSource:
 
 
 class RegistrationSource:
-    """Sends a registration and its notices to one client. `holder`: only notices to this person, for requests
-    by link."""
+    """Sends a registration and its notices to one client. `holder` is set for requests by link: only notices
+    to that person are sent."""
 
     __slots__ = (
         "_beats",
@@ -224,120 +226,119 @@ class RegistrationSource:
 
     def __init__(
         self,
-        changes: Changes,
-        single: Registrations,
-        call: Call,
+        changes: ChangeStreams,
+        operations: RegistrationOperations,
+        call: HttpRequest,
         registration: str,
         event: str,
         holder: str | None,
     ) -> None:
         self._changes = changes
-        self._single = single
+        self._single = operations
         self._call = call
         self._registration = registration
         self.event = event
         self._holder = holder
-        self._client: Client | None = None
+        self._client: StreamClient | None = None
         self._timer: asyncio.TimerHandle | None = None
         self._looks = 0
         self._beats = 0
         self._in_line = False
 
-    def join(self, client: Client) -> None:
-        """Start sending."""
+    def join(self, client: StreamClient) -> None:
         self._client = client
         self._changes.watch(self._registration, self.event, client)
 
-    def leave(self, client: Client) -> None:
-        """Stop sending."""
+    def leave(self, client: StreamClient) -> None:
         self._changes.unwatch(self._registration, self.event, client)
         self._client = None
         if self._timer is not None:
             self._timer.cancel()
 
-    async def news(self, seen: str) -> tuple[bytes, str, bool] | None:
-        """The registration and its notices, each if it has changed.
+    async def news(self, last_event_id: str) -> tuple[bytes, str, bool] | None:
+        """The registration and its notices, each only if it has changed.
 
-        Heartbeats read only the registrations of people in line, whose place no fact tells.
+        Most heartbeats reload only waitlisted registrations, because no fact reports a change of waitlist
+        position.
         """
         client = self._client
         if client is None:
             return None
         self._beats = 0 if client.changed else self._beats + 1
         client.changed = False
-        everything = self._beats % _QUIET_BEATS == 0
-        if not everything and not self._in_line:
+        reload_all = self._beats % _HEARTBEATS_PER_RELOAD == 0
+        if not reload_all and not self._in_line:
             return None
-        known, _, known_notices = seen.partition("-")
+        last_checksum, _, last_notices_checksum = last_event_id.partition("-")
         try:
-            answer = await self._single.read(self._call)
-            notices = await self._notices() if everything else None
+            response = await self._single.read(self._call)
+            notices = await self._notices() if reload_all else None
         except Problem as problem:  # transferred to somebody else: the link no longer works
-            return event_of("gone", problem_answer(problem, self._call).body, "gone"), "gone", True
+            return event_of("gone", problem_response(problem, self._call).body, "gone"), "gone", True
         except PortError as error:
             _log.warning("registration_not_read", registration=self._registration, error=str(error))
-            self._look_later(_AGAIN_S)
+            self._schedule_poll(_RETRY_S)
             return None
-        self._in_line = _IN_LINE.search(answer.body) is not None
-        state = f"{zlib.crc32(answer.body):08x}"
-        told = known_notices if notices is None else f"{zlib.crc32(notices):08x}"
-        identity = f"{state}-{told}"
-        said = b""
-        if state != known:
+        self._in_line = _WAITLIST_POSITION.search(response.body) is not None
+        checksum = f"{zlib.crc32(response.body):08x}"
+        notices_checksum = last_notices_checksum if notices is None else f"{zlib.crc32(notices):08x}"
+        sse_id = f"{checksum}-{notices_checksum}"
+        messages = b""
+        if checksum != last_checksum:
             self._looks = 0
-            said += event_of("registration", answer.body, identity)
-        if notices is not None and told != known_notices:
-            said += event_of("notices", notices, identity)
-        return (said, identity, False) if said else None
+            messages += event_of("registration", response.body, sse_id)
+        if notices is not None and notices_checksum != last_notices_checksum:
+            messages += event_of("notices", notices, sse_id)
+        return (messages, sse_id, False) if messages else None
 
     async def _notices(self) -> bytes:
-        """The notices; checked again later while one is unsent."""
-        deliveries = self._changes.deliveries
-        if deliveries is None:
+        """The encoded notices. Schedules another poll while one is unsent."""
+        store = self._changes.deliveries
+        if store is None:
             return _encoder.encode(Notices([]))
         async with self._changes.searching:
-            found = await deliveries.search(Wanted(registration=self._registration), None, _NOTICES_SHOWN)
-        if not self._looks or any(each.due_ms is not None for each in found):
-            self._look_later(_LOOK_S[min(self._looks, len(_LOOK_S) - 1)])
+            deliveries = await store.search(Wanted(registration=self._registration), None, _NOTICES_SHOWN)
+        if not self._looks or any(delivery.due_ms is not None for delivery in deliveries):
+            self._schedule_poll(_POLL_DELAYS_S[min(self._looks, len(_POLL_DELAYS_S) - 1)])
             self._looks += 1
         now_ms = self._changes.clock.now_ms()
         return _encoder.encode(
             Notices(
                 [
                     NoticeChange(
-                        each.notice.id,
-                        each.notice.kind,
-                        each.notice.channel,
-                        each.status.value,
-                        time_of(each.notice.created_ms),
+                        delivery.notice.id,
+                        delivery.notice.kind,
+                        delivery.notice.channel,
+                        delivery.status.value,
+                        format_timestamp(delivery.notice.created_ms),
                     )
-                    for each in found
-                    if not each.notice.to_endpoint
+                    for delivery in deliveries
+                    if not delivery.notice.to_endpoint
                     and (
-                        self._holder is None  # people are not told of reminders that are planned
-                        or (self._holder == each.notice.recipient and each.notice.created_ms <= now_ms)
+                        self._holder is None  # holders do not see scheduled reminders
+                        or (
+                            self._holder == delivery.notice.recipient and delivery.notice.created_ms <= now_ms
+                        )
                     )
                 ]
             )
         )
 
-    def _look_later(self, delay_s: float) -> None:
+    def _schedule_poll(self, delay_s: float) -> None:
         if self._timer is not None:
             self._timer.cancel()
         if self._client is not None:
             self._timer = asyncio.get_running_loop().call_later(delay_s, self._client.wake)
 
 
-class Changes:
-    """Handlers for the streams of changes."""
-
+class ChangeStreams:
     def __init__(
         self,
         ports: Ports,
         settings: LiveSettings,
         event_cache: EventCache,
-        hub: Hub,
-        single: Registrations,
+        hub: StreamHub,
+        single: RegistrationOperations,
         deliveries: Deliveries | None,
     ) -> None:
         self._ports = ports
@@ -348,11 +349,11 @@ class Changes:
         self.single = single
         self.deliveries = deliveries
         self.searching = asyncio.Lock()
-        """For notices, one after the other. All HTTP processes search one database, which keeps few
+        """Serializes searches for notices. All HTTP processes search one database, which keeps few
         connections, and opening another takes longer than a search."""
-        self._updates_by_event: dict[str, EventUpdates] = {}
-        self._by_registration: dict[str, dict[Client, None]] = {}
-        self._by_event: dict[str, dict[Client, None]] = {}
+        self._updates_by_event: dict[str, EventFactCache] = {}
+        self._by_registration: dict[str, dict[StreamClient, None]] = {}
+        self._by_event: dict[str, dict[StreamClient, None]] = {}
         self._waking: set[asyncio.Task[None]] = set()
 
     @Operation(
@@ -367,19 +368,20 @@ class Changes:
         scope=Scope.READ,
         streams=True,
         problems=("unknown_event",),
-        answers={200: Shape(CloudEvent, "text/event-stream", "`begin`, `fact` and `gone` events")},
+        answers={200: BodySchema(CloudEvent, "text/event-stream", "`begin`, `fact` and `gone` events")},
     )
-    async def event(self, call: Call) -> Stream:
-        """Stream the facts of one of the organizer's events."""
+    async def event(self, call: HttpRequest) -> EventStreamResponse:
         event = (await self._event_cache.find(call.params["event"])).event
         if event.organizer != call.organizer_key.organizer:
             raise Problem("unknown_event")
-        for idle in [idle for idle, board in self._updates_by_event.items() if not board.clients]:
-            del self._updates_by_event[idle]
-        board = self._updates_by_event.setdefault(
-            event.id, EventUpdates(self._ports.queries, self._settings, event.id)
+        for idle_event in [
+            idle_event for idle_event, cache in self._updates_by_event.items() if not cache.clients
+        ]:
+            del self._updates_by_event[idle_event]
+        cache = self._updates_by_event.setdefault(
+            event.id, EventFactCache(self._ports.queries, self._settings, event.id)
         )
-        return self.hub.admit(EventFactSource(self._ports.queries, self._settings, board), last_id(call))
+        return self.hub.admit(EventFactSource(self._ports.queries, self._settings, cache), last_id(call))
 
     @Operation(
         "GET",
@@ -390,60 +392,60 @@ class Changes:
         "Server-sent events: `registration` and `notices` at once and after each change; `gone` when "
         "the link is no longer valid.",
         scope=Scope.READ,
-        open_to=Who.HOLDER,
+        open_to=Audience.HOLDER,
         streams=True,
         problems=BY_REF,
         answers={
-            200: Shape(RegistrationView, "text/event-stream", "`registration`, `notices` and `gone` events")
+            200: BodySchema(
+                RegistrationView, "text/event-stream", "`registration`, `notices` and `gone` events"
+            )
         },
     )
-    async def registration(self, call: Call) -> Stream:
-        """Stream a registration."""
+    async def registration(self, call: HttpRequest) -> EventStreamResponse:
         call.query()
-        subject = await self.single.subject(call)
+        subject = await self.single.resolve(call)
         registration = subject.registration
         holder = None if subject.link is None else subject.person
         source = RegistrationSource(self, self.single, call, registration.id, registration.event, holder)
         return self.hub.admit(source, last_id(call))
 
-    def watch(self, registration: str, event: str, client: Client) -> None:
+    def watch(self, registration: str, event: str, client: StreamClient) -> None:
         """Wake this client when the registration or its event changes."""
         self._by_registration.setdefault(registration, {})[client] = None
         self._by_event.setdefault(event, {})[client] = None
 
-    def unwatch(self, registration: str, event: str, client: Client) -> None:
-        """Stop waking this client."""
-        for clients, key in ((self._by_registration, registration), (self._by_event, event)):
-            theirs = clients.get(key)
-            if theirs is not None:
-                theirs.pop(client, None)
-                if not theirs:
-                    del clients[key]
+    def unwatch(self, registration: str, event: str, client: StreamClient) -> None:
+        for clients_by_key, key in ((self._by_registration, registration), (self._by_event, event)):
+            watchers = clients_by_key.get(key)
+            if watchers is not None:
+                watchers.pop(client, None)
+                if not watchers:
+                    del clients_by_key[key]
 
     def publish(self, numbered: NumberedFact) -> None:
-        """Pass on a fact. Facts come in the order of their partition."""
+        """Wake the clients that a fact concerns. Facts arrive in the order of their partition."""
         fact = numbered.fact
-        board = self._updates_by_event.get(fact.event)
-        if board is not None:
-            board.publish(numbered)
-            self._wake(board.clients)
+        cache = self._updates_by_event.get(fact.event)
+        if cache is not None:
+            cache.publish(numbered)
+            self._wake(cache.clients)
         if fact.registration is not None:
             for client in self._by_registration.get(fact.registration.id, ()):
                 client.wake()
         elif fact.event in self._by_event:
             self._wake(self._by_event[fact.event])
 
-    def forget(self, partition: int) -> None:
-        """Facts of a partition were lost: have all clients read again."""
-        for board in self._updates_by_event.values():
-            if board.partition == partition:
-                board.lose()
-                self._wake(board.clients)
+    def reset_partition(self, partition: int) -> None:
+        """Make all clients of a partition reload, after the feed lost facts."""
+        for cache in self._updates_by_event.values():
+            if cache.partition == partition:
+                cache.reset()
+                self._wake(cache.clients)
         for event, clients in self._by_event.items():
             if partition_of(event) == partition:
                 self._wake(clients)
 
-    def _wake(self, clients: dict[Client, None]) -> None:
+    def _wake(self, clients: dict[StreamClient, None]) -> None:
         if not clients:
             return
         task = asyncio.create_task(wake_all(list(clients)), name="changes")
@@ -451,7 +453,7 @@ class Changes:
         task.add_done_callback(self._waking.discard)
 
 
-def encoded(numbered: NumberedFact, settings: LiveSettings) -> bytes:
+def encode_fact_event(numbered: NumberedFact, settings: LiveSettings) -> bytes:
     """A fact as a server-sent event: the same CloudEvent as in webhooks."""
     body = _encoder.encode(public_fact(numbered, settings.current.base_url))
     return event_of("fact", body, f"{numbered.partition}-{numbered.seq}")

@@ -1,4 +1,5 @@
-"""How far facts of an event are known that are kept in memory."""
+"""The base class of in-memory caches of an event's recent facts, which change streams and door ticket lists
+use."""
 
 from __future__ import annotations
 
@@ -8,8 +9,9 @@ from veltrix.domain.identifiers import partition_of
 from veltrix.ports.queries import Queries
 
 
-class FollowedEvent:
-    """Facts after `floor` and up to `last` are kept. Older ones are read from the ledger."""
+class RecentFactsCache:
+    """Tracks which sequence numbers are cached: those after `floor`, up to `last`. Older facts must be read
+    from the ledger."""
 
     def __init__(self, queries: Queries, event: str) -> None:
         self._queries = queries
@@ -17,15 +19,18 @@ class FollowedEvent:
         self.partition = partition_of(event)
         self.floor = 0
         self.last = 0
-        self._begun: asyncio.Future[None] | None = None
+        self._initializing: asyncio.Future[None] | None = None
 
-    async def begin(self) -> None:
-        """Read where the partition is. Raises the ports' errors. Facts that come meanwhile are kept."""
-        if self._begun is None or (self._begun.done() and self._begun.exception() is not None):
-            self._begun = asyncio.ensure_future(self._begin())
-        await asyncio.shield(self._begun)
+    async def initialize(self) -> None:
+        """Load the partition's current position, once for all callers; a failed load is retried. Facts that
+        arrive meanwhile are kept. Raises `PortError`."""
+        if self._initializing is None or (
+            self._initializing.done() and self._initializing.exception() is not None
+        ):
+            self._initializing = asyncio.ensure_future(self._load_position())
+        await asyncio.shield(self._initializing)
 
-    async def _begin(self) -> None:
+    async def _load_position(self) -> None:
         head = await self._queries.head(self.partition)
         self.floor = 0 if head is None else head.next_seq - 1
         self.last = max(self.floor, self.last)

@@ -1,4 +1,8 @@
-"""Streams a command's place in line until its decision (server-sent events)."""
+"""Streams a pending command's queue position, then its decision, as server-sent events: GET
+/v1/decisions/{token}/stream.
+
+The queue is the command's log partition; the position is the number of undecided commands before it.
+"""
 
 from __future__ import annotations
 
@@ -7,25 +11,32 @@ from contextlib import suppress
 
 import msgspec
 
-from veltrix.commands.decisions import Decisions
-from veltrix.commands.gateway import Awaited
-from veltrix.commands.progress import Progress
+from veltrix.commands.decisions import DecisionOperations
+from veltrix.commands.gateway import ReplyFuture
+from veltrix.commands.progress import PartitionProgress
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain.credentials import Receipt
 from veltrix.ports.errors import PortError
 from veltrix.schemas.events import AsOf
-from veltrix.web.authorization import Who
-from veltrix.web.event_streams import Client, Hub, Stream, event_of, last_id, wake_all
-from veltrix.web.operations import PUBLIC, Operation, Shape
-from veltrix.web.problem_responses import problem_answer
+from veltrix.web.authorization import Audience
+from veltrix.web.event_streams import (
+    EventStreamResponse,
+    StreamClient,
+    StreamHub,
+    event_of,
+    last_id,
+    wake_all,
+)
+from veltrix.web.operations import PUBLIC, BodySchema, Operation
+from veltrix.web.problem_responses import problem_response
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, Call
+from veltrix.web.requests import HttpRequest, HttpResponse
 
 _encoder = msgspec.json.Encoder()
 
 _DECIDED = "decided"
-_PLACES_PER_S = 1_000
-"""The most places in line sent in a second. With many clients, each gets fewer updates."""
+_UPDATES_PER_S = 1_000
+"""The most position updates sent per second for a partition. With many clients, each gets fewer updates."""
 
 
 class PlaceInLine(msgspec.Struct):
@@ -36,61 +47,58 @@ class PlaceInLine(msgspec.Struct):
     as_of: AsOf
 
 
-class Line:
-    """The clients that wait for decisions of one partition. They get updates when it moves."""
+class PartitionWatchers:
+    """The clients that wait for decisions of one partition. They are woken, throttled, when it advances."""
 
     def __init__(self, coalesce_s: float) -> None:
         self._coalesce_s = coalesce_s
-        self._clients: dict[Client, None] = {}
+        self._clients: dict[StreamClient, None] = {}
         self._updates: asyncio.Task[None] | None = None
 
-    def join(self, client: Client) -> None:
-        """Add a client."""
+    def join(self, client: StreamClient) -> None:
         self._clients[client] = None
 
-    def leave(self, client: Client) -> None:
-        """Remove a client."""
+    def leave(self, client: StreamClient) -> None:
         self._clients.pop(client, None)
 
-    def touch(self) -> None:
-        """The partition moved: send updates soon, unless that is already planned."""
+    def schedule_update(self) -> None:
+        """Wake the clients after a short delay, unless that is already scheduled."""
         if self._clients and (self._updates is None or self._updates.done()):
-            self._updates = asyncio.create_task(self._tell(), name="place-in-line")
+            self._updates = asyncio.create_task(self._wake_clients(), name="place-in-line")
 
     async def stop(self) -> None:
-        """Stop sending updates."""
         if self._updates is not None:
             self._updates.cancel()
             with suppress(asyncio.CancelledError):
                 await self._updates
 
-    async def _tell(self) -> None:
-        await asyncio.sleep(max(self._coalesce_s, len(self._clients) / _PLACES_PER_S))
+    async def _wake_clients(self) -> None:
+        await asyncio.sleep(max(self._coalesce_s, len(self._clients) / _UPDATES_PER_S))
         await wake_all(list(self._clients))
 
 
 class Lines:
-    """The `Line` of each partition."""
+    """The `PartitionWatchers` of each partition."""
 
     def __init__(self, partitions: int, coalesce_s: float) -> None:
-        self._lines = [Line(coalesce_s) for _ in range(partitions)]
+        self._lines = [PartitionWatchers(coalesce_s) for _ in range(partitions)]
 
-    def of(self, partition: int) -> Line:
+    def of(self, partition: int) -> PartitionWatchers:
         """The clients that wait for decisions of a partition."""
         return self._lines[partition]
 
-    def moved(self, progress: Progress) -> None:
-        """More commands of a partition are decided."""
-        self._lines[progress.partition].touch()
+    def moved(self, progress: PartitionProgress) -> None:
+        """Schedule an update for the waiting clients, because more commands of the partition are decided."""
+        self._lines[progress.partition].schedule_update()
 
     async def stop(self) -> None:
         """Stop sending updates."""
-        for line in self._lines:
-            await line.stop()
+        for watchers in self._lines:
+            await watchers.stop()
 
 
-class PlaceSource:
-    """Sends a command's place in line to one client, then its decision."""
+class QueuePositionSource:
+    """Sends a command's queue position to one client, then its decision."""
 
     __slots__ = (
         "_call",
@@ -106,72 +114,76 @@ class PlaceSource:
     def __init__(
         self,
         submitter: CommandSubmitter,
-        decisions: Decisions,
-        line: Line,
-        call: Call,
+        decisions: DecisionOperations,
+        watchers: PartitionWatchers,
+        call: HttpRequest,
         receipt: Receipt,
         fingerprint: str,
     ) -> None:
         self._submitter = submitter
         self._decisions = decisions
-        self._line = line
+        self._line = watchers
         self._call = call
         self._receipt = receipt
         self._fingerprint = fingerprint
         self._progress = submitter.gateway.progress[receipt.partition]
-        self._reply: Awaited | None = None
+        self._reply: ReplyFuture | None = None
 
-    def join(self, client: Client) -> None:
-        """Wait for the partition to move, and for the command's own reply."""
+    def join(self, client: StreamClient) -> None:
+        """Wake the client when the partition advances or the command's reply arrives."""
         self._line.join(client)
         self._reply = self._submitter.gateway.watch(self._receipt.command)
         self._reply.add_done_callback(lambda _: client.wake())
 
-    def leave(self, client: Client) -> None:
-        """Stop waiting."""
+    def leave(self, client: StreamClient) -> None:
         self._line.leave(client)
         if self._reply is not None:
             self._submitter.gateway.unwatch(self._receipt.command, self._reply)
 
-    async def news(self, seen: str) -> tuple[bytes, str, bool] | None:
-        """The decision, or the place in line if it has changed."""
+    async def news(self, last_event_id: str) -> tuple[bytes, str, bool] | None:
+        """The next event with its id and whether it ends the stream: the decision, or the queue position if
+        it has changed."""
         receipt, progress = self._receipt, self._progress
-        first = not seen
-        if first or receipt.offset < progress.next_offset or (self._reply is not None and self._reply.done()):
+        is_first = not last_event_id
+        if (
+            is_first
+            or receipt.offset < progress.next_offset
+            or (self._reply is not None and self._reply.done())
+        ):
             body = await self._decision()
             if body is not None:
                 return event_of("decision", body, _DECIDED), _DECIDED, True
-        place = PlaceInLine(
-            progress.place(receipt.offset),
+        position = PlaceInLine(
+            progress.queue_position(receipt.offset),
             progress.estimated_wait_s(receipt.offset),
             AsOf(progress.partition, progress.next_offset),
         )
-        identity = f"{progress.partition}-{place.place_in_line}"
-        if identity == seen:
+        sse_id = f"{progress.partition}-{position.place_in_line}"
+        if sse_id == last_event_id:
             return None
-        return event_of("place", _encoder.encode(place), identity), identity, False
+        return event_of("place", _encoder.encode(position), sse_id), sse_id, False
 
     async def _decision(self) -> bytes | None:
         """The same body as GET on the receipt; None while undecided."""
         try:
-            settled = await self._decisions.settled(self._receipt, self._fingerprint, 0.0)
+            settled = await self._decisions.wait_for_decision(self._receipt, self._fingerprint, 0.0)
             if settled is None:
                 return None
             return (await self._submitter.decided(self._call, settled)).body
         except Problem as problem:
-            return problem_answer(problem, self._call).body
+            return problem_response(problem, self._call).body
         except PortError:
             return None
 
 
-class PlaceStreams:
-    """The handler for the stream of a command's place in line."""
-
-    def __init__(self, submitter: CommandSubmitter, decisions: Decisions, hub: Hub, lines: Lines) -> None:
+class QueuePositionStreams:
+    def __init__(
+        self, submitter: CommandSubmitter, decisions: DecisionOperations, hub: StreamHub, lines: Lines
+    ) -> None:
         self._submitter = submitter
         self._decisions = decisions
         self._hub = hub
-        self._lines = lines
+        self._watchers = lines
 
     @Operation(
         "GET",
@@ -180,21 +192,22 @@ class PlaceStreams:
         "Watch the position in line and the decision",
         PUBLIC,
         "Server-sent events: `place` when the line moves, then `decision`.",
-        open_to=Who.SENDER,
+        open_to=Audience.SENDER,
         streams=True,
         problems=("unknown_decision",),
-        answers={200: Shape(PlaceInLine, "text/event-stream", "`place` and `decision` events"), 204: None},
+        answers={
+            200: BodySchema(PlaceInLine, "text/event-stream", "`place` and `decision` events"),
+            204: None,
+        },
     )
-    async def decision(self, call: Call) -> Stream | Answer:
-        """Stream a command's place in line, then its decision."""
+    async def decision(self, call: HttpRequest) -> EventStreamResponse | HttpResponse:
         receipt, fingerprint = self._decisions.receipt(call)
-        seen = last_id(call)
-        if seen == _DECIDED:  # browsers reconnect after the last event; 204 stops them
-            return Answer(204)
-        line = self._lines.of(receipt.partition)
-        source = PlaceSource(self._submitter, self._decisions, line, call, receipt, fingerprint)
-        return self._hub.admit(source, seen)
+        last_event_id = last_id(call)
+        if last_event_id == _DECIDED:  # browsers reconnect after the last event; 204 stops them
+            return HttpResponse(204)
+        watchers = self._watchers.of(receipt.partition)
+        source = QueuePositionSource(self._submitter, self._decisions, watchers, call, receipt, fingerprint)
+        return self._hub.admit(source, last_event_id)
 
-    def line(self, partition: int) -> Line:
-        """Who waits for decisions of a partition."""
-        return self._lines.of(partition)
+    def watchers(self, partition: int) -> PartitionWatchers:
+        return self._watchers.of(partition)

@@ -1,4 +1,5 @@
-"""How pages and mails ask for one bank transfer for all dates of a course."""
+"""The payment instructions that pages and mails show for one bank transfer covering all occurrences of a
+course."""
 
 from __future__ import annotations
 
@@ -8,17 +9,18 @@ from typing import NamedTuple
 
 from msgspec import UNSET
 
-from veltrix.commands.booked_occurrences import DateTogether, owed_together
+from veltrix.commands.booked_occurrences import BookedOccurrence, total_amount_due
 from veltrix.domain.event import BankTransfer, EventSpec
 from veltrix.domain.money.invoicing import open_invoice
 from veltrix.domain.money.payment_reference import payment_reference
 from veltrix.domain.registration import PaymentMethod
-from veltrix.formatting.formats import amount, calendar_day, grouped, local_day
+from veltrix.formatting.formats import amount, format_day, format_iban, local_day
 from veltrix.texts import texts
 
 
-class TransferView(NamedTuple):
-    """The sentence that asks for the money, and what people type into their bank's form."""
+class BankTransferView(NamedTuple):
+    """The sentence that requests the payment (`asked`), and the details that the payer enters at their
+    bank."""
 
     asked: str
     account: BankTransfer
@@ -27,26 +29,34 @@ class TransferView(NamedTuple):
     instructions: str
 
 
-def transfer_view(dates: Sequence[DateTogether], language: str, now_ms: int) -> TransferView | None:
-    """None unless somebody chose a transfer for these dates, and still owes it. It has the reference of the
-    first one, like the invoice, and the day that this names."""
-    first, spec, owed_minor = dates[0].registration, dates[0].event.spec, owed_together(dates)
+def bank_transfer_view(
+    occurrences: Sequence[BookedOccurrence], language: str, now_ms: int
+) -> BankTransferView | None:
+    """None unless the buyer chose a bank transfer and an amount is due. Like the invoice, the instructions
+    use the first registration's payment reference; an open invoice's due date takes precedence."""
+    first, spec, due_minor = (
+        occurrences[0].registration,
+        occurrences[0].event.spec,
+        total_amount_due(occurrences),
+    )
     account = None if spec.payment is None else spec.payment.transfer
     by_transfer = first.payment is not UNSET and first.payment.method is PaymentMethod.TRANSFER
-    if account is None or not by_transfer or not owed_minor:
+    if account is None or not by_transfer or not due_minor:
         return None
     due_ms = account.due_ms(first.decided_ms, spec.starts_ms())
     day, in_time = local_day(due_ms, spec.time_zone), now_ms < due_ms
     if (invoice := open_invoice(first)) is not None and invoice.due not in (UNSET, day.isoformat()):
         day = date.fromisoformat(str(invoice.due))
         in_time = local_day(now_ms, spec.time_zone) <= day
-    asked = texts(language, "pages")["transfer_until" if in_time else "transfer_to"].format(
-        due=amount(owed_minor, first.seats[0].currency, language), deadline=calendar_day(day, language)
+    payment_request = texts(language, "pages")["transfer_until" if in_time else "transfer_to"].format(
+        due=amount(due_minor, first.seats[0].currency, language), deadline=format_day(day, language)
     )
     instructions = "" if account.instructions is None else account.instructions.best(language)
-    return TransferView(asked, account, grouped(account.iban), payment_reference(first), instructions)
+    return BankTransferView(
+        payment_request, account, format_iban(account.iban), payment_reference(first), instructions
+    )
 
 
-def day_of(at_ms: int, spec: EventSpec, language: str) -> str:
-    """The day of a moment where the event is."""
-    return calendar_day(local_day(at_ms, spec.time_zone), language)
+def format_event_day(at_ms: int, spec: EventSpec, language: str) -> str:
+    """Format the calendar day of an instant in the event's time zone."""
+    return format_day(local_day(at_ms, spec.time_zone), language)

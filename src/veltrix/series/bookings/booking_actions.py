@@ -1,8 +1,8 @@
-"""Does something for all dates that somebody booked together: takes one payment for them, gives them back,
-or decides about their money.
+"""Actions on a whole booking (several occurrences booked at once): record one payment or refund, cancel all
+occurrences, or decide whether their money is retained or refunded.
 
-Other processes may decide some of the dates, and any process may die. So it is a background job, which first
-saves what each date gets, and then tells each of them. Nobody has to send the rest again.
+Each occurrence is a separate event, and any process may die. So an action is a background job, which first
+saves each registration's share and then submits one command for each.
 """
 
 from __future__ import annotations
@@ -15,16 +15,16 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from veltrix.commands.booked_occurrences import (
-    DatesTogether,
-    DateTogether,
-    may_give_back,
-    owed_together,
+    BookedOccurrence,
+    BookingLookup,
+    may_cancel_occurrence,
     paid_minor,
+    total_amount_due,
 )
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.feature_interfaces import SeriesReader
-from veltrix.commands.gateway import Settled
-from veltrix.commands.submitter import CommandSubmitter, Request, content_of
+from veltrix.commands.gateway import DecidedCommand
+from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, fingerprint_content
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Cancel, Command, Envelope, RecordPayment, ReturnMoney
 from veltrix.domain.identifiers import command_id
@@ -33,7 +33,7 @@ from veltrix.domain.money.refunds import back_minor, undecided_minor
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import MoneySource, Registration, RegistrationStatus
 from veltrix.domain.rules.version_7 import VERSION_7
-from veltrix.jobs.runner import Job, JobContext, JobKind, Jobs, JobStatus
+from veltrix.jobs.runner import Job, JobContext, JobKind, JobRunner, JobStatus
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.registration import Ports
 from veltrix.records.audit_log import AuditLog
@@ -48,10 +48,10 @@ _BY_REGISTRANT: Final = "registrant"
 
 @dataclass(frozen=True, slots=True)
 class SharedPayment:
-    """One payment for several dates, or a refund as a negative amount. `operation` names the change in the
-    audit log. `undo`: it takes back what was recorded by mistake. `day` is when the money moved, if that was
-    earlier. With an `identity`, the decision for the date that it names has that id, and no job records the
-    same again."""
+    """One payment for a whole booking; a refund has a negative amount. `operation` is the name for the audit
+    log. `undo` reverses a payment that was recorded by mistake. `day` is when the money moved, if not today.
+    `identity` fixes the command id for the addressed registration, so that no other job records the payment
+    again."""
 
     operation: str
     amount_minor: int
@@ -78,7 +78,7 @@ class PayParams(msgspec.Struct, tag_field="do", tag="pay"):
 
 
 class CancelParams(msgspec.Struct, tag_field="do", tag="give_back"):
-    """Cancel the booking of a registration. Without `by`, the organizer does."""
+    """Cancel the booking of a registration. Without `by`, the organizer cancels."""
 
     operation: ClassVar[str] = "cancelRegistration"
     registration: str
@@ -113,18 +113,16 @@ class BookingProgress(msgspec.Struct, omit_defaults=True):
 _Context = JobContext[BookingParams, BookingProgress]
 
 
-class AllDates:
-    """Starts these jobs, and does their steps."""
-
+class BookingActions:
     def __init__(
         self,
         ports: Ports,
         event_cache: EventCache,
         submitter: CommandSubmitter,
         series_reader: SeriesReader,
-        booked_occurrences: DatesTogether,
+        booked_occurrences: BookingLookup,
         audit_log: AuditLog,
-        jobs: Jobs,
+        jobs: JobRunner,
         mails: BookingMails | None,
     ) -> None:
         self._ports = ports
@@ -139,199 +137,226 @@ class AllDates:
             "all-dates", BookingParams, BookingProgress, self.step
         )
 
-    async def pay(self, key: ApiKey, found: Registration, payment: SharedPayment, once: str) -> None:
-        """Record a payment for all dates that were booked with this one. Each gets what it owes, the earliest
-        first, and this one what is left. Raises `Problem`."""
-        params = PayParams(found.id, **asdict(payment))
-        await self._done(key, found, params, once)
+    async def pay(self, key: ApiKey, registration: Registration, payment: SharedPayment, once: str) -> None:
+        """Record a payment for the booking of this registration. Each occurrence gets its amount due, the
+        earliest first, and this registration gets the remainder. Raises `Problem`."""
+        params = PayParams(registration.id, **asdict(payment))
+        await self._run_job(key, registration, params, once)
 
-    async def is_known(self, key: ApiKey, found: Registration, once: str) -> bool:
-        """Whether a payment with this key was asked for before."""
-        job = self._jobs.id_of(key, self.job_kind, found.event, once)
+    async def was_requested(self, key: ApiKey, registration: Registration, once: str) -> bool:
+        """Whether a job with this idempotency key exists."""
+        job = self._jobs.id_of(key, self.job_kind, registration.event, once)
         return await self._jobs.records.get(key.organizer, job) is not None
 
-    async def give_back(self, key: ApiKey | None, found: Registration, once: str) -> None:
-        """Give all dates back that can be given back. Without a key, their holder does. Raises `Problem` if
-        none can."""
-        params = CancelParams(found.id)
+    async def cancel(self, key: ApiKey | None, registration: Registration, once: str) -> None:
+        """Cancel all occurrences of the booking that can be cancelled. `key` is None if the holder makes the
+        request. Raises `Problem` if none can."""
+        params = CancelParams(registration.id)
         if key is None:
-            organizer = (await self._event_cache.find(found.event)).event.organizer
+            organizer = (await self._event_cache.find(registration.event)).event.organizer
             params.by = _BY_REGISTRANT
-            key = ApiKey(found.id, organizer, frozenset({Scope.WRITE}), "", 0)
-        await self._done(key, found, params, once)
+            key = ApiKey(registration.id, organizer, frozenset({Scope.WRITE}), "", 0)
+        await self._run_job(key, registration, params, once)
 
-    async def decide(self, key: ApiKey, found: Registration, once: str, *, keep: bool) -> None:
-        """Keep what is undecided of the dates that were given back with this one, or let it go back. Raises
-        `Problem`."""
-        params = DecideParams(found.id, keep)
-        await self._done(key, found, params, once)
+    async def decide_refund(self, key: ApiKey, registration: Registration, once: str, *, keep: bool) -> None:
+        """Retain (`keep`) or refund the undecided money of the occurrences that were cancelled with this one.
+        Raises `Problem`."""
+        params = DecideParams(registration.id, keep)
+        await self._run_job(key, registration, params, once)
 
-    async def _done(self, key: ApiKey, found: Registration, params: BookingParams, once: str) -> None:
-        job = await self._jobs.start(key, self.job_kind, params, event=found.event, once=once)
-        job = await self._jobs.rested(job, limits.WAIT_MAX_S)
-        _check(job)
+    async def _run_job(
+        self, key: ApiKey, registration: Registration, params: BookingParams, once: str
+    ) -> None:
+        job = await self._jobs.start(key, self.job_kind, params, event=registration.event, once=once)
+        job = await self._jobs.wait_for(job, limits.WAIT_MAX_S)
+        _require_success(job)
 
     async def step(self, context: _Context) -> int | None:
-        """Decide what each date gets, or tell them."""
+        """The first step computes each registration's share; the second submits the commands and sends one
+        mail."""
         params, progress = context.params, context.progress
-        found = await self._ports.queries.registration(params.registration)
-        if found is None:
+        registration = await self._ports.queries.registration(params.registration)
+        if registration is None:
             raise Problem("unknown_registration")
         if isinstance(params, DecideParams):
-            return await self._decide(context, found, keep=params.keep)
-        dates = await self.dates.of(found)
+            return await self._decide_refund(context, registration, keep=params.keep)
+        occurrences = await self.dates.occurrences_of(registration)
         if progress.parts is UNSET:
             if isinstance(params, PayParams):
-                parts = split(dates, found.id, params.amount_minor, undo=params.undo)
-                named = found.id if params.identity else ""
-                progress.parts = [each for each in parts if each[1] or params.accept_less or each[0] == named]
+                parts = split_payment(occurrences, registration.id, params.amount_minor, undo=params.undo)
+                addressed_id = registration.id if params.identity else ""
+                progress.parts = [
+                    part for part in parts if part[1] or params.accept_less or part[0] == addressed_id
+                ]
                 refunds = params.amount_minor < 0 and not params.undo
-                progress.one_refund_mail = refunds and len(dates) > 1 and is_given_up(dates)
+                progress.one_refund_mail = refunds and len(occurrences) > 1 and all_cancelled(occurrences)
             else:
-                theirs, now_ms = [each for each in dates if each.stands], self._ports.clock.now_ms()
-                by_registrant = _is_by_registrant(params)
-                whole = by_registrant and not await self._series_reader.is_alone(dates[0].event)
-                if whole and theirs and not may_give_back(theirs[0], now_ms):  # the course has begun
-                    raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
-                going = [each for each in theirs if not by_registrant or may_give_back(each, now_ms)]
-                if theirs and not going:
-                    raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
-                left = [each for each in going if now_ms < each.event.spec.ends_ms()]
-                if going and not left:
-                    raise Problem(Refusal.EVENT_ENDED.value)
-                progress.parts = [(each.registration.id, 0) for each in left]
-                progress.fees = await self.dates.fees(left, now_ms)
+                await self._plan_cancellation(context, occurrences)
             return 0
         if isinstance(params, PayParams):
-            after = await self._pay(context, params, found, progress.parts)
+            updated = await self._record_shares(context, params, registration, progress.parts)
         else:
-            after = await self._give_back(context, progress.parts)
+            updated = await self._cancel_all(context, progress.parts)
         paid_minor = params.amount_minor if isinstance(params, PayParams) else 0
         # Dates that somebody still has get their own mails about a refund.
         refunds = isinstance(params, PayParams) and paid_minor < 0 and not params.undo
         if self._mails is not None and progress.one_refund_mail:
-            await self._mails.tell_money(context.organizer, context.id, dates, -paid_minor)
+            await self._mails.notify_refund(context.organizer, context.id, occurrences, -paid_minor)
         elif self._mails is not None and len(progress.parts) > 1 and not refunds:
-            dates = [
-                each._replace(registration=after.get(each.registration.id, each.registration))
-                for each in dates
+            occurrences = [
+                booked._replace(registration=updated.get(booked.registration.id, booked.registration))
+                for booked in occurrences
             ]
-            told = [each for each in dates if each.registration.id in after]
-            amounts = dict(progress.parts)  # a date that only notes the payment is not named
-            told = [each for each in told if amounts[each.registration.id]] or told
-            await self._mails.tell_done(context.organizer, context.id, told, paid_minor, owed_together(dates))
+            mentioned = [booked for booked in occurrences if booked.registration.id in updated]
+            amounts = dict(progress.parts)  # the mail omits occurrences with a share of zero
+            mentioned = [booked for booked in mentioned if amounts[booked.registration.id]] or mentioned
+            await self._mails.notify_paid_or_cancelled(
+                context.organizer, context.id, mentioned, paid_minor, total_amount_due(occurrences)
+            )
         return None
 
-    async def _decide(self, context: _Context, found: Registration, *, keep: bool) -> int | None:
-        """Find the dates that the decision is for, or tell them. One mail is about all."""
+    async def _plan_cancellation(self, context: _Context, occurrences: Sequence[BookedOccurrence]) -> None:
+        """Store in the job's progress which registrations to cancel, and their fees. Raises `Problem`."""
+        active = [booked for booked in occurrences if booked.is_active]
+        now_ms = self._ports.clock.now_ms()
+        by_registrant = _is_by_registrant(context.params)
+        is_course = by_registrant and not await self._series_reader.is_sold_individually(occurrences[0].event)
+        if is_course and active and not may_cancel_occurrence(active[0], now_ms):  # the course has begun
+            raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
+        cancellable = [
+            booked for booked in active if not by_registrant or may_cancel_occurrence(booked, now_ms)
+        ]
+        if active and not cancellable:
+            raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
+        not_ended = [booked for booked in cancellable if now_ms < booked.event.spec.ends_ms()]
+        if cancellable and not not_ended:
+            raise Problem(Refusal.EVENT_ENDED.value)
+        context.progress.parts = [(booked.registration.id, 0) for booked in not_ended]
+        context.progress.fees = await self.dates.cancellation_fees(not_ended, now_ms)
+
+    async def _decide_refund(
+        self, context: _Context, registration: Registration, *, keep: bool
+    ) -> int | None:
+        """The first step finds the registrations concerned; the second submits the decision and sends one
+        mail."""
         progress = context.progress
         if progress.undecided is UNSET:
-            dates = await self.dates.given_back_with(found)
-            undecided = any(undecided_minor(each.registration) for each in dates)
-            progress.undecided = [each.registration.id for each in dates if undecided]
+            occurrences = await self.dates.cancelled_with(registration)
+            undecided = any(undecided_minor(booked.registration) for booked in occurrences)
+            progress.undecided = [booked.registration.id for booked in occurrences if undecided]
             return 0
-        after, told = list[DateTogether](), len(progress.undecided) > 1
-        for registration in progress.undecided:
-            each = await self._found(registration)
-            command = ReturnMoney(each.id, keep=keep or UNSET, told=told or UNSET)
-            await self._submitter.announcer.announce(context.organizer, each, command, told=told)
-            each = _after(await self._tell(context, each, command, registration), each)
-            after.append(DateTogether(each, (await self._event_cache.find(each.event)).event))
-        if self._mails is not None and told:
-            await self._mails.tell_money(context.organizer, context.id, after, 0)
+        updated, combined_mail = list[BookedOccurrence](), len(progress.undecided) > 1
+        for registration_id in progress.undecided:
+            current = await self._load_registration(registration_id)
+            command = ReturnMoney(current.id, keep=keep or UNSET, told=combined_mail or UNSET)
+            await self._submitter.announcer.announce(context.organizer, current, command, told=combined_mail)
+            current = _registration_after(
+                await self._submit(context, current, command, registration_id), current
+            )
+            updated.append(BookedOccurrence(current, (await self._event_cache.find(current.event)).event))
+        if self._mails is not None and combined_mail:
+            await self._mails.notify_refund(context.organizer, context.id, updated, 0)
         return None
 
-    async def _pay(
+    async def _record_shares(
         self, context: _Context, params: PayParams, first: Registration, parts: Sequence[tuple[str, int]]
     ) -> dict[str, Registration]:
-        """Record each part; the registrations after that. What a date refuses goes to the first one: the
-        money is there."""
-        rest_minor, after = 0, dict[str, Registration]()
-        for number, (registration, amount_minor) in enumerate(parts):
-            found = await self._found(registration)
-            command = self._payment(params, found, amount_minor, len(parts))
+        """Record each share, and return the updated registrations. A refused share goes to the first
+        registration, because the money has arrived."""
+        rest_minor, updated = 0, dict[str, Registration]()
+        for number, (registration_id, amount_minor) in enumerate(parts):
+            registration = await self._load_registration(registration_id)
+            command = self._payment_command(params, registration, amount_minor, len(parts))
             command = replace(command, told=context.progress.one_refund_mail or UNSET)
-            settled = await self._tell(context, found, command, f"{number}")
+            settled = await self._submit(context, registration, command, f"{number}")
             if settled.decision.outcome is Outcome.ACCEPTED:
-                after[registration] = _after(settled, found)
+                updated[registration_id] = _registration_after(settled, registration)
                 continue
-            if registration == parts[0][0]:
+            if registration_id == parts[0][0]:
                 raise Problem(Refusal.PAYMENT_REFUSED.value)
             rest_minor += amount_minor
         if rest_minor:
-            await self._tell(context, first, self._payment(params, first, rest_minor, len(parts)), "rest")
-        await self.dates.look_again(first)
-        return after
+            await self._submit(
+                context, first, self._payment_command(params, first, rest_minor, len(parts)), "rest"
+            )
+        await self.dates.schedule_check(first)
+        return updated
 
-    def _payment(
-        self, params: PayParams, found: Registration, amount_minor: int, dates: int
+    def _payment_command(
+        self, params: PayParams, registration: Registration, amount_minor: int, share_count: int
     ) -> RecordPayment:
-        body = RecordPayment(
-            found.id, found.person, amount_minor, params.reference, params.source,
+        command = RecordPayment(
+            registration.id, registration.person, amount_minor, params.reference, params.source,
             params.accept_less or UNSET, day=params.day or UNSET,
         )  # fmt: skip
-        if dates > 1 and (params.undo or amount_minor >= 0):
-            return replace(body, moved=True)  # one mail is about all
-        return replace(body, mistaken=True) if params.undo else body
+        if share_count > 1 and (params.undo or amount_minor >= 0):
+            return replace(command, moved=True)  # one mail covers all occurrences
+        return replace(command, mistaken=True) if params.undo else command
 
-    async def _give_back(
+    async def _cancel_all(
         self, context: _Context, parts: Sequence[tuple[str, int]]
     ) -> dict[str, Registration]:
-        """Cancel each date that can be; the registrations after that. Raises `Problem` if none can."""
-        refusal, after = Refusal.NOT_ACTIVE.value, dict[str, Registration]()
-        for registration, _ in parts:
-            found = await self._found(registration)
-            fee_minor = (context.progress.fees or {}).get(registration, UNSET)
-            command = Cancel(found.id, moved=True if len(parts) > 1 else UNSET, fee_minor=fee_minor)
-            told = len(parts) > 1 and await self._tells_refund(context, found)
-            await self._submitter.announcer.announce(context.organizer, found, command, told=told)
-            settled = await self._tell(context, found, command, registration)
+        """Cancel the registrations, and return those that were cancelled. Raises `Problem` if none was."""
+        refusal, updated = Refusal.NOT_ACTIVE.value, dict[str, Registration]()
+        for registration_id, _ in parts:
+            registration = await self._load_registration(registration_id)
+            fee_minor = (context.progress.fees or {}).get(registration_id, UNSET)
+            command = Cancel(registration.id, moved=True if len(parts) > 1 else UNSET, fee_minor=fee_minor)
+            mail_covers_refund = len(parts) > 1 and await self._mail_covers_refund(context, registration)
+            await self._submitter.announcer.announce(
+                context.organizer, registration, command, told=mail_covers_refund
+            )
+            settled = await self._submit(context, registration, command, registration_id)
             if settled.decision.outcome is Outcome.ACCEPTED:
-                after[registration] = _after(settled, found)
+                updated[registration_id] = _registration_after(settled, registration)
             else:
                 refusal = (settled.decision.refusal or Refusal.NOT_ACTIVE).value
-        if not after:
+        if not updated:
             raise Problem(refusal)
-        return after
+        return updated
 
-    async def _tells_refund(self, context: _Context, found: Registration) -> bool:
-        """Whether the mail about all dates says what comes back for this one. If the organizer decides that
-        later, there is a mail about it then."""
-        event = (await self._event_cache.latest(found.event)).event
-        now_ms, numbers = self._ports.clock.now_ms(), {each.number for each in found.active_seats()}
-        gives = _is_by_registrant(context.params) and may_give_back(DateTogether(found, event), now_ms)
-        return gives and back_minor(event.spec, found, numbers, now_ms) is not None
+    async def _mail_covers_refund(self, context: _Context, registration: Registration) -> bool:
+        """Whether the combined mail states this registration's refund. If the organizer decides on it later,
+        a separate mail follows then."""
+        event = (await self._event_cache.latest(registration.event)).event
+        now_ms, numbers = self._ports.clock.now_ms(), {seat.number for seat in registration.active_seats()}
+        cancelled_by_holder = _is_by_registrant(context.params) and may_cancel_occurrence(
+            BookedOccurrence(registration, event), now_ms
+        )
+        return cancelled_by_holder and back_minor(event.spec, registration, numbers, now_ms) is not None
 
-    async def _found(self, registration: str) -> Registration:
-        found = await self._ports.queries.registration(registration)
-        if found is None:
+    async def _load_registration(self, registration_id: str) -> Registration:
+        registration = await self._ports.queries.registration(registration_id)
+        if registration is None:
             raise Problem("overloaded")
-        return found
+        return registration
 
-    async def _tell(self, context: _Context, about: Registration, command: Command, name: str) -> Settled:
-        """Send a command in the name of whoever asked. Raises `Problem` if it is not decided yet, after which
-        the step is repeated."""
+    async def _submit(
+        self, context: _Context, registration: Registration, command: Command, name: str
+    ) -> DecidedCommand:
+        """Submit a command on behalf of the requester. Raises `Problem` if it is not decided yet, so that the
+        step is retried."""
         job, params = context.job, context.params
-        entry = await self._event_cache.latest(about.event)
+        entry = await self._event_cache.latest(registration.event)
         await self._submitter.rules.require(entry.partition, VERSION_7)
         by_registrant = _is_by_registrant(params)
         actor = Actor.REGISTRANT if by_registrant else Actor.ORGANIZER
-        request = Request(_ROUTE, job.by, f"{context.id}/{name}", made_key=False, actor=actor)
+        request = RequestIdentity(_ROUTE, job.by, f"{context.id}/{name}", generated_key=False, actor=actor)
         envelope: Envelope = self._submitter.envelope(
-            request, entry, command, content_of((_ROUTE, about.id, name))
+            request, entry, command, fingerprint_content((_ROUTE, registration.id, name))
         )
         if by_registrant:
-            envelope.holder = about.holder
+            envelope.holder = registration.holder
         if isinstance(params, PayParams) and params.identity:
             envelope.id = params.identity if name == "0" else command_id((params.identity, name))
         settled = await self._submitter.gateway.append_and_wait(
             envelope, entry.partition, limits.WAIT_DEFAULT_S, ""
         )
-        if not isinstance(settled, Settled):
+        if not isinstance(settled, DecidedCommand):
             raise Problem("overloaded")
         if not by_registrant and settled.decision.outcome is Outcome.ACCEPTED and not settled.replayed:
             decided = msgspec.json.encode({"decision": decision_ref(settled.decision)})
-            self._audit_log.add(params.operation, context.key, about.id, about.event, decided)
+            self._audit_log.add(params.operation, context.key, registration.id, registration.event, decided)
         return settled
 
 
@@ -339,47 +364,50 @@ def _is_by_registrant(params: BookingParams) -> bool:
     return isinstance(params, CancelParams) and params.by == _BY_REGISTRANT
 
 
-def _after(settled: Settled, before: Registration) -> Registration:
-    """A registration after a decision."""
-    own = None if settled.own is None else settled.own.fact.registration
-    return before if own is None else own
+def _registration_after(settled: DecidedCommand, previous: Registration) -> Registration:
+    """The registration as a decision left it."""
+    updated = None if settled.own is None else settled.own.fact.registration
+    return previous if updated is None else updated
 
 
-def is_given_up(dates: Sequence[DateTogether]) -> bool:
-    """Whether all these dates were given back."""
-    return all(each.registration.status is RegistrationStatus.CANCELLED for each in dates)
+def all_cancelled(occurrences: Sequence[BookedOccurrence]) -> bool:
+    return all(booked.registration.status is RegistrationStatus.CANCELLED for booked in occurrences)
 
 
-def split(
-    dates: Sequence[DateTogether], first: str, amount_minor: int, *, undo: bool
+def split_payment(
+    occurrences: Sequence[BookedOccurrence], first: str, amount_minor: int, *, undo: bool
 ) -> list[tuple[str, int]]:
-    """What each date gets of a payment, that for the registration `first` at the beginning. Together it is
-    the whole amount."""
-    currency = next(each.registration for each in dates if each.registration.id == first).seats[0].currency
-    dates = [each for each in dates if each.registration.seats[0].currency == currency]
-    parts, left_minor = {first: 0}, abs(amount_minor)
-    if amount_minor > 0 and is_given_up(dates):  # it is recorded late, and pays their fees first
-        missing = [(each, never_paid_minor(each.registration)) for each in dates]
-        rounds = [[(each, minor[turn]) for each, minor in missing] for turn in (0, 1)]
+    """Split a payment or refund into (registration id, amount) pairs that add up to the whole amount. The
+    registration `first` comes first and gets the remainder."""
+    currency = (
+        next(booked.registration for booked in occurrences if booked.registration.id == first)
+        .seats[0]
+        .currency
+    )
+    occurrences = [booked for booked in occurrences if booked.registration.seats[0].currency == currency]
+    parts, remaining_minor = {first: 0}, abs(amount_minor)
+    if amount_minor > 0 and all_cancelled(occurrences):  # a late payment covers the cancellation fees first
+        unpaid = [(booked, never_paid_minor(booked.registration)) for booked in occurrences]
+        rounds = [[(booked, minor[index]) for booked, minor in unpaid] for index in (0, 1)]
     elif amount_minor >= 0:
-        rounds = [[(each, each.due_minor if each.stands else 0) for each in dates]]
-    else:  # what is owed goes back first, and then what was paid last
-        owed = [(each, 0 if undo else -each.due_minor) for each in dates]
-        rounds = [owed, [(each, paid_minor(each, at_door=undo)) for each in reversed(dates)]]
-    for some in rounds:
-        for each, most_minor in some:
-            registration = each.registration.id
-            part_minor = min(left_minor, max(0, most_minor - parts.get(registration, 0)))
-            if part_minor or (amount_minor >= 0 and most_minor > 0):
-                parts[registration] = parts.get(registration, 0) + part_minor
-            left_minor -= part_minor
-    parts[first] += left_minor
+        rounds = [[(booked, booked.due_minor if booked.is_active else 0) for booked in occurrences]]
+    else:  # refund overpayments first, then the latest occurrences
+        overpaid = [(booked, 0 if undo else -booked.due_minor) for booked in occurrences]
+        rounds = [overpaid, [(booked, paid_minor(booked, at_door=undo)) for booked in reversed(occurrences)]]
+    for caps in rounds:
+        for booked, cap_minor in caps:
+            registration_id = booked.registration.id
+            part_minor = min(remaining_minor, max(0, cap_minor - parts.get(registration_id, 0)))
+            if part_minor or (amount_minor >= 0 and cap_minor > 0):
+                parts[registration_id] = parts.get(registration_id, 0) + part_minor
+            remaining_minor -= part_minor
+    parts[first] += remaining_minor
     sign = 1 if amount_minor >= 0 else -1
-    return [(registration, sign * part) for registration, part in parts.items()]
+    return [(registration_id, sign * part) for registration_id, part in parts.items()]
 
 
-def _check(job: Record[Job]) -> None:
-    """Raise `Problem` if a job did not end well, or not yet."""
+def _require_success(job: Record[Job]) -> None:
+    """Raise `Problem` if the job failed, was stopped or has not finished."""
     value = job.value
     if value.status in (JobStatus.FAILED, JobStatus.STOPPED):
         raise Problem(value.problem or "overloaded")

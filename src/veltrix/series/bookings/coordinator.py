@@ -1,7 +1,8 @@
-"""Takes all dates of a booking, or none of them.
+"""Makes a booking (several occurrences booked at once) all or nothing.
 
-Other processes may decide some of the dates, and any process may die. So a booking is a record that is due
-until all its dates are confirmed or released. Whatever is done for it may be repeated.
+Each occurrence is a separate event, possibly decided by another process. So seats are first held everywhere,
+and then all holds are confirmed or all are released. The stored booking stays due until then, and every step
+is idempotent, so that any process can continue after a crash.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from typing import Final, Protocol
 
 from msgspec import UNSET
 
-from veltrix.commands.booked_occurrences import not_called_off
+from veltrix.commands.booked_occurrences import without_cancelled_events
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.gateway import CommandGateway
 from veltrix.domain import limits
@@ -28,26 +29,27 @@ from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
 from veltrix.ports.queries import Filter
 from veltrix.ports.registration import Ports
-from veltrix.records.bookings import BookedDate, Booking, BookingStage, booking_records
+from veltrix.records.bookings import Booking, BookingEntry, BookingStage, booking_records
 from veltrix.records.store import Record
 from veltrix.series.bookings.mails import BookingMails
 from veltrix.web.problems import Problem
 
 _log = get_logger("registration")
 
-_SOON_MS: Final = 2_000
+_RETRY_MS: Final = 2_000
 _LEASE_MS: Final = 30_000
 _UNDECIDED_MS: Final = 60_000
-"""After this time, a date that nobody decided is given up."""
+"""A booking is released if one of its occurrences is still undecided after this time."""
 _LATE_MS: Final = 5 * 60_000
-"""When it is looked for once more: its command may have been on its way."""
-_AFTER_MS: Final = 30_000
-"""How long after the time to pay somebody looks what became of the dates. A payment tells at once."""
-_WORKED_AT_ONCE: Final = 20
-_OVER: Final = frozenset({BookingStage.CONFIRMED, BookingStage.RELEASED})
-_RESTS_S: Final = _LEASE_MS / 1000 + 5.0
-"""How long a process leaves bookings to others after a failure: perhaps it alone cannot reach a store."""
-_RESTS_MAX_S: Final = 600.0
+"""When an undecided occurrence is checked a last time: its command may still have been in transit."""
+_DEADLINE_GRACE_MS: Final = 30_000
+"""How long after the payment deadline a held booking is checked. A payment triggers the check immediately."""
+_DUE_BATCH: Final = 20
+_FINAL_STAGES: Final = frozenset({BookingStage.CONFIRMED, BookingStage.RELEASED})
+_BACKOFF_S: Final = _LEASE_MS / 1000 + 5.0
+"""How long a process leaves bookings to other processes after a failure: it may be the only one that cannot
+reach a store."""
+_BACKOFF_MAX_S: Final = 600.0
 
 
 class BookingInvoicer(Protocol):
@@ -58,8 +60,8 @@ class BookingInvoicer(Protocol):
         if there is no invoice. Raises `Problem`."""
 
 
-class Bookings:
-    """Takes bookings, and follows them until they are over."""
+class BookingCoordinator:
+    """Starts bookings, and advances them through their stages."""
 
     def __init__(
         self,
@@ -79,190 +81,207 @@ class Bookings:
         self._invoices = invoices
         self._mails = mails
         self.sends_mail = mails is not None
-        self._changed = dict[tuple[str, str], None]()
-        """The bookings of which a fact told something, each with its organizer, in that order."""
-        self._cancelled = dict[tuple[str, str], int]()
-        """Cancelled events with their organizers, and up to which arrival their bookings are known."""
+        self._changed_bookings = dict[tuple[str, str], None]()
+        """An ordered set of (organizer, booking id) that recent facts concerned."""
+        self._cancelled_events = dict[tuple[str, str], int]()
+        """For each cancelled (organizer, event), the arrival number up to which its registrations were
+        scanned."""
 
-    async def take(self, organizer: str, booking: str, envelopes: Sequence[Envelope]) -> Record[Booking]:
-        """Ask for every date at the same time. A repeated request asks for nothing again."""
+    async def start(self, organizer: str, booking_id: str, envelopes: Sequence[Envelope]) -> Record[Booking]:
+        """Store the booking and request all holds concurrently. Idempotent."""
         now_ms = self._ports.clock.now_ms()
-        value = Booking([BookedDate(each.event, each.id) for each in envelopes])
-        record = self.records.new(organizer, booking, value, now_ms, due_ms=now_ms + _SOON_MS)
+        booking = Booking([BookingEntry(envelope.event, envelope.id) for envelope in envelopes])
+        record = self.records.new(organizer, booking_id, booking, now_ms, due_ms=now_ms + _RETRY_MS)
         (added,) = await self.records.add(record)
         if added:
-            await asyncio.gather(*(self._ask(each) for each in envelopes))
-        return await self.advance(await self.records.get(organizer, booking) or record)
+            await asyncio.gather(*(self._request_hold(envelope) for envelope in envelopes))
+        return await self.advance(await self.records.get(organizer, booking_id) or record)
 
-    def learn(self, numbered: NumberedFact) -> None:
-        """See from a fact whether the invoice for several dates may have to be corrected."""
+    def apply_fact(self, numbered: NumberedFact) -> None:
+        """Queue the bookings whose invoice may need a correction because of this fact."""
         fact = numbered.fact
-        found = fact.registration
-        if found is not None and (booking := found.booking or found.from_booking):
-            self._changed[fact.organizer, booking] = None
+        registration = fact.registration
+        if registration is not None and (booking := registration.booking or registration.from_booking):
+            self._changed_bookings[fact.organizer, booking] = None
         elif fact.kind is FactKind.EVENT_CANCELLED:
-            self._cancelled[fact.organizer, fact.event] = -1
+            self._cancelled_events[fact.organizer, fact.event] = -1
 
     async def run(self) -> None:
-        """Work on bookings that are due, until cancelled."""
-        clock, rests_s = self._ports.clock, _RESTS_S
+        """Process due bookings until cancelled."""
+        clock, backoff_s = self._ports.clock, _BACKOFF_S
         while True:
             try:
-                if self._cancelled:
-                    await self._find_cancelled()
-                while self._changed:
-                    booking = next(iter(self._changed))
-                    await self._look_at(*booking)  # if this fails, it is repeated
-                    del self._changed[booking]
-                due = await self.records.due(clock.now_ms(), _WORKED_AT_ONCE)
+                if self._cancelled_events:
+                    await self._scan_cancelled_event()
+                while self._changed_bookings:
+                    booking = next(iter(self._changed_bookings))
+                    await self._schedule_invoice_update(*booking)  # retried if it fails
+                    del self._changed_bookings[booking]
+                due = await self.records.due(clock.now_ms(), _DUE_BATCH)
                 lease_ms = clock.now_ms() + _LEASE_MS
-                claimed = [await self.records.change(each, each.value, due_ms=lease_ms) for each in due]
-                for each in claimed:
-                    if each is not None:
-                        await self.advance(each)
-                rests_s = _RESTS_S
-                await asyncio.sleep(0 if due or self._cancelled else limits.JOB_POLL_S)
-            except (PortError, Problem) as error:  # the lease runs out, and the step is repeated
+                claimed = [await self.records.change(record, record.value, due_ms=lease_ms) for record in due]
+                for record in claimed:
+                    if record is not None:
+                        await self.advance(record)
+                backoff_s = _BACKOFF_S
+                await asyncio.sleep(0 if due or self._cancelled_events else limits.JOB_POLL_S)
+            except (PortError, Problem) as error:  # the lease expires, and the step is retried
                 _log.warning("booking_interrupted", error=str(error))
-                await asyncio.sleep(rests_s)
-                rests_s = min(2 * rests_s, _RESTS_MAX_S)
+                await asyncio.sleep(backoff_s)
+                backoff_s = min(2 * backoff_s, _BACKOFF_MAX_S)
 
-    async def _find_cancelled(self) -> None:
-        """Find the bookings of a cancelled event, one page of them: its registrations have no facts then."""
-        (organizer, event), arrival = next(iter(self._cancelled.items()))
+    async def _scan_cancelled_event(self) -> None:
+        """Queue the bookings in the next page of a cancelled event's registrations, which get no facts of
+        their own."""
+        (organizer, event), arrival = next(iter(self._cancelled_events.items()))
         page = await self._ports.queries.registrations(Filter(event), arrival, limits.PAGE_MAX_ROWS)
-        self._changed |= {(organizer, each.booking): None for each in page if each.booking is not UNSET}
+        self._changed_bookings |= {
+            (organizer, registration.booking): None
+            for registration in page
+            if registration.booking is not UNSET
+        }
         if page:
-            self._cancelled[organizer, event] = page[-1].arrival
+            self._cancelled_events[organizer, event] = page[-1].arrival
         else:
-            del self._cancelled[organizer, event]
+            del self._cancelled_events[organizer, event]
 
-    async def _look_at(self, organizer: str, booking: str) -> None:
-        """Have the invoice of a booking that is over corrected, once nothing more has changed for a while.
-        Dates change one after the other, and each step would get an invoice of its own."""
-        record = await self.records.get(organizer, booking)
-        if record is None or record.value.stage not in _OVER or len(record.value.dates) == 1:
+    async def _schedule_invoice_update(self, organizer: str, booking_id: str) -> None:
+        """Schedule the invoice correction of a finished booking after a quiet period. Its occurrences change
+        one by one, and each change would otherwise get its own invoice."""
+        record = await self.records.get(organizer, booking_id)
+        if record is None or record.value.stage not in _FINAL_STAGES or len(record.value.dates) == 1:
             return
         first = await self._ports.queries.registration(record.value.dates[0].registration)
         if first is None or (first.invoices is UNSET and first.invoice_wish is UNSET):
             return
-        waits_ms = round(limits.INVOICE_QUIET_S * 1000) if first.invoices else 0
+        delay_ms = round(limits.INVOICE_QUIET_S * 1000) if first.invoices else 0
         while record is not None:
-            if await self.records.change(record, record.value, due_ms=self._ports.clock.now_ms() + waits_ms):
+            if await self.records.change(record, record.value, due_ms=self._ports.clock.now_ms() + delay_ms):
                 return
-            record = await self.records.get(organizer, booking)
+            record = await self.records.get(organizer, booking_id)
 
-    async def _billed(self, value: Booking, now_ms: int) -> int:
-        """Let the invoice say what all dates cost. Returns when to look again, until some months after the
-        last date: facts tell of most changes, but not if a process dies."""
+    async def _update_invoice(self, booking: Booking, now_ms: int) -> int:
+        """Issue or correct the booking's invoice, and return the next due time. It is checked daily until
+        some months after the last occurrence, because a process that dies can miss facts."""
         try:
-            until_ms = await self._invoices.bill(value)
+            until_ms = await self._invoices.bill(booking)
         except Problem as problem:
             _log.warning("invoice_not_decided", reason=problem.code)
-            return now_ms + _SOON_MS
+            return now_ms + _RETRY_MS
         return 0 if now_ms > until_ms else now_ms + limits.DAY_MS
 
     async def advance(self, record: Record[Booking]) -> Record[Booking]:
-        """Do what can be done now, and return the booking as it is then."""
-        value = deepcopy(record.value)
+        """Advance a booking through as many stages as possible now, and return it."""
+        booking = deepcopy(record.value)
         while True:
-            stage = value.stage
-            due_ms = await self._step(record, value)
-            if value.stage is stage:
+            stage = booking.stage
+            due_ms = await self._step(record, booking)
+            if booking.stage is stage:
                 break
-        told = (
-            value.stage in (BookingStage.HELD, BookingStage.CONFIRMED)
-            and value.stage is not record.value.stage
+        notifies = (
+            booking.stage in (BookingStage.HELD, BookingStage.CONFIRMED)
+            and booking.stage is not record.value.stage
         )
-        if told and self._mails is not None:  # before the booking is over, so that no crash loses the mail
-            await self._mails.tell(record.document.organizer, record.id, value)
-        changed = await self.records.change(record, value, due_ms=due_ms)
+        if notifies and self._mails is not None:  # before saving, so that a crash cannot lose the mail
+            await self._mails.notify_booked(record.document.organizer, record.id, booking)
+        changed = await self.records.change(record, booking, due_ms=due_ms)
         return changed or await self.records.get(record.document.organizer, record.id) or record
 
-    async def _step(self, record: Record[Booking], value: Booking) -> int:
-        """Go as far as the present stage goes; returns when to look again, or 0 if it is over."""
+    async def _step(self, record: Record[Booking], booking: Booking) -> int:
+        """Do the work of the current stage. Returns the next due time, or 0 if nothing is left to do."""
         now_ms = self._ports.clock.now_ms()
-        if value.stage is BookingStage.TAKING:
-            return await self._taken(record, value, now_ms)
-        if value.stage is BookingStage.HELD:
-            return await self._followed(value, now_ms)
-        if value.stage is BookingStage.CONFIRMING:
-            return await self._all(record, value, ConfirmHold, BookingStage.CONFIRMED)
-        if value.stage is BookingStage.RELEASING:
-            await self._learn(value)
-            missing = any(not each.registration and not each.refusal for each in value.dates)
+        if booking.stage is BookingStage.TAKING:
+            return await self._check_holds(record, booking, now_ms)
+        if booking.stage is BookingStage.HELD:
+            return await self._check_payment(booking, now_ms)
+        if booking.stage is BookingStage.CONFIRMING:
+            return await self._submit_for_all(record, booking, ConfirmHold, BookingStage.CONFIRMED)
+        if booking.stage is BookingStage.RELEASING:
+            await self._load_decisions(booking)
+            missing = any(
+                not occurrence.registration and not occurrence.refusal for occurrence in booking.dates
+            )
             late_ms = record.document.created_ms + _LATE_MS
             if missing and now_ms < late_ms:
-                await self._all(record, value, ReleaseHold, value.stage)
+                await self._submit_for_all(record, booking, ReleaseHold, booking.stage)
                 return late_ms
-            return await self._all(record, value, ReleaseHold, BookingStage.RELEASED)
-        return await self._billed(value, now_ms) if value.stage in _OVER else 0
+            return await self._submit_for_all(record, booking, ReleaseHold, BookingStage.RELEASED)
+        return await self._update_invoice(booking, now_ms) if booking.stage in _FINAL_STAGES else 0
 
-    async def _taken(self, record: Record[Booking], value: Booking, now_ms: int) -> int:
-        """See how the dates were decided."""
-        await self._learn(value)
-        if any(each.refusal for each in value.dates):
-            value.stage = BookingStage.RELEASING
-        elif all(each.registration for each in value.dates):
-            value.stage = BookingStage.HELD
+    async def _check_holds(self, record: Record[Booking], booking: Booking, now_ms: int) -> int:
+        """Move on to `HELD` if all holds were granted, or to `RELEASING` after a refusal or a timeout."""
+        await self._load_decisions(booking)
+        if any(occurrence.refusal for occurrence in booking.dates):
+            booking.stage = BookingStage.RELEASING
+        elif all(occurrence.registration for occurrence in booking.dates):
+            booking.stage = BookingStage.HELD
         elif now_ms >= record.document.created_ms + _UNDECIDED_MS:
-            value.stage = BookingStage.RELEASING
-        return now_ms + _SOON_MS
+            booking.stage = BookingStage.RELEASING
+        return now_ms + _RETRY_MS
 
-    async def _learn(self, value: Booking) -> None:
+    async def _load_decisions(self, booking: Booking) -> None:
         """Read the decisions that are not known yet."""
-        for date in value.dates:
-            found = None
-            if not date.registration and not date.refusal:
-                found = await self._ports.queries.decision(date.command)
-            if found is None:
+        for occurrence in booking.dates:
+            decided = None
+            if not occurrence.registration and not occurrence.refusal:
+                decided = await self._ports.queries.decision(occurrence.command)
+            if decided is None:
                 continue
-            decision, _ = found
+            decision, _ = decided
             if decision.outcome is Outcome.ACCEPTED:
-                date.registration = decision.subject
+                occurrence.registration = decision.subject
             else:
-                date.refusal = (decision.refusal or Refusal.QUARANTINED).value
+                occurrence.refusal = (decision.refusal or Refusal.QUARANTINED).value
 
-    async def _followed(self, value: Booking, now_ms: int) -> int:
-        """See whether the dates are paid, or lost because they were not. A cancelled one counts only if all
-        are."""
-        found = [await self._ports.queries.registration(each.registration) for each in value.dates]
-        dates = [each for each in found if each is not None]
-        dates = await not_called_off(self._event_cache, dates) or dates
-        unpaid = [each for each in dates if awaits_payment(each)]
-        if any(each.status is RegistrationStatus.EXPIRED for each in dates):
-            value.stage = BookingStage.RELEASING
+    async def _check_payment(self, booking: Booking, now_ms: int) -> int:
+        """Confirm the booking once it is paid, or release it if a hold has expired. Cancelled occurrences are
+        ignored unless all are cancelled."""
+        loaded = [
+            await self._ports.queries.registration(occurrence.registration) for occurrence in booking.dates
+        ]
+        registrations = [registration for registration in loaded if registration is not None]
+        registrations = await without_cancelled_events(self._event_cache, registrations) or registrations
+        unpaid = [registration for registration in registrations if awaits_payment(registration)]
+        if any(registration.status is RegistrationStatus.EXPIRED for registration in registrations):
+            booking.stage = BookingStage.RELEASING
         elif not unpaid:
-            value.stage = BookingStage.CONFIRMING
-        return max([now_ms, *(each.hold_deadline_ms or 0 for each in unpaid)]) + _AFTER_MS
+            booking.stage = BookingStage.CONFIRMING
+        return (
+            max([now_ms, *(registration.hold_deadline_ms or 0 for registration in unpaid)])
+            + _DEADLINE_GRACE_MS
+        )
 
-    async def _all(
+    async def _submit_for_all(
         self,
         record: Record[Booking],
-        value: Booking,
+        booking: Booking,
         command: type[ConfirmHold | ReleaseHold],
-        after: BookingStage,
+        next_stage: BookingStage,
     ) -> int:
-        """Send this command for every date that is still held. The next stage begins when all are decided."""
-        dates = [each for each in value.dates if each.registration]
-        decided = await asyncio.gather(*(self._tell(record, each, command) for each in dates))
+        """Submit this command for every registration that is still held. The next stage begins when all are
+        decided."""
+        occurrences = [occurrence for occurrence in booking.dates if occurrence.registration]
+        decided = await asyncio.gather(
+            *(self._submit_if_held(record, occurrence, command) for occurrence in occurrences)
+        )
         if all(decided):
-            value.stage = after
-        return self._ports.clock.now_ms() + _SOON_MS
+            booking.stage = next_stage
+        return self._ports.clock.now_ms() + _RETRY_MS
 
-    async def _tell(
-        self, record: Record[Booking], date: BookedDate, command: type[ConfirmHold | ReleaseHold]
+    async def _submit_if_held(
+        self, record: Record[Booking], occurrence: BookingEntry, command: type[ConfirmHold | ReleaseHold]
     ) -> bool:
-        found = await self._ports.queries.registration(date.registration)
-        if found is None or found.status is not RegistrationStatus.HELD:
+        registration = await self._ports.queries.registration(occurrence.registration)
+        if registration is None or registration.status is not RegistrationStatus.HELD:
             return True
-        entry = await self._event_cache.latest(date.event)
+        entry = await self._event_cache.latest(occurrence.event)
         name = f"{record.id}/{command.__name__}"
-        settled = await self._commands.settled(entry, command(date.registration), "booking", name)
+        settled = await self._commands.submit_named(entry, command(occurrence.registration), "booking", name)
         return settled is not None
 
-    async def _ask(self, envelope: Envelope) -> None:
-        """Ask for one date. If its outcome is not known, the ledger tells it later."""
+    async def _request_hold(self, envelope: Envelope) -> None:
+        """Submit the request for one hold. Errors are only logged: the outcome is read from the ledger
+        later."""
         entry = await self._event_cache.find(envelope.event)
         wait_s = self._gateway.wait_default_s
         try:

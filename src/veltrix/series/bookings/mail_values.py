@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from veltrix.messaging.direct_mail_rendering import DirectMail
-from veltrix.series.bookings.bank_transfer import TransferView
+from veltrix.series.bookings.bank_transfer import BankTransferView
 
 
 class OccurrenceTerms(NamedTuple):
@@ -26,13 +26,13 @@ class BookingDetails(NamedTuple):
 
     venues: Sequence[str]
     pay_at_door: bool
-    bank_transfer: TransferView | None
+    bank_transfer: BankTransferView | None
     refund_terms: Sequence[OccurrenceTerms]
 
 
 class RefundSummary(NamedTuple):
-    """The amount that the organizer keeps, and a sentence for each way in which the rest is refunded. Both
-    are empty if nothing was paid, or the organizer has yet to decide."""
+    """The amount that the organizer retains, and a sentence for each refund method of the rest. Both are
+    empty if nothing was paid, or the organizer has yet to decide."""
 
     kept: str = ""
     methods: str = ""

@@ -1,4 +1,6 @@
-"""Registers somebody for several dates at once: POST /v1/bookings."""
+"""POST /v1/bookings: registers one contact for several events at once, all or nothing, such as the
+occurrences of a course. This module validates the request and builds one command for each event;
+`coordinator` carries them out."""
 
 from __future__ import annotations
 
@@ -8,11 +10,11 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
-from veltrix.commands.code_lookup import TypedCodes
+from veltrix.commands.code_lookup import AccessCodeLookup
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.feature_interfaces import SeriesReader
 from veltrix.commands.settings import LiveSettings
-from veltrix.commands.submitter import CommandSubmitter, Request, canonical
+from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, canonical_json
 from veltrix.domain import limits
 from veltrix.domain.commands import Envelope, Register
 from veltrix.domain.event import EventSpec
@@ -20,7 +22,7 @@ from veltrix.domain.identifiers import command_id
 from veltrix.domain.registration import PaymentMethod, RegistrationStatus, Source
 from veltrix.domain.rules.bookings import BOOKINGS, COURSE_BY_TRANSFER
 from veltrix.domain.rules.version_8 import VERSION_8
-from veltrix.formatting.formats import day_and_time
+from veltrix.formatting.formats import format_local_datetime
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Queries
 from veltrix.records.bookings import BOOKING, Booking, BookingStage
@@ -34,18 +36,18 @@ from veltrix.schemas.registration_requests import (
     RegisterBody,
     SeatIn,
 )
-from veltrix.series.bookings.coordinator import Bookings
+from veltrix.series.bookings.coordinator import BookingCoordinator
 from veltrix.web.authentication import require_scope
-from veltrix.web.authorization import Who
+from veltrix.web.authorization import Audience
 from veltrix.web.headers import preferred_locale
 from veltrix.web.links import Links
-from veltrix.web.operations import PUBLIC, Operation, Shape
-from veltrix.web.problem_codes import problem_words
-from veltrix.web.problems import FaultAt, Problem, invalid_body
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.operations import PUBLIC, BodySchema, Operation
+from veltrix.web.problem_codes import problem_text
+from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 ROUTE: Final = "POST /v1/bookings"
-_OVER: Final = frozenset({BookingStage.RELEASING, BookingStage.RELEASED})
+_FAILED_STAGES: Final = frozenset({BookingStage.RELEASING, BookingStage.RELEASED})
 EventId = Annotated[str, Meta(max_length=64, examples=["evt_0123456789abcdef0123456789abcdef"])]
 
 
@@ -94,8 +96,6 @@ _decoder = msgspec.json.Decoder(BookingBody)
 
 
 class BookingOperations:
-    """The handler of bookings."""
-
     def __init__(
         self,
         queries: Queries,
@@ -103,10 +103,10 @@ class BookingOperations:
         links: Links,
         event_cache: EventCache,
         submitter: CommandSubmitter,
-        typed_codes: TypedCodes,
+        typed_codes: AccessCodeLookup,
         series_reader: SeriesReader,
         register: RegisterHandler,
-        bookings: Bookings,
+        coordinator: BookingCoordinator,
     ) -> None:
         self._queries = queries
         self._settings = settings
@@ -116,7 +116,7 @@ class BookingOperations:
         self._typed_codes = typed_codes
         self._series_reader = series_reader
         self._register = register
-        self._bookings = bookings
+        self._coordinator = coordinator
 
     @Operation(
         "POST",
@@ -127,11 +127,11 @@ class BookingOperations:
         "Registers somebody for several events at once, such as the dates of a course: for all, or for none."
         " They have one payment, which the link of any date begins.",
         scope=Scope.WRITE,
-        open_to=Who.EVERYBODY,
+        open_to=Audience.EVERYBODY,
         by_event=True,
         keyed=True,
         body=(
-            Shape(
+            BodySchema(
                 BookingBody,
                 example={
                     "contact": {"name": "Ada Lovelace", "email": "ada@example.org"},
@@ -141,7 +141,7 @@ class BookingOperations:
                 },
             ),
         ),
-        answers={200: Shape(BookingOut, meaning="The dates, held or confirmed")},
+        answers={200: BodySchema(BookingOut, meaning="The dates, held or confirmed")},
         problems=(
             "unknown_event",
             "only_together",
@@ -151,34 +151,35 @@ class BookingOperations:
             "event_busy",
         ),
     )
-    async def book(self, call: Call) -> Answer:
-        """Ask for every date, and answer once they are decided."""
+    async def book(self, call: HttpRequest) -> HttpResponse:
         body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        record = await self.booked(call, body, self._submitter.request(call, ROUTE))
-        return json_answer(await self._shown(record))
+        record = await self.create_booking(call, body, self._submitter.request(call, ROUTE))
+        return json_response(await self._booking_out(record))
 
-    async def booked(self, call: Call, body: BookingBody, request: Request) -> Record[Booking]:
-        """The booking that a request asks for. Raises `Problem`."""
-        entries = await self._entries(call, body)
+    async def create_booking(
+        self, call: HttpRequest, body: BookingBody, request: RequestIdentity
+    ) -> Record[Booking]:
+        """Create the booking, or advance it if the request is repeated. Raises `Problem`."""
+        entries = await self._load_events(call, body)
         organizer = entries[0].event.organizer
         identity = command_id((organizer, ROUTE, request.credential, request.key)).partition("_")[2]
-        booking = BOOKING + identity
-        known = await self._bookings.records.get(organizer, booking)
-        if known is None:
+        booking_id = BOOKING + identity
+        existing = await self._coordinator.records.get(organizer, booking_id)
+        if existing is None:
             envelopes = [
-                await self._envelope(call, request, entry, body, index, booking)
+                await self._build_envelope(call, request, entry, body, index, booking_id)
                 for index, entry in enumerate(entries)
             ]
-            await self._count_from_first(entries, envelopes)
-            record = await self._bookings.take(organizer, booking, envelopes)
+            await self._set_refund_lead_times(entries, envelopes)
+            record = await self._coordinator.start(organizer, booking_id, envelopes)
         else:
-            record = await self._bookings.advance(known)
-        if record.value.stage in _OVER:
-            raise Problem("dates_refused", errors=await self._refused(record.value, call.language))
+            record = await self._coordinator.advance(existing)
+        if record.value.stage in _FAILED_STAGES:
+            raise Problem("dates_refused", errors=await self._refusal_faults(record.value, call.language))
         return record
 
-    async def _count_from_first(self, entries: list[CachedEvent], envelopes: list[Envelope]) -> None:
-        """Let the times for refunds count from the first date of each course that is sold only as a whole."""
+    async def _set_refund_lead_times(self, entries: list[CachedEvent], envelopes: list[Envelope]) -> None:
+        """Make the refund deadlines of a course count from its first occurrence."""
         first_ms = dict[str, int]()
         pairs = sorted(zip(entries, envelopes, strict=True), key=lambda pair: pair[0].event.spec.starts_ms())
         for entry, envelope in pairs:
@@ -186,112 +187,130 @@ class BookingOperations:
             if spec.series is None or spec.payment is None:
                 continue
             if spec.series.id not in first_ms:
-                if not await self._series_reader.is_alone(entry.event):
+                if not await self._series_reader.is_sold_individually(entry.event):
                     first_ms[spec.series.id] = spec.starts_ms()
                 continue
             await self._submitter.rules.require(entry.partition, VERSION_8)
             assert isinstance(envelope.body, Register)
             envelope.body.lead_ms = spec.starts_ms() - first_ms[spec.series.id]
 
-    async def _refused(self, booking: Booking, language: str) -> list[FaultAt]:
-        """The dates that cannot be booked, and why."""
+    async def _refusal_faults(self, booking: Booking, language: str) -> list[FieldFault]:
+        """One fault for each refused occurrence, with the reason."""
         faults = []
-        for index, date in enumerate(booking.dates):
-            if date.refusal:
-                spec = (await self._event_cache.find(date.event)).event.spec
-                when, why = day_and_time(spec.starts_local, language), problem_words(date.refusal, language)
-                faults.append(FaultAt(f"/dates/{index}", "date_refused", {"date": when, "why": why.title}))
+        for index, occurrence in enumerate(booking.dates):
+            if occurrence.refusal:
+                spec = (await self._event_cache.find(occurrence.event)).event.spec
+                when, why = (
+                    format_local_datetime(spec.starts_local, language),
+                    problem_text(occurrence.refusal, language),
+                )
+                faults.append(FieldFault(f"/dates/{index}", "date_refused", {"date": when, "why": why.title}))
         return faults
 
-    async def _entries(self, call: Call, body: BookingBody) -> list[CachedEvent]:
-        """The events, all of one organizer. Raises `Problem`."""
-        entries = [await self._event_cache.find(each.event) for each in body.dates]
+    async def _load_events(self, call: HttpRequest, body: BookingBody) -> list[CachedEvent]:
+        """Load and validate the requested events, which must all belong to one organizer. Raises
+        `Problem`."""
+        entries = [await self._event_cache.find(occurrence.event) for occurrence in body.dates]
         organizer = entries[0].event.organizer
         if call.key is not None:
             require_scope(call.key, Scope.WRITE)
             organizer = call.key.organizer
-            if not all(call.key.sees(each.event.id) for each in entries):
+            if not all(call.key.sees(entry.event.id) for entry in entries):
                 raise Problem("unknown_event")
-        if any(each.event.organizer != organizer for each in entries):
+        if any(entry.event.organizer != organizer for entry in entries):
             raise Problem("unknown_event")
         seen: set[str] = set()
         faults = []
-        for index, date in enumerate(body.dates):
-            if date.event in seen:
-                faults.append(FaultAt(f"/dates/{index}/event", "twice"))
-            seen.add(date.event)
+        for index, occurrence in enumerate(body.dates):
+            if occurrence.event in seen:
+                faults.append(FieldFault(f"/dates/{index}/event", "twice"))
+            seen.add(occurrence.event)
         if faults:
             raise invalid_body(*faults)
         if call.key is None:
-            await self._require_whole(entries)
+            await self._require_whole_course(entries)
         for entry in entries:
             self._submitter.gateway.admit(entry.partition, entry.event.id, newcomer=True)
         return entries
 
-    async def _require_whole(self, entries: list[CachedEvent]) -> None:
+    async def _require_whole_course(self, entries: list[CachedEvent]) -> None:
         """Raise `Problem` if these events are only a part of a course."""
-        whole = set[str]()
+        required_ids = set[str]()
         for entry in entries:
-            if entry.event.id not in whole:
-                whole.update(await self._series_reader.sold_together(entry.event))
-        if not whole <= {each.event.id for each in entries}:
+            if entry.event.id not in required_ids:
+                required_ids.update(await self._series_reader.course_events(entry.event))
+        if not required_ids <= {entry.event.id for entry in entries}:
             raise Problem("only_together")
 
-    async def _envelope(
-        self, call: Call, request: Request, entry: CachedEvent, body: BookingBody, index: int, booking: str
+    async def _build_envelope(
+        self,
+        call: HttpRequest,
+        request: RequestIdentity,
+        entry: CachedEvent,
+        body: BookingBody,
+        index: int,
+        booking_id: str,
     ) -> Envelope:
-        """The command for one date."""
-        date = body.dates[index]
-        if date.access_code is not None and call.key is None:
-            self._typed_codes.find(call, entry, date.access_code)
-        spec, is_course = entry.event.spec, not await self._series_reader.is_alone(entry.event)
-        paid_by = _paid_by(spec, body.payment, is_course=is_course)
-        single = RegisterBody(
+        """Build the command that registers for one occurrence."""
+        occurrence = body.dates[index]
+        if occurrence.access_code is not None and call.key is None:
+            self._typed_codes.find(call, entry, occurrence.access_code)
+        spec, is_course = entry.event.spec, not await self._series_reader.is_sold_individually(entry.event)
+        method = _payment_method(spec, body.payment, is_course=is_course)
+        register_body = RegisterBody(
             body.contact,
-            date.seats,
-            date.answers,
-            date.form_version,
-            date.access_code,
-            payment=paid_by,
+            occurrence.seats,
+            occurrence.answers,
+            occurrence.form_version,
+            occurrence.access_code,
+            payment=method,
             invoice=UNSET if index else body.invoice,
         )
         locale = body.contact.locale or preferred_locale(call.headers.get(b"accept-language"), spec.title)
         source = Source.PUBLIC if call.key is None else Source.ORGANIZER
-        of_date = replace(request, key=f"{request.key}/{entry.event.id}")
-        listed = len(body.dates) > 1 and self._bookings.sends_mail
-        envelope = await self._register.envelope(
-            of_date, entry, single, source, locale, quiet=index > 0, listed=listed, dates=len(body.dates)
+        occurrence_request = replace(request, key=f"{request.key}/{entry.event.id}")
+        listed = len(body.dates) > 1 and self._coordinator.sends_mail
+        envelope = await self._register.build_envelope(
+            occurrence_request,
+            entry,
+            register_body,
+            source,
+            locale,
+            quiet=index > 0,
+            listed=listed,
+            dates=len(body.dates),
         )
         assert isinstance(envelope.body, Register)
         await self._submitter.rules.require(entry.partition, BOOKINGS)
-        envelope.body.booking = booking
-        if is_course and paid_by is PaymentMethod.TRANSFER and call.key is None:
+        envelope.body.booking = booking_id
+        if is_course and method is PaymentMethod.TRANSFER and call.key is None:
             await self._submitter.rules.require(entry.partition, COURSE_BY_TRANSFER)
             envelope.body.course = True
-        envelope.fingerprint = entry.hashes.request(canonical(single) + booking.encode())
+        envelope.fingerprint = entry.hashes.request(canonical_json(register_body) + booking_id.encode())
         return envelope
 
-    async def _shown(self, record: Record[Booking]) -> BookingOut:
-        """A booking with the links of its registrations."""
-        amount_minor, currency, dates = 0, None, []
-        for date in record.value.dates:
-            found = await self._queries.registration(date.registration) if date.registration else None
-            if found is None:
-                dates.append(DateOut(date.event, None, None, None))
+    async def _booking_out(self, record: Record[Booking]) -> BookingOut:
+        amount_minor, currency, occurrences = 0, None, []
+        for occurrence in record.value.dates:
+            registration = (
+                await self._queries.registration(occurrence.registration) if occurrence.registration else None
+            )
+            if registration is None:
+                occurrences.append(DateOut(occurrence.event, None, None, None))
                 continue
             link = self._links.signer.link(
-                found.id, 1
-            )  # a repeated request does not get that of a later holder
-            dates.append(DateOut(date.event, found.status, link, self._links.page(link)))
-            amount_minor, currency = amount_minor + found.total_minor(), found.seats[0].currency
-        return BookingOut(record.id, record.value.stage, amount_minor, currency, dates)
+                registration.id, 1
+            )  # the first holder's link, even after a ticket transfer
+            occurrences.append(DateOut(occurrence.event, registration.status, link, self._links.page(link)))
+            amount_minor, currency = amount_minor + registration.total_minor(), registration.seats[0].currency
+        return BookingOut(record.id, record.value.stage, amount_minor, currency, occurrences)
 
 
-def _paid_by(
+def _payment_method(
     spec: EventSpec, chosen: PaymentMethod | UnsetType, *, is_course: bool
 ) -> PaymentMethod | UnsetType:
-    """How a date is paid: as chosen, or online if the event offers that, or at the door; a course by transfer
-    if there is no other way. Events without payment terms are not paid here."""
+    """The chosen payment method. The default is online if offered, otherwise at the door, or a bank transfer
+    for a course that offers nothing else. Unset for events without payment terms."""
     if spec.payment is None:
         return UNSET
     if chosen is not UNSET:

@@ -1,4 +1,5 @@
-"""How money goes back for one registration, or for several dates together."""
+"""Determines by which method overpaid money is refunded, for one registration or for all occurrences of a
+booking, and describes refunds for pages and mails."""
 
 from __future__ import annotations
 
@@ -15,40 +16,43 @@ from veltrix.formatting.formats import amount, local_day
 from veltrix.texts import texts
 
 
-def way_back(found: Registration) -> str:
-    """How the money that a registration has too much goes back: `online`, by `transfer`, or `by_hand`."""
-    payment = found.payment
+def refund_method(registration: Registration) -> str:
+    """How a registration's overpayment is refunded: `online`, by bank `transfer`, or `by_hand`."""
+    payment = registration.payment
     assert payment is not UNSET, "it has money"
-    sources = {each.source for each in going_back(found) or payment.money or ()}
+    sources = {money.source for money in going_back(registration) or payment.money or ()}
     if MoneySource.PROVIDER in sources:
         return "online"
     by_transfer = MoneySource.TRANSFER in sources or payment.method is PaymentMethod.TRANSFER
     return "transfer" if by_transfer else "by_hand"
 
 
-def owed_by_way(dates: Iterable[Registration]) -> Mapping[str, int]:
-    """How much is to go back in each way, in minor units."""
-    owed = Counter[str]()
-    for each in dates:
-        if each.payment is not UNSET:
-            owed[way_back(each)] += max(0, each.payment.paid_minor - each.total_minor())
-    return +owed
+def refunds_due_by_method(registrations: Iterable[Registration]) -> Mapping[str, int]:
+    """The amount to refund by each method, in minor units."""
+    amounts = Counter[str]()
+    for registration in registrations:
+        if registration.payment is not UNSET:
+            amounts[refund_method(registration)] += max(
+                0, registration.payment.paid_minor - registration.total_minor()
+            )
+    return +amounts
 
 
-def coming_back(owed: Mapping[str, int], currency: str, language: str) -> str:
-    """What `owed_by_way` found, in a sentence for each way."""
+def describe_refunds_due(amounts: Mapping[str, int], currency: str, language: str) -> str:
+    """One sentence for each refund method and its amount."""
     words = texts(language, "pages")
     return " ".join(
-        words[f"back_{way}"].format(amount=amount(minor, currency, language)) for way, minor in owed.items()
+        words[f"back_{method}"].format(amount=amount(minor, currency, language))
+        for method, minor in amounts.items()
     )
 
 
-def by_day(returned: Iterable[Money], zone: str) -> list[Money]:
-    """What was sent back, with one sum for each way and day, at the time of its last part."""
+def sum_refunds_by_day(refunds: Iterable[Money], zone: str) -> list[Money]:
+    """Sum up refunds by source and local day. Each sum has the time of its last refund."""
     sums = dict[tuple[MoneySource, date], Money]()
-    for each in sorted(returned, key=lambda part: part.at_ms or 0):
-        if each.at_ms is not UNSET:
-            key = each.source, local_day(each.at_ms, zone)
-            before_minor = sums[key].amount_minor if key in sums else 0
-            sums[key] = replace(each, amount_minor=before_minor + each.amount_minor)
+    for refund in sorted(refunds, key=lambda part: part.at_ms or 0):
+        if refund.at_ms is not UNSET:
+            key = refund.source, local_day(refund.at_ms, zone)
+            subtotal_minor = sums[key].amount_minor if key in sums else 0
+            sums[key] = replace(refund, amount_minor=subtotal_minor + refund.amount_minor)
     return list(sums.values())

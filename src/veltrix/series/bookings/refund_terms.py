@@ -1,4 +1,5 @@
-"""What comes back for dates that were booked together, in words."""
+"""Describes the refund terms of one occurrence in a booking (several occurrences booked at once), for pages
+and mails."""
 
 from __future__ import annotations
 
@@ -13,21 +14,23 @@ from veltrix.formatting.refund_terms import refund_terms
 
 
 class BookedSpec(NamedTuple):
-    """A date that somebody has, with its event."""
+    """A registration in a booking, with the spec of its event."""
 
     registration: Registration
     spec: EventSpec
 
 
-def date_terms(date: BookedSpec, first: BookedSpec | None, now_ms: int, language: str) -> str:
-    """What comes back for a date, and until when. With the `first` one of a course that can only be given
-    back as a whole, that is before it begins."""
-    found, spec = date
-    if found.payment is UNSET:
+def occurrence_refund_terms(
+    occurrence: BookedSpec, first: BookedSpec | None, now_ms: int, language: str
+) -> str:
+    """Describe how much is refunded until when. For a course, which can only be cancelled as a whole, pass
+    its `first` occurrence: that one limits the deadlines."""
+    registration, spec = occurrence
+    if registration.payment is UNSET:
         return ""
-    promised = promised_to(spec, found)
+    promised = promised_to(spec, registration)
     if first is not None:
-        known = promised_to(first.spec, first.registration)
-        last_ms = max(course_returns_ms(first.spec), *(each.until_ms for each in known), 0)
+        first_terms = promised_to(first.spec, first.registration)
+        last_ms = max(course_returns_ms(first.spec), *(term.until_ms for term in first_terms), 0)
         promised = promised_until(promised, last_ms)
     return refund_terms(promised, now_ms, spec.time_zone, language)

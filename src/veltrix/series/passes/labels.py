@@ -1,4 +1,5 @@
-"""What the event that sells cards says, in all languages."""
+"""Builds the translated titles and descriptions of the event that sells a series' passes (tickets for several
+visits), in the API's format for texts."""
 
 from __future__ import annotations
 
@@ -10,26 +11,29 @@ from veltrix.domain.languages import best_tag
 from veltrix.texts import LANGUAGES, texts
 
 
-def in_all_languages(key: str, **values: object) -> dict[str, Any]:
-    """A text about cards, as the API takes it."""
-    return _text({each: _of(each)[key].format(**values) for each in LANGUAGES})
+def pass_text(key: str, **values: object) -> dict[str, Any]:
+    """The text about passes with this key, in all languages."""
+    return _text({language: _pass_words(language)[key].format(**values) for language in LANGUAGES})
 
 
-def title_of_sale(series: Text) -> dict[str, Any]:
-    """The title of the event: in the languages of the series' title, and in all others that pages have."""
-    tags = [*series.values, *(each for each in LANGUAGES if best_tag((each,), series.values) is None)]
-    values = {tag: _of(tag)["title"].format(title=series.best(tag)) for tag in tags}
-    return {"default": series.default, "values": values}
+def pass_sale_title(series_title: Text) -> dict[str, Any]:
+    """The event's title, in the languages of the series' title and in all other supported languages."""
+    tags = [
+        *series_title.values,
+        *(language for language in LANGUAGES if best_tag((language,), series_title.values) is None),
+    ]
+    values = {tag: _pass_words(tag)["title"].format(title=series_title.best(tag)) for tag in tags}
+    return {"default": series_title.default, "values": values}
 
 
-def summary_of_card(months: int, ticket: Text | None) -> dict[str, Any]:
-    """How long a card is valid, and the ticket of its visits if there are several kinds."""
+def pass_summary(months: int, ticket: Text | None) -> dict[str, Any]:
+    """How long a pass is valid, and for which ticket if the series has several."""
     values = {}
     for language in LANGUAGES:
-        words = _of(language)
-        time = words["months"].format(count=months)
+        words = _pass_words(language)
+        duration = words["months"].format(count=months)
         summary = words["summary"] if ticket is None else words["summary_of"]
-        values[language] = summary.format(time=time, ticket=ticket and ticket.best(language))
+        values[language] = summary.format(time=duration, ticket=ticket and ticket.best(language))
     return _text(values)
 
 
@@ -37,8 +41,10 @@ def _text(values: dict[str, str]) -> dict[str, Any]:
     return {"default": LANGUAGES[0], "values": values}
 
 
-def _of(language: str) -> Mapping[str, str]:
-    """What is written about cards, for readers of a language."""
-    known = language.partition("-")[0]
-    words: Mapping[str, str] = texts(known if known in LANGUAGES else LANGUAGES[0], "series")["card"]
+def _pass_words(language: str) -> Mapping[str, str]:
+    """The texts about passes in this language, or in the default language if it is not supported."""
+    base_language = language.partition("-")[0]
+    words: Mapping[str, str] = texts(base_language if base_language in LANGUAGES else LANGUAGES[0], "series")[
+        "card"
+    ]
     return words

@@ -1,4 +1,5 @@
-"""Operations on cards: book a date with one, withdraw from the contract, and correct what is left."""
+"""API operations on a purchased pass (a ticket for several visits to a series; "card" in the API): read its
+balance, book an occurrence with it, correct it, and withdraw from the purchase within the legal period."""
 
 from __future__ import annotations
 
@@ -10,7 +11,7 @@ from msgspec import UNSET, Meta
 from veltrix.commands.booked_occurrences import is_same_person
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.settings import LiveSettings
-from veltrix.commands.submitter import CommandSubmitter, Request
+from veltrix.commands.submitter import CommandSubmitter, RequestIdentity
 from veltrix.domain import limits
 from veltrix.domain.commands import CorrectCard, Withdraw
 from veltrix.domain.identifiers import EVENT, is_id
@@ -30,21 +31,21 @@ from veltrix.domain.rules.version_8 import VERSION_8
 from veltrix.ports.access import Scope
 from veltrix.ports.registration import Ports
 from veltrix.records.store import Record
-from veltrix.registrations.actions import Registrations, Subject
+from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.schemas.access_codes import Instant
 from veltrix.schemas.personal_data import decrypt_registrations
-from veltrix.schemas.registration_requests import instant
-from veltrix.schemas.registration_responses import Changed, time_of
+from veltrix.schemas.registration_requests import parse_instant
+from veltrix.schemas.registration_responses import Changed, format_timestamp
 from veltrix.series.passes.visits import ROUTE, Visit, VisitStage
-from veltrix.series.passes.visits import CardVisits as Visits
-from veltrix.web.authorization import Who
+from veltrix.series.passes.visits import PassVisits as Visits
+from veltrix.web.authorization import Audience
 from veltrix.web.links import Links
-from veltrix.web.operations import BY_REF, BY_REF_CHANGING, PUBLIC, Operation, Shape
-from veltrix.web.problems import FaultAt, Problem, invalid_body
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.operations import BY_REF, BY_REF_CHANGING, PUBLIC, BodySchema, Operation
+from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
-BEGIN: Final = "begin"
-"""The question whether somebody wants to use a card before the time to withdraw from it is over."""
+BEGIN_EARLY_QUESTION: Final = "begin"
+"""The key of the question whether the buyer wants to use the pass before the withdrawal period ends."""
 
 
 class VisitIn(msgspec.Struct, forbid_unknown_fields=True):
@@ -88,14 +89,12 @@ class WithdrawBody(msgspec.Struct, forbid_unknown_fields=True):
     """Withdraw from the contract."""
 
 
-_use = msgspec.json.Decoder(VisitIn)
-_correct = msgspec.json.Decoder(CardChange)
-_withdraw = msgspec.json.Decoder(WithdrawBody)
+_visit_decoder = msgspec.json.Decoder(VisitIn)
+_correction_decoder = msgspec.json.Decoder(CardChange)
+_withdrawal_decoder = msgspec.json.Decoder(WithdrawBody)
 
 
-class CardOperations:
-    """Handlers of cards."""
-
+class PassOperations:
     def __init__(
         self,
         ports: Ports,
@@ -103,7 +102,7 @@ class CardOperations:
         links: Links,
         event_cache: EventCache,
         submitter: CommandSubmitter,
-        single: Registrations,
+        registrations: RegistrationOperations,
         visits: Visits,
     ) -> None:
         self._ports = ports
@@ -111,7 +110,7 @@ class CardOperations:
         self._links = links
         self._event_cache = event_cache
         self._submitter = submitter
-        self._single = single
+        self._registrations = registrations
         self.visits = visits
 
     @Operation(
@@ -121,14 +120,13 @@ class CardOperations:
         "See what is left of a card",
         PUBLIC,
         scope=Scope.READ,
-        open_to=Who.CONTACT,
-        answers={200: Shape(CardOut, meaning="The card and its visits, the newest first")},
+        open_to=Audience.CONTACT,
+        answers={200: BodySchema(CardOut, meaning="The card and its visits, the newest first")},
         problems=(*BY_REF, "no_card"),
     )
-    async def read(self, call: Call) -> Answer:
-        """The card of a registration."""
+    async def read(self, call: HttpRequest) -> HttpResponse:
         call.query()
-        return json_answer(await self.shown(await self._single.subject(call)))
+        return json_response(await self.pass_out(await self._registrations.resolve(call)))
 
     @Operation(
         "POST",
@@ -138,10 +136,10 @@ class CardOperations:
         PUBLIC,
         "The date is a registration of its own. If it is given back in time, the card has the visit again.",
         scope=Scope.WRITE,
-        open_to=Who.CONTACT,
+        open_to=Audience.CONTACT,
         keyed=True,
-        body=(Shape(VisitIn, example={"event": EVENT + "1" * 32}),),
-        answers={200: Shape(VisitOut, meaning="The visit")},
+        body=(BodySchema(VisitIn, example={"event": EVENT + "1" * 32}),),
+        answers={200: BodySchema(VisitOut, meaning="The visit")},
         problems=(
             *BY_REF_CHANGING,
             "no_card",
@@ -163,45 +161,49 @@ class CardOperations:
             Refusal.FULL,
         ),
     )
-    async def use(self, call: Call) -> Answer:
-        """Use one visit."""
-        body = await call.json(_use, self._settings.current.body_max_bytes)
-        subject = await self._single.subject(call)
+    async def use(self, call: HttpRequest) -> HttpResponse:
+        body = await call.json(_visit_decoder, self._settings.current.body_max_bytes)
+        subject = await self._registrations.resolve(call)
         request = self._submitter.request(call, ROUTE, subject.link)
-        return json_answer(
-            await self._out(await self.used(subject, request, body.event), subject.registration)
+        return json_response(
+            await self._visit_out(await self.book_visit(subject, request, body.event), subject.registration)
         )
 
-    async def used(self, subject: Subject, request: Request, event: str) -> Record[Visit]:
-        """Book a date for the holder of a card. Raises `Problem`."""
-        card, sale = subject.registration, subject.entry
-        _require_card(subject)
+    async def book_visit(
+        self, subject: RegistrationAccess, request: RequestIdentity, event: str
+    ) -> Record[Visit]:
+        """Book an occurrence for the holder of a pass. Raises `Problem`."""
+        visit_pass, sale = subject.registration, subject.entry
+        _require_pass(subject)
         series = sale.event.spec.series
-        date = await self._event_cache.find(event) if is_id(EVENT, event) else None
-        of_date = None if date is None else date.event.spec.series
+        occurrence = await self._event_cache.find(event) if is_id(EVENT, event) else None
+        occurrence_series = None if occurrence is None else occurrence.event.spec.series
         if (
-            date is None
+            occurrence is None
             or series is None
-            or of_date is None
-            or of_date.id != series.id
-            or event == card.event
+            or occurrence_series is None
+            or occurrence_series.id != series.id
+            or event == visit_pass.event
         ):
             raise Problem(Refusal.UNKNOWN_EVENT.value)
-        (opened,) = await decrypt_registrations(self._ports.vault, [card])
-        if opened.person is None:
+        (decrypted,) = await decrypt_registrations(self._ports.vault, [visit_pass])
+        if decrypted.person is None:
             raise Problem("person_erased")
-        begins_ms = self.begins_ms(subject, asked=opened.person.answers.get(BEGIN) is True)
-        if subject.link is not None and date.event.spec.starts_ms() < begins_ms:
+        begins_ms = self.earliest_start_ms(
+            subject, asked=decrypted.person.answers.get(BEGIN_EARLY_QUESTION) is True
+        )
+        if subject.link is not None and occurrence.event.spec.starts_ms() < begins_ms:
             raise Problem("card_too_early")
-        found = await self.visits.use(request, card, sale, date, opened.person)
-        if found.value.stage is VisitStage.RETURNED and found.value.refusal:
-            raise Problem(found.value.refusal)
-        return found
+        visit = await self.visits.use(request, visit_pass, sale, occurrence, decrypted.person)
+        if visit.value.stage is VisitStage.RETURNED and visit.value.refusal:
+            raise Problem(visit.value.refusal)
+        return visit
 
-    def begins_ms(self, subject: Subject, *, asked: bool) -> int:
-        """From when on the dates can be that somebody books with a card; 0 for any."""
-        spec, card = subject.entry.event.spec, subject.registration
-        ends_ms = withdrawal_ends_ms(spec, card)
+    def earliest_start_ms(self, subject: RegistrationAccess, *, asked: bool) -> int:
+        """The earliest start of an occurrence that the pass can book; 0 for any. It is the end of the
+        withdrawal period, unless the buyer `asked` to begin early."""
+        spec, visit_pass = subject.entry.event.spec, subject.registration
+        ends_ms = withdrawal_ends_ms(spec, visit_pass)
         return 0 if asked or self._ports.clock.now_ms() >= ends_ms else ends_ms
 
     @Operation(
@@ -213,26 +215,25 @@ class CardOperations:
         "Sets how many more or fewer visits the card has than were bought, and until when it is valid. It "
         "replaces an earlier correction, so send both.",
         scope=Scope.WRITE,
-        open_to=Who.NOBODY,
+        open_to=Audience.NOBODY,
         keyed=True,
         waits=True,
         etag=True,
         if_match=True,
-        body=(Shape(CardChange, example={"more": 1}),),
-        answers={200: Shape(Changed, meaning="The registration after the change")},
+        body=(BodySchema(CardChange, example={"more": 1}),),
+        answers={200: BodySchema(Changed, meaning="The registration after the change")},
         problems=(*BY_REF_CHANGING, "organizers_only", "no_card", "upgrade_in_progress"),
     )
-    async def correct(self, call: Call) -> Answer:
-        """Change what is left of a card."""
-        body = await call.json(_correct, self._settings.current.body_max_bytes)
-        subject = await self._single.subject(call)
-        _require_card(subject)
-        until_ms = None if body.valid_until is None else instant(body.valid_until)
+    async def correct(self, call: HttpRequest) -> HttpResponse:
+        body = await call.json(_correction_decoder, self._settings.current.body_max_bytes)
+        subject = await self._registrations.resolve(call)
+        _require_pass(subject)
+        until_ms = None if body.valid_until is None else parse_instant(body.valid_until)
         if body.valid_until is not None and until_ms is None:
-            raise invalid_body(FaultAt("/valid_until", "no_time"))
+            raise invalid_body(FieldFault("/valid_until", "no_time"))
         await self._submitter.rules.require(subject.entry.partition, CARDS)
         command = CorrectCard(subject.registration.id, body.more, until_ms)
-        return await self._single.act(call, "card", subject, command, body)
+        return await self._registrations.submit_action(call, "card", subject, command, body)
 
     @Operation(
         "POST",
@@ -243,62 +244,72 @@ class CardOperations:
         "For 14 days after the purchase. What was paid goes back, but for visits that are over. Dates "
         "to come are given back.",
         scope=Scope.WRITE,
-        open_to=Who.CONTACT,
+        open_to=Audience.CONTACT,
         keyed=True,
         waits=True,
         etag=True,
         if_match=True,
-        body=(Shape(WithdrawBody, example={}),),
+        body=(BodySchema(WithdrawBody, example={}),),
         body_required=False,
-        answers={200: Shape(Changed, meaning="The registration after the change")},
+        answers={200: BodySchema(Changed, meaning="The registration after the change")},
         problems=(*BY_REF_CHANGING, "no_card", Refusal.ORGANIZER_MUST_CHANGE, "upgrade_in_progress"),
     )
-    async def withdraw(self, call: Call) -> Answer:
-        """End the contract."""
-        body = await call.json(_withdraw, self._settings.current.body_max_bytes, empty=b"{}")
-        subject = await self._single.subject(call)
-        _require_card(subject)
-        return await self._single.act(call, "withdraw", subject, await self.withdrawal(subject), body)
-
-    async def withdrawal(self, subject: Subject) -> Withdraw:
-        """The command that ends the contract about a card. Raises `Problem`."""
-        card = subject.registration.id
-        admitted = await self.visits.admitted(subject.entry.event.organizer, card)
-        await self._submitter.rules.require(subject.entry.partition, VERSION_8 if admitted else CARDS)
-        return Withdraw(card, admitted or UNSET)
-
-    async def shown(self, subject: Subject) -> CardOut:
-        """What is left of a card, and its visits. Raises `Problem`."""
-        _require_card(subject)
-        card, entry, now_ms = subject.registration, subject.entry, self._ports.clock.now_ms()
-        spec = entry.event.spec
-        (opened,) = await decrypt_registrations(self._ports.vault, [card])
-        asked = opened.person is not None and opened.person.answers.get(BEGIN) is True
-        begins_ms = self.begins_ms(subject, asked=asked)
-        used = {each.id for each in state_of(card).uses}
-        found = await self.visits.of_card(entry.event.organizer, card.id)
-        return CardOut(
-            visits_of(spec, card),
-            len(used),
-            visits_left(spec, card) if card.status is RegistrationStatus.CONFIRMED else 0,
-            time_of(valid_until_ms(spec, card)),
-            time_of(begins_ms) if begins_ms else None,
-            time_of(withdrawal_ends_ms(spec, card)) if may_withdraw(spec, card, now_ms) else None,
-            [await self._out(each, card) for each in found if each.id in used],
+    async def withdraw(self, call: HttpRequest) -> HttpResponse:
+        body = await call.json(_withdrawal_decoder, self._settings.current.body_max_bytes, empty=b"{}")
+        subject = await self._registrations.resolve(call)
+        _require_pass(subject)
+        return await self._registrations.submit_action(
+            call, "withdraw", subject, await self.build_withdrawal(subject), body
         )
 
-    async def _out(self, record: Record[Visit], card: Registration) -> VisitOut:
-        value = record.value
+    async def build_withdrawal(self, subject: RegistrationAccess) -> Withdraw:
+        """Build the command that withdraws from the purchase of a pass. Raises `Problem`."""
+        pass_id = subject.registration.id
+        checked_in = await self.visits.checked_in_early(subject.entry.event.organizer, pass_id)
+        await self._submitter.rules.require(subject.entry.partition, VERSION_8 if checked_in else CARDS)
+        return Withdraw(pass_id, checked_in or UNSET)
+
+    async def pass_out(self, subject: RegistrationAccess) -> CardOut:
+        """The balance of a pass, with its visits. Raises `Problem`."""
+        _require_pass(subject)
+        visit_pass, entry, now_ms = subject.registration, subject.entry, self._ports.clock.now_ms()
+        spec = entry.event.spec
+        (decrypted,) = await decrypt_registrations(self._ports.vault, [visit_pass])
+        begins_early = (
+            decrypted.person is not None and decrypted.person.answers.get(BEGIN_EARLY_QUESTION) is True
+        )
+        begins_ms = self.earliest_start_ms(subject, asked=begins_early)
+        used_ids = {use.id for use in state_of(visit_pass).uses}
+        visits = await self.visits.list_for_pass(entry.event.organizer, visit_pass.id)
+        return CardOut(
+            visits_of(spec, visit_pass),
+            len(used_ids),
+            visits_left(spec, visit_pass) if visit_pass.status is RegistrationStatus.CONFIRMED else 0,
+            format_timestamp(valid_until_ms(spec, visit_pass)),
+            format_timestamp(begins_ms) if begins_ms else None,
+            format_timestamp(withdrawal_ends_ms(spec, visit_pass))
+            if may_withdraw(spec, visit_pass, now_ms)
+            else None,
+            [await self._visit_out(visit, visit_pass) for visit in visits if visit.id in used_ids],
+        )
+
+    async def _visit_out(self, record: Record[Visit], visit_pass: Registration) -> VisitOut:
+        visit = record.value
         queries = self._ports.queries
-        found = await queries.registration(value.registration) if value.registration else None
-        own = found is not None and await is_same_person(self._ports.vault, card, found)
-        link = self._links.signer.link(found.id, found.holder) if found is not None and own else None
+        registration = await queries.registration(visit.registration) if visit.registration else None
+        same_holder = registration is not None and await is_same_person(
+            self._ports.vault, visit_pass, registration
+        )
+        link = (
+            self._links.signer.link(registration.id, registration.holder)
+            if registration is not None and same_holder
+            else None
+        )
         url = None if link is None else self._links.page(link)
-        return VisitOut(record.id, value.date, value.stage, link, url)
+        return VisitOut(record.id, visit.date, visit.stage, link, url)
 
 
-def _require_card(subject: Subject) -> None:
-    """Raise `Problem` if a registration has no card."""
+def _require_pass(subject: RegistrationAccess) -> None:
     entry: CachedEvent = subject.entry
     if not cards_of(entry.event.spec, subject.registration):
         raise Problem("no_card")

@@ -1,5 +1,9 @@
-"""Sells cards for a series: by an event of its own, so that buying, paying, invoices and refunds are as for
-any ticket. It belongs to the series, and is none of its dates."""
+"""API operations that offer passes (tickets for several visits to a series; "cards" in the API) and report
+their sales.
+
+Passes are sold by a separate event, so that purchase, payment, invoices and refunds work as for any ticket.
+That event belongs to the series but is not an occurrence. A background job creates it with the first offer.
+"""
 
 from __future__ import annotations
 
@@ -14,27 +18,27 @@ from veltrix.domain import limits
 from veltrix.domain.event import Event, EventStatus, OfSeries
 from veltrix.domain.passes import cards_of, state_of, valid_until_ms, visits_left, visits_of
 from veltrix.domain.registration import RegistrationStatus
-from veltrix.jobs.api_requests import JobRequests
-from veltrix.jobs.runner import JobContext, JobKind, Jobs, JobStatus, NoProgress
+from veltrix.jobs.api_requests import JobApiClient
+from veltrix.jobs.runner import JobContext, JobKind, JobRunner, JobStatus, NoProgress
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Filter
 from veltrix.ports.registration import Ports
 from veltrix.records.brandings import BrandingStore, StoredBranding
 from veltrix.schemas.prices import PriceIn
 from veltrix.schemas.registration_responses import Price
-from veltrix.series.occurrence_generator import key_of, now_there
-from veltrix.series.passes.labels import in_all_languages, summary_of_card
-from veltrix.series.passes.sync import CardLikeness, fields_of_sale, tax_of_card
-from veltrix.series.records import CardModel, Series, SeriesStore
-from veltrix.series.recurrence import LOCAL
-from veltrix.web.operations import EVENTS, Operation, Shape
-from veltrix.web.problems import FaultAt, Problem, invalid_body
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.series.occurrence_generator import series_api_key, series_local_now
+from veltrix.series.passes.labels import pass_summary, pass_text
+from veltrix.series.passes.sync import PassSaleSync, pass_sale_fields, pass_tax
+from veltrix.series.records import PassSaleSettings, Series, SeriesStore
+from veltrix.series.recurrence import LOCAL_TIME_FORMAT
+from veltrix.web.operations import EVENTS, BodySchema, Operation
+from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 _POOL: Final = "cards"
-_CARDS_MAX: Final = 100_000
-_SLUGS_TRIED: Final = 20
-_TAKEN: Final = ("slug_taken", "key_reused")
+_PASSES_MAX: Final = 100_000
+_SLUG_ATTEMPTS: Final = 20
+_SLUG_CONFLICTS: Final = ("slug_taken", "key_reused")
 
 
 class CardOffer(msgspec.Struct, forbid_unknown_fields=True):
@@ -88,19 +92,17 @@ _Context = JobContext[PassOfferParams, NoProgress]
 _decoder = msgspec.json.Decoder(CardOffer)
 
 
-class CardSales:
-    """Handlers of these offers, and the job that makes the event."""
-
+class PassSaleOperations:
     def __init__(
         self,
         ports: Ports,
         settings: LiveSettings,
         random_bytes: RandomBytes,
         brandings: BrandingStore,
-        jobs: Jobs,
+        jobs: JobRunner,
         store: SeriesStore,
-        requests: JobRequests,
-        likeness: CardLikeness,
+        requests: JobApiClient,
+        sync: PassSaleSync,
     ) -> None:
         self._ports = ports
         self._settings = settings
@@ -109,7 +111,7 @@ class CardSales:
         self._jobs = jobs
         self._store = store
         self._requests = requests
-        self._likeness = likeness
+        self._sync = sync
         self.job_kind = JobKind("series-card", PassOfferParams, NoProgress, self.step)
 
     @Operation(
@@ -121,14 +123,13 @@ class CardSales:
         "What is offered, how many were sold, and how many visits are left.",
         scope=Scope.READ,
         by_event=True,
-        answers={200: Shape(CardSaleOut, meaning="The cards")},
+        answers={200: BodySchema(CardSaleOut, meaning="The cards")},
         problems=("unknown_series",),
     )
-    async def read(self, call: Call) -> Answer:
-        """The offers and their numbers."""
+    async def read(self, call: HttpRequest) -> HttpResponse:
         call.query()
         series = await self._store.find(call.organizer_key.organizer, call.params["series"])
-        return json_answer(await self.shown(series.value))
+        return json_response(await self.summarize(series.value))
 
     @Operation(
         "POST",
@@ -141,129 +142,139 @@ class CardSales:
         scope=Scope.WRITE,
         by_event=True,
         keyed=True,
-        body=(Shape(CardOffer, example={"visits": 10, "price": {"amount_minor": 9000, "currency": "EUR"}}),),
-        answers={201: Shape(CardSaleOut, meaning="All cards of the series")},
+        body=(
+            BodySchema(CardOffer, example={"visits": 10, "price": {"amount_minor": 9000, "currency": "EUR"}}),
+        ),
+        answers={201: BodySchema(CardSaleOut, meaning="All cards of the series")},
         problems=("unknown_series", "overloaded"),
     )
-    async def offer(self, call: Call) -> Answer:
-        """Add a kind of card."""
+    async def offer(self, call: HttpRequest) -> HttpResponse:
+        """Add a kind of pass, and wait for the job that does it."""
         call.query()
         body = await call.json(_decoder, self._settings.current.body_max_bytes)
         organizer, series_id = call.organizer_key.organizer, call.params["series"]
         series = (await self._store.find(organizer, series_id)).value
-        tickets = (await self._likeness.model(series)).tickets
+        tickets = (await self._sync.current_settings(series)).tickets
         ticket = body.ticket or next(iter(tickets))
         if ticket not in tickets:
-            raise invalid_body(FaultAt("/ticket", "no_choice"))
-        sale = await self._going_on(series)
+            raise invalid_body(FieldFault("/ticket", "no_choice"))
+        sale = await self._active_sale(series)
         if sale is not None and (currency := sale.spec.categories[0].currency) != body.price.currency:
-            raise invalid_body(FaultAt("/price/currency", "other_currency", {"currency": currency}))
-        tax = tax_of_card(tickets[ticket], body.price.amount_minor)
+            raise invalid_body(FieldFault("/price/currency", "other_currency", {"currency": currency}))
+        tax = pass_tax(tickets[ticket], body.price.amount_minor)
         params = PassOfferParams(series_id, ticket, body.visits, body.months, body.price, **tax)
         once = call.idempotency_key() or self._random_bytes.token(16).hex()
         job = await self._jobs.start(
-            key_of(organizer, series_id), self.job_kind, params, once=f"{call.organizer_key.id} {once}"
+            series_api_key(organizer, series_id),
+            self.job_kind,
+            params,
+            once=f"{call.organizer_key.id} {once}",
         )
-        job = await self._jobs.rested(job, limits.WAIT_MAX_S)
+        job = await self._jobs.wait_for(job, limits.WAIT_MAX_S)
         if job.value.status is not JobStatus.DONE:
             raise Problem(job.value.problem or "overloaded").retry_after(5)
-        return json_answer(await self.shown((await self._store.find(organizer, series_id)).value), 201)
+        return json_response(await self.summarize((await self._store.find(organizer, series_id)).value), 201)
 
-    async def shown(self, series: Series) -> CardSaleOut:
-        """What is offered, and what became of it."""
+    async def summarize(self, series: Series) -> CardSaleOut:
+        """The passes on offer, and the totals of passes sold and visits used."""
         queries = self._ports.queries
         view = await queries.event(series.card) if series.card else None
-        made = CardSaleOut(None, None, [], 0, 0, 0, 0)
+        summary = CardSaleOut(None, None, [], 0, 0, 0, 0)
         if view is None:
-            return made
-        spec, made.open = view.event.spec, view.event.status is EventStatus.OPEN
-        made.event, made.url = (
+            return summary
+        spec, summary.open = view.event.spec, view.event.status is EventStatus.OPEN
+        summary.event, summary.url = (
             view.event.id,
             f"{self._settings.current.base_url}/e/{view.event.organizer}/{spec.slug}",
         )
-        made.offers = [
+        summary.offers = [
             OfferedCard(
-                each.key,
-                each.card.visits,
-                each.card.months,
-                each.card.ticket,
-                Price(each.price_minor, each.currency),
+                category.key,
+                category.card.visits,
+                category.card.months,
+                category.card.ticket,
+                Price(category.price_minor, category.currency),
             )
-            for each in spec.categories
-            if each.card is not None
+            for category in spec.categories
+            if category.card is not None
         ]
         after, now_ms = -1, self._ports.clock.now_ms()
         while page := await queries.registrations(Filter(view.event.id), after, limits.PAGE_MAX_ROWS):
             after = page[-1].arrival
-            for each in page:
-                if each.status is RegistrationStatus.CONFIRMED:
-                    made.sold += len(cards_of(spec, each))
-                    made.visits += visits_of(spec, each)
-                    made.used += len(state_of(each).uses)
-                    made.left += visits_left(spec, each) if now_ms < valid_until_ms(spec, each) else 0
-        return made
+            for registration in page:
+                if registration.status is RegistrationStatus.CONFIRMED:
+                    summary.sold += len(cards_of(spec, registration))
+                    summary.visits += visits_of(spec, registration)
+                    summary.used += len(state_of(registration).uses)
+                    summary.left += (
+                        visits_left(spec, registration) if now_ms < valid_until_ms(spec, registration) else 0
+                    )
+        return summary
 
     async def step(self, context: _Context) -> int | None:
-        """Make the event, or add a category to it."""
+        """Create the event that sells passes, or add a category to the existing one."""
         params, organizer = context.params, context.organizer
         series = (await self._store.find(organizer, params.series)).value
-        sale = await self._going_on(series)
+        sale = await self._active_sale(series)
         if sale is None:
-            model = await self._likeness.model(series)
-            event = await self._created(context, params.series, series, model)
+            settings = await self._sync.current_settings(series)
+            event = await self._create_sale(context, params.series, series, settings)
 
-            def change(now: Series) -> Series:
-                return msgspec.structs.replace(now, card=event, card_model=model)
+            def change(current: Series) -> Series:
+                return msgspec.structs.replace(current, card=event, card_model=settings)
 
-            await self._likeness.follow(await self._store.change(organizer, params.series, change))
+            await self._sync.sync_if_changed(await self._store.update(organizer, params.series, change))
             return None
-        category = _category(series, params, f"visits-{params.visits}-{context.id[-6:]}")
+        category = _pass_category(series, params, f"visits-{params.visits}-{context.id[-6:]}")
         if sale.spec.category(category["key"]) is None:
             path = f"/v1/events/{sale.id}"
-            known = (await self._requests.ask(context, "GET", path))["categories"]
-            body = {"categories": [*known, category]}
-            await self._requests.ask(context, "PATCH", path, body, key="add", series=OfSeries(params.series))
+            categories = (await self._requests.send(context, "GET", path))["categories"]
+            body = {"categories": [*categories, category]}
+            await self._requests.send(context, "PATCH", path, body, key="add", series=OfSeries(params.series))
         return None
 
-    async def _going_on(self, series: Series) -> Event | None:
-        """The event that sells the cards, unless there is none or it is over."""
+    async def _active_sale(self, series: Series) -> Event | None:
+        """The event that sells the passes; None if there is none, or it is cancelled or has ended."""
         view = await self._ports.queries.event(series.card) if series.card else None
         is_over = view is not None and view.event.status in (EventStatus.CANCELLED, EventStatus.ENDED)
         return None if view is None or is_over else view.event
 
-    async def _created(self, context: _Context, series_id: str, series: Series, model: CardModel) -> str:
-        """A new event that sells the first card."""
-        body = self._body(series, model, context.params)
+    async def _create_sale(
+        self, context: _Context, series_id: str, series: Series, settings: PassSaleSettings
+    ) -> str:
+        """Create the event with its first kind of pass, and return its id."""
+        body = self._sale_body(series, settings, context.params)
         slug = f"{body['slug'][: limits.SLUG_MAX_CHARS - len('-card-00')]}-card"
-        for turn in range(_SLUGS_TRIED):
-            wanted = slug if not turn else f"{slug}-{turn + 1}"
+        for attempt in range(_SLUG_ATTEMPTS):
+            candidate = slug if not attempt else f"{slug}-{attempt + 1}"
             try:
-                made = await self._requests.ask(
-                    context, "POST", "/v1/events", body | {"slug": wanted}, key=f"make-{turn}",
+                response = await self._requests.send(
+                    context, "POST", "/v1/events", body | {"slug": candidate}, key=f"make-{attempt}",
                     series=OfSeries(series_id),
                 )  # fmt: skip
             except Problem as problem:
-                if problem.code not in _TAKEN:
+                if problem.code not in _SLUG_CONFLICTS:
                     raise
                 continue
-            event: str = made["id"]
-            look = StoredBranding(same_as=series_id)
-            await self._brandings.save(context.organizer, event, look)
-            if model.on_sale:
-                await self._requests.ask(context, "POST", f"/v1/events/{event}/open", key="open")
+            event: str = response["id"]
+            branding = StoredBranding(same_as=series_id)
+            await self._brandings.save(context.organizer, event, branding)
+            if settings.on_sale:
+                await self._requests.send(context, "POST", f"/v1/events/{event}/open", key="open")
             return event
         raise Problem("slug_taken")
 
-    def _body(self, series: Series, model: CardModel, params: PassOfferParams) -> dict[str, Any]:
-        """The request for the event."""
-        now = f"{now_there(series, self._ports.clock.now_ms()):{LOCAL}}"
-        return fields_of_sale(model, now) | {
+    def _sale_body(
+        self, series: Series, settings: PassSaleSettings, params: PassOfferParams
+    ) -> dict[str, Any]:
+        now = f"{series_local_now(series, self._ports.clock.now_ms()):{LOCAL_TIME_FORMAT}}"
+        return pass_sale_fields(settings, now) | {
             "slug": series.template["slug"],
-            "description": in_all_languages("about"),
+            "description": pass_text("about"),
             "time_zone": series.zone,
             "starts_at": now,
-            "pools": [{"key": _POOL, "capacity": _CARDS_MAX}],
-            "categories": [_category(series, params, f"visits-{params.visits}")],
+            "pools": [{"key": _POOL, "capacity": _PASSES_MAX}],
+            "categories": [_pass_category(series, params, f"visits-{params.visits}")],
             "seats_per_registration": 1,
             "passing_on": False,
             "returning": False,
@@ -271,12 +282,11 @@ class CardSales:
         }
 
 
-def _category(series: Series, params: PassOfferParams, key: str) -> dict[str, Any]:
-    """The category that a card is sold as."""
+def _pass_category(series: Series, params: PassOfferParams, key: str) -> dict[str, Any]:
     return {
         "key": key,
-        "title": in_all_languages("kind", visits=params.visits),
-        "summary": summary_of_card(params.months, series.ticket_name(params.ticket)),
+        "title": pass_text("kind", visits=params.visits),
+        "summary": pass_summary(params.months, series.ticket_name(params.ticket)),
         "price": params.price,
         "tax_percent": params.tax_percent,
         "tax_parts": params.tax_parts,

@@ -1,5 +1,9 @@
-"""Keeps the event that sells cards like the dates of its series: the same VAT, ways to pay and questions, and
-on sale while they are. What the organizer changed in that event by hand stays."""
+"""Keeps the event that sells a series' passes (tickets for several visits) in sync with the occurrences: the
+same VAT, payment methods and questions, and on sale while they are.
+
+The series stores the settings of the last sync. A field that differs from them was edited by the organizer,
+and is left alone.
+"""
 
 from __future__ import annotations
 
@@ -13,22 +17,23 @@ import msgspec
 
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain.event import Event, EventStatus, OfSeries, QuestionKind, Text, Told
-from veltrix.jobs.api_requests import JobRequests
-from veltrix.jobs.runner import JobContext, JobKind, Jobs, NoProgress
+from veltrix.jobs.api_requests import JobApiClient
+from veltrix.jobs.runner import JobContext, JobKind, JobRunner, NoProgress
 from veltrix.ports.registration import Ports
 from veltrix.records.store import Record
-from veltrix.schemas.events import EventIn, editable, spec_of
-from veltrix.series.occurrence_generator import going_on, key_of, title_of
-from veltrix.series.passes.labels import in_all_languages, title_of_sale
-from veltrix.series.passes.operations import BEGIN
-from veltrix.series.records import CardModel, Series, SeriesStore
-from veltrix.series.recurrence import LOCAL, ends
+from veltrix.schemas.event_parsing import parse_event_spec
+from veltrix.schemas.events import EventIn, editable_fields
+from veltrix.series.occurrence_generator import active_occurrences, series_api_key, template_title
+from veltrix.series.passes.labels import pass_sale_title, pass_text
+from veltrix.series.passes.operations import BEGIN_EARLY_QUESTION
+from veltrix.series.records import PassSaleSettings, Series, SeriesStore
+from veltrix.series.recurrence import LOCAL_TIME_FORMAT, is_finite
 from veltrix.web.problems import Problem
 
-_YEARS: Final = timedelta(days=5 * 365)
-"""How long cards for a series without an end are sold."""
-_PUBLIC: Final = (EventStatus.OPEN, EventStatus.CLOSED)
-_TAX: Final = ("price", "tax_percent", "tax_parts")
+_ENDLESS_SALE_DURATION: Final = timedelta(days=5 * 365)
+"""How long the passes of a series without an end stay on sale."""
+_PUBLISHED: Final = (EventStatus.OPEN, EventStatus.CLOSED)
+_TAX_FIELDS: Final = ("price", "tax_percent", "tax_parts")
 
 
 class PassSyncParams(msgspec.Struct):
@@ -40,11 +45,14 @@ class PassSyncParams(msgspec.Struct):
 _Context = JobContext[PassSyncParams, NoProgress]
 
 
-class CardLikeness:
-    """Finds out what the dates are like, and changes the event in a job when that changes."""
-
+class PassSaleSync:
     def __init__(
-        self, ports: Ports, event_cache: EventCache, jobs: Jobs, store: SeriesStore, requests: JobRequests
+        self,
+        ports: Ports,
+        event_cache: EventCache,
+        jobs: JobRunner,
+        store: SeriesStore,
+        requests: JobApiClient,
     ) -> None:
         self._ports = ports
         self._event_cache = event_cache
@@ -53,125 +61,160 @@ class CardLikeness:
         self._requests = requests
         self.job_kind = JobKind("series-card-likeness", PassSyncParams, NoProgress, self.step)
 
-    async def model(self, series: Series) -> CardModel:
-        """What cards take from the dates now. While those are opened one by one, that is the next open one:
-        the template lacks what was answered at its opening."""
-        dates = going_on(series, self._ports.clock.now_ms())
-        is_endless = not ends(series.calendar, series.zone)
-        like, on_sale = series.template, series.open and (is_endless or bool(dates))
-        for each in () if series.open else dates:
-            view = await self._ports.queries.event(each.event) if each.event else None
-            if view is not None and view.event.status in _PUBLIC:
-                like, on_sale = editable(view.event), True
+    async def current_settings(self, series: Series) -> PassSaleSettings:
+        """The settings that passes should inherit now. If occurrences are opened one by one, they come from
+        the next published occurrence, because the template lacks what the organizer filled in when opening
+        it."""
+        occurrences = active_occurrences(series, self._ports.clock.now_ms())
+        is_endless = not is_finite(series.calendar, series.zone)
+        source, on_sale = series.template, series.open and (is_endless or bool(occurrences))
+        for occurrence in () if series.open else occurrences:
+            view = await self._ports.queries.event(occurrence.event) if occurrence.event else None
+            if view is not None and view.event.status in _PUBLISHED:
+                source, on_sale = editable_fields(view.event), True
                 break
-        last = "" if is_endless else max((each.starts for each in series.dates), default="")
+        last = "" if is_endless else max((occurrence.starts for occurrence in series.dates), default="")
         tickets = {
-            each["key"]: {name: each[name] for name in _TAX}
-            for each in like["categories"]
-            if each.get("addon_to") is None
+            category["key"]: {name: category[name] for name in _TAX_FIELDS}
+            for category in source["categories"]
+            if category.get("addon_to") is None
         }
-        made = CardModel(_fields(like), tickets, last, on_sale)
-        return msgspec.json.decode(msgspec.json.encode(made), type=CardModel)  # as it is once it is stored
+        settings = PassSaleSettings(_inherited_fields(source), tickets, last, on_sale)
+        # Round trip, to compare with the stored one.
+        return msgspec.json.decode(msgspec.json.encode(settings), type=PassSaleSettings)
 
-    async def follow(self, record: Record[Series]) -> None:
-        """Begin the job, if the series sells cards and its dates have changed."""
+    async def sync_if_changed(self, record: Record[Series]) -> None:
+        """Start the sync job if the series sells passes and the inherited settings have changed."""
         series = record.value
-        if not series.card or (model := await self.model(series)) == series.card_model:
+        if not series.card or (settings := await self.current_settings(series)) == series.card_model:
             return
-        if series.card_model is None:  # an earlier release made the event, and nobody knows like what
-            await self._store.records.change(record, msgspec.structs.replace(series, card_model=model))
+        if series.card_model is None:  # created by a release that did not store the settings
+            await self._store.records.change(record, msgspec.structs.replace(series, card_model=settings))
             return
-        mark = blake2b(msgspec.json.encode(model), digest_size=8).hexdigest()
-        key, once = key_of(record.document.organizer, record.id), f"{series.card_changes} {mark}"
+        digest = blake2b(msgspec.json.encode(settings), digest_size=8).hexdigest()
+        key, once = series_api_key(record.document.organizer, record.id), f"{series.card_changes} {digest}"
         await self._jobs.start(key, self.job_kind, PassSyncParams(record.id), once=once)
 
     async def step(self, context: _Context) -> int | None:
-        """Give the event what is new. It is saved last, so that a crash leaves nothing out."""
+        """Apply the new settings to the event. They are saved last, so that a retry after a crash misses
+        nothing."""
         series_id = context.params.series
         series = (await self._store.find(context.organizer, series_id)).value
-        before, now = series.card_model, await self.model(series)
+        old_settings, new_settings = series.card_model, await self.current_settings(series)
         view = await self._ports.queries.event(series.card)
-        if view is not None and before is not None:
-            patch = await self._patch(view.event, before, now)
-            path, told = f"/v1/events/{series.card}", OfSeries(series_id, Told.CHANGE)
-            for name, value in patch.items():  # one that is refused does not hold up the others
-                await self._ask(context, "PATCH", path, {name: value, "full_refund_until": None}, told)
-            if now.on_sale != before.on_sale:
-                await self._ask(context, "POST", f"{path}/{'open' if now.on_sale else 'close'}")
+        if view is not None and old_settings is not None:
+            patch = await self._build_patch(view.event, old_settings, new_settings)
+            path, of_series = f"/v1/events/{series.card}", OfSeries(series_id, Told.CHANGE)
+            for name, value in patch.items():  # separately, so that a refused field does not block the others
+                await self._send_ignoring_refusal(
+                    context, "PATCH", path, {name: value, "full_refund_until": None}, of_series
+                )
+            if new_settings.on_sale != old_settings.on_sale:
+                await self._send_ignoring_refusal(
+                    context, "POST", f"{path}/{'open' if new_settings.on_sale else 'close'}"
+                )
 
-        def change(found: Series) -> Series:
-            return msgspec.structs.replace(found, card_model=now, card_changes=found.card_changes + 1)
+        def change(current: Series) -> Series:
+            return msgspec.structs.replace(
+                current, card_model=new_settings, card_changes=current.card_changes + 1
+            )
 
-        await self.follow(await self._store.change(context.organizer, series_id, change))
+        await self.sync_if_changed(await self._store.update(context.organizer, series_id, change))
         return None
 
-    async def _patch(self, sale: Event, before: CardModel, now: CardModel) -> dict[str, Any]:
-        """The fields that are new, as far as the event still has what the series gave it."""
-        has, starts = editable(sale), sale.spec.starts_local
-        old, new = fields_of_sale(before, starts), fields_of_sale(now, starts)
-        body = msgspec.convert(has | old | {"form": has["form"] | old["form"]}, EventIn, strict=False)
-        spec, _ = spec_of(body, (await self._event_cache.latest(sale.id)).hashes, sale.spec)
-        had = editable(replace(sale, spec=spec))
-        patch = {name: each for name, each in new.items() if each != old[name] and has[name] == had[name]}
+    async def _build_patch(
+        self, sale: Event, old_settings: PassSaleSettings, new_settings: PassSaleSettings
+    ) -> dict[str, Any]:
+        """The changed fields, except those that the organizer has edited since the last sync."""
+        current, starts = editable_fields(sale), sale.spec.starts_local
+        old_fields, new_fields = (
+            pass_sale_fields(old_settings, starts),
+            pass_sale_fields(new_settings, starts),
+        )
+        body = msgspec.convert(
+            current | old_fields | {"form": current["form"] | old_fields["form"]}, EventIn, strict=False
+        )
+        spec, _ = parse_event_spec(body, (await self._event_cache.latest(sale.id)).hashes, sale.spec)
+        last_synced = editable_fields(replace(sale, spec=spec))
+        patch = {
+            name: value
+            for name, value in new_fields.items()
+            if value != old_fields[name] and current[name] == last_synced[name]
+        }
         if "form" in patch:
-            patch["form"] = patch["form"] | {"version": has["form"]["version"] + 1}
-        categories = [_taxed(each, before, now) for each in has["categories"]]
-        return patch if categories == list(has["categories"]) else patch | {"categories": categories}
+            patch["form"] = patch["form"] | {"version": current["form"]["version"] + 1}
+        categories = [
+            _with_current_tax(category, old_settings, new_settings) for category in current["categories"]
+        ]
+        return patch if categories == list(current["categories"]) else patch | {"categories": categories}
 
-    async def _ask(
+    async def _send_ignoring_refusal(
         self, context: _Context, method: str, path: str, body: object = None, series: OfSeries | None = None
     ) -> None:
-        """Send a request that may be refused, as when the event is over."""
+        """Send a request and ignore a permanent refusal, for example if the event is over."""
         try:
-            await self._requests.ask(context, method, path, body, series=series)
+            await self._requests.send(context, method, path, body, series=series)
         except Problem as problem:
-            if problem.may_pass:
+            if problem.is_retryable:
                 raise
 
 
-def fields_of_sale(model: CardModel, starts_local: str) -> dict[str, Any]:
-    """The fields of an event that sells cards from this time on."""
-    far = f"{datetime.fromisoformat(starts_local) + _YEARS:{LOCAL}}"
-    return model.fields | {"ends_at": model.last if model.last > starts_local else far}
+def pass_sale_fields(settings: PassSaleSettings, starts_local: str) -> dict[str, Any]:
+    """The inherited fields of an event that sells passes from `starts_local` on, with its end."""
+    default_end = f"{datetime.fromisoformat(starts_local) + _ENDLESS_SALE_DURATION:{LOCAL_TIME_FORMAT}}"
+    return settings.fields | {"ends_at": settings.last if settings.last > starts_local else default_end}
 
 
-def tax_of_card(ticket: Mapping[str, Any], price_minor: int) -> dict[str, Any]:
-    """The VAT of a card for such tickets. Parts with a rate of their own have the same share of its price."""
-    usual_minor = ticket["price"]["amount_minor"]
+def pass_tax(ticket: Mapping[str, Any], price_minor: int) -> dict[str, Any]:
+    """The VAT of a pass for this ticket. Parts with their own rate keep their share of the price."""
+    ticket_minor = ticket["price"]["amount_minor"]
     parts = [
-        each | {"amount_minor": price_minor * each["amount_minor"] // usual_minor}
-        for each in (ticket["tax_parts"] if usual_minor else ())
+        part | {"amount_minor": price_minor * part["amount_minor"] // ticket_minor}
+        for part in (ticket["tax_parts"] if ticket_minor else ())
     ]
     return {"tax_percent": ticket["tax_percent"], "tax_parts": parts}
 
 
-def _fields(date: Mapping[str, Any]) -> dict[str, Any]:
-    """What the event takes from a date. It asks what the dates ask, so that nobody has to answer again for
-    each."""
-    form = date.get("form") or {}
-    questions = [each for each in form.get("questions", ()) if not each.get("categories")]
-    begin = {"key": BEGIN, "kind": QuestionKind.BOOLEAN.value, "label": in_all_languages("begin")}
-    payment = date.get("payment") or {"at_door": True, "transfer": None, "online": None}
-    if payment.get("transfer") or payment.get("online"):  # a card is used before anybody comes
+def _inherited_fields(occurrence: Mapping[str, Any]) -> dict[str, Any]:
+    """The fields inherited from an occurrence. They include its questions, so that the holder does not have
+    to answer them for every visit."""
+    form = occurrence.get("form") or {}
+    questions = [question for question in form.get("questions", ()) if not question.get("categories")]
+    begin_question = {
+        "key": BEGIN_EARLY_QUESTION,
+        "kind": QuestionKind.BOOLEAN.value,
+        "label": pass_text("begin"),
+    }
+    payment = occurrence.get("payment") or {"at_door": True, "transfer": None, "online": None}
+    # A pass is used to book before its holder comes to the door.
+    if payment.get("transfer") or payment.get("online"):
         payment = payment | {"at_door": False}
-    if (payment.get("transfer") or {}).get("ends_days"):  # counted from the start, which is over for a sale
+    # Counted from the event's start, which has passed for a sale.
+    if (payment.get("transfer") or {}).get("ends_days"):
         payment = payment | {"transfer": payment["transfer"] | {"ends_days": 0}}
     return {
-        "title": title_of_sale(Text(**title_of(date))),
+        "title": pass_sale_title(Text(**template_title(occurrence))),
         "payment": payment,
-        "languages": date.get("languages") or [],
-        "form": {"questions": [*questions, begin]},
+        "languages": occurrence.get("languages") or [],
+        "form": {"questions": [*questions, begin_question]},
     }
 
 
-def _taxed(category: dict[str, Any], before: CardModel, now: CardModel) -> dict[str, Any]:
-    """A card with the VAT that its ticket has now, unless it has rates of its own."""
+def _with_current_tax(
+    category: dict[str, Any], old_settings: PassSaleSettings, new_settings: PassSaleSettings
+) -> dict[str, Any]:
+    """A pass category with its ticket's current VAT, unless the organizer gave it other rates."""
     ticket = (category["card"] or {}).get("ticket", "")
-    old, new = before.tickets.get(ticket), now.tickets.get(ticket)
-    if old is None or new is None or old == new or _rates(old) != _rates(category):
+    old_ticket, new_ticket = old_settings.tickets.get(ticket), new_settings.tickets.get(ticket)
+    if (
+        old_ticket is None
+        or new_ticket is None
+        or old_ticket == new_ticket
+        or _tax_rates(old_ticket) != _tax_rates(category)
+    ):
         return category
-    return category | tax_of_card(new, category["price"]["amount_minor"])
+    return category | pass_tax(new_ticket, category["price"]["amount_minor"])
 
 
-def _rates(category: Mapping[str, Any]) -> set[float]:
-    return {category["tax_percent"], *(each["tax_percent"] for each in category["tax_parts"])}
+def _tax_rates(category: Mapping[str, Any]) -> set[float]:
+    return {category["tax_percent"], *(part["tax_percent"] for part in category["tax_parts"])}

@@ -1,8 +1,8 @@
-"""Uses a visit of a card for a date.
+"""Books an occurrence of a series with one visit of a pass (a ticket for several visits).
 
-Two processes may decide that: the card's event counts the visits, and the date gives the place. So a visit is
-taken from the card first, then a place is asked for, and without one the visit goes back. Its record is due
-until it is known what became of it. Whatever is done for it may be repeated.
+The pass and the occurrence belong to different events, which different processes may decide. So the visit is
+first deducted from the pass, then a seat is requested, and the visit is returned if the seat is refused or
+later cancelled. A stored `Visit` stays due until its outcome is final, and every step is idempotent.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from msgspec import UNSET
 
 from veltrix.commands.booked_occurrences import is_same_person
 from veltrix.commands.event_cache import CachedEvent, EventCache
-from veltrix.commands.submitter import CommandSubmitter, Request
+from veltrix.commands.submitter import CommandSubmitter, RequestIdentity
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Cancel, Envelope, Register, ReleaseHold, ReturnVisit, UseCard
 from veltrix.domain.credentials import Signer
@@ -36,7 +36,7 @@ from veltrix.jobs.system_commands import SystemCommands
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
 from veltrix.ports.registration import Ports
-from veltrix.records.store import Record, Records
+from veltrix.records.store import Record, RecordStore
 from veltrix.registrations.register import RegisterHandler
 from veltrix.schemas.registration_requests import Contact, RegisterBody, SeatIn
 from veltrix.web.problems import Problem
@@ -45,21 +45,22 @@ _log = get_logger("registration")
 
 ROUTE: Final = "POST /v1/registrations/{ref}/visits"
 VISIT: Final = "vis_"
-_SOON_MS: Final = 2_000
+_RETRY_MS: Final = 2_000
 _LEASE_MS: Final = 30_000
-_LOOK_MS: Final = 3 * 3_600_000
-"""How often somebody looks what became of a visit, in case that no fact told."""
-_SURELY_MS: Final = 60_000
-_WORKED_AT_ONCE: Final = 20
+_POLL_MS: Final = 3 * 3_600_000
+"""How often a booked visit is checked, in case a fact about it was missed."""
+_RECHECK_MS: Final = 60_000
+_DUE_BATCH: Final = 20
 _PAGE: Final = 200
-_RESTS_S: Final = _LEASE_MS / 1000 + 5.0
-"""How long a process leaves visits to others after a failure: perhaps it alone cannot reach a store."""
-_RESTS_MAX_S: Final = 600.0
+_BACKOFF_S: Final = _LEASE_MS / 1000 + 5.0
+"""How long a process leaves visits to other processes after a failure: it may be the only one that cannot
+reach a store."""
+_BACKOFF_MAX_S: Final = 600.0
 
 
 class VisitStage(StrEnum):
-    """What became of a visit. `taking`: it is not decided yet. `booked`: somebody has a place for it, or had.
-    `returned`: the card has it again, or never lost it."""
+    """The stage of a visit. `taking`: not decided yet. `booked`: a seat was booked with it. `returned`: it
+    was returned to the pass, or never deducted."""
 
     TAKING = "taking"
     BOOKED = "booked"
@@ -67,10 +68,11 @@ class VisitStage(StrEnum):
 
 
 class Visit(msgspec.Struct):
-    """A visit of the registration `card`, which the event `sale` sold, to the event `date`.
+    """A visit to the occurrence `date`. `card` is the registration that holds the pass, and `sale` the event
+    that sold it.
 
-    `command` asks for a place there, and `registration` is that place once it is known. `refusal` is why
-    there is none.
+    `command` is the id of the command that requests the seat, `registration` its result once it is known, and
+    `refusal` the reason if no seat was booked.
     """
 
     card: str
@@ -87,44 +89,45 @@ class VisitStore:
     """The stored visits, and when each is checked next."""
 
     def __init__(self, ports: Ports, signer: Signer) -> None:
-        self.records = Records(ports.documents, signer, ports.entropy, "card_visit", Visit)
+        self.records = RecordStore(ports.documents, signer, ports.entropy, "card_visit", Visit)
         self._clock = ports.clock
 
     async def expect(self, organizer: str, registration: Registration) -> None:
-        """Look at the visit of a date, or at those of a card, in a minute, in case the command's fact is
-        lost."""
+        """Schedule a check of a registration's visit, or of all visits of a pass, in a minute, in case the
+        command's fact is lost."""
         try:
             about = registration.visit.id if registration.visit else registration.id
-            await self.look_at(organizer, about, self._clock.now_ms() + _SURELY_MS)
-        except PortError as error:  # a look every few hours finds it, too
+            await self.schedule_check(organizer, about, self._clock.now_ms() + _RECHECK_MS)
+        except PortError as error:  # the periodic check finds it too
             _log.warning("visit_not_expected", registration=registration.id, error=str(error))
 
-    async def look_at(self, organizer: str, about: str, due_ms: int) -> None:
-        """Make the visits due by then that have this id, or belong to this date or card."""
+    async def schedule_check(self, organizer: str, about: str, due_ms: int) -> None:
+        """Make visits due by `due_ms`. `about` is the id of a visit, or of the registration or event that
+        the visits belong to."""
         if about.startswith(VISIT):
-            one = await self.records.get(organizer, about)
-            found = [] if one is None else [one]
+            record = await self.records.get(organizer, about)
+            records = [] if record is None else [record]
         else:
             field = "about" if about.startswith(REGISTRATION) else "event"
-            found = await self.matching(organizer, {field: about})
-        for each in found:
+            records = await self.matching(organizer, {field: about})
+        for visit in records:
             if (
-                each.value.stage is VisitStage.BOOKED and each.document.due_ms > due_ms
-            ):  # else somebody is at it
-                await self.records.change(each, each.value, due_ms=due_ms)
+                visit.value.stage is VisitStage.BOOKED and visit.document.due_ms > due_ms
+            ):  # otherwise it is already due or being processed
+                await self.records.change(visit, visit.value, due_ms=due_ms)
 
-    async def matching(self, organizer: str, selected: Mapping[str, str]) -> list[Record[Visit]]:
+    async def matching(self, organizer: str, fields: Mapping[str, str]) -> list[Record[Visit]]:
         """All visits whose documents have these fields."""
-        found: list[Record[Visit]] = []
+        records: list[Record[Visit]] = []
         before = None
-        while page := await self.records.page(organizer, _PAGE, before=before, **selected):
-            found += page
+        while page := await self.records.page(organizer, _PAGE, before=before, **fields):
+            records += page
             before = page[-1].document.created_ms, page[-1].id
-        return found
+        return records
 
 
-class CardVisits:
-    """Takes visits, and follows them until their dates are over."""
+class PassVisits:
+    """Books visits, and tracks them until their occurrences are over."""
 
     def __init__(
         self,
@@ -142,256 +145,286 @@ class CardVisits:
         self._commands = system_commands
         self._store = store
         self.records = store.records
-        self._told = dict[tuple[str, str], None]()
-        """The visits, dates and cards of which a fact told something, each with its organizer."""
+        self._to_recheck = dict[tuple[str, str], None]()
+        """An ordered set of (organizer, id) of the visits, occurrences and passes that recent facts
+        concerned."""
         self._wake = asyncio.Event()
 
     async def use(
-        self, request: Request, card: Registration, sale: CachedEvent, date: CachedEvent, person: Person
+        self,
+        request: RequestIdentity,
+        visit_pass: Registration,
+        sale: CachedEvent,
+        occurrence: CachedEvent,
+        person: Person,
     ) -> Record[Visit]:
-        """Book a date for whoever has the card. A repeated request books nothing again. Raises `Problem`."""
+        """Book an occurrence for the holder of a pass. Idempotent. Raises `Problem`."""
         organizer, now_ms = sale.event.organizer, self._ports.clock.now_ms()
-        identity = command_id((organizer, ROUTE, card.id, date.event.id, request.credential, request.key))
-        visit = VISIT + identity.partition("_")[2]
-        known = await self.records.get(organizer, visit)
-        if known is not None:
-            return await self.advance(known) if known.value.stage is VisitStage.TAKING else known
-        for entry in (sale, date):
+        identity = command_id(
+            (organizer, ROUTE, visit_pass.id, occurrence.event.id, request.credential, request.key)
+        )
+        visit_id = VISIT + identity.partition("_")[2]
+        existing = await self.records.get(organizer, visit_id)
+        if existing is not None:
+            return await self.advance(existing) if existing.value.stage is VisitStage.TAKING else existing
+        for entry in (sale, occurrence):
             await self._submitter.rules.require(entry.partition, CARDS)
-        envelope = await self._envelope(request, card, sale, date, person, visit)
-        value = Visit(card.id, sale.event.id, date.event.id, date.event.spec.starts_ms(), envelope.id)
+        envelope = await self._build_envelope(request, visit_pass, sale, occurrence, person, visit_id)
+        visit = Visit(
+            visit_pass.id, sale.event.id, occurrence.event.id, occurrence.event.spec.starts_ms(), envelope.id
+        )
         record = self.records.new(
             organizer,
+            visit_id,
             visit,
-            value,
             now_ms,
-            event=date.event.id,
-            about=card.id,
+            event=occurrence.event.id,
+            about=visit_pass.id,
             due_ms=now_ms + _LEASE_MS,
         )
         (added,) = await self.records.add(record)
         if not added:
-            return await self.records.get(organizer, visit) or record
-        taken = await self._taken(record)
-        if taken is not None and taken.outcome is Outcome.ACCEPTED:
-            await self._ask(envelope, date.partition)
-        return await self.advance(record, taken)
+            return await self.records.get(organizer, visit_id) or record
+        deduction = await self._deduct_visit(record)
+        if deduction is not None and deduction.outcome is Outcome.ACCEPTED:
+            await self._request_seat(envelope, occurrence.partition)
+        return await self.advance(record, deduction)
 
-    async def of_card(self, organizer: str, card: str) -> list[Record[Visit]]:
-        """The latest visits of a card, the newest first."""
-        return await self.records.page(organizer, _PAGE, about=card)
+    async def list_for_pass(self, organizer: str, pass_id: str) -> list[Record[Visit]]:
+        """The latest visits of a pass, the newest first."""
+        return await self.records.page(organizer, _PAGE, about=pass_id)
 
-    async def places_of(self, organizer: str, card: str) -> list[str]:
-        """The ids of all registrations that were made with a card."""
-        found = await self._store.matching(organizer, {"about": card})
-        return [each.value.registration for each in found if each.value.registration]
+    async def registration_ids(self, organizer: str, pass_id: str) -> list[str]:
+        """The ids of all registrations that were booked with a pass."""
+        records = await self._store.matching(organizer, {"about": pass_id})
+        return [record.value.registration for record in records if record.value.registration]
 
-    async def admitted(self, organizer: str, card: str) -> tuple[str, ...]:
-        """The visits of a card for which somebody has come in, although their dates have not begun."""
-        now_ms, found = self._ports.clock.now_ms(), []
-        for each in await self.of_card(organizer, card):
-            if each.value.stage is VisitStage.BOOKED and each.value.starts_ms > now_ms:
-                ticket = await self._ports.queries.registration(each.value.registration)
-                if ticket is not None and _has_come(ticket):
-                    found.append(each.id)
-        return tuple(found)
+    async def checked_in_early(self, organizer: str, pass_id: str) -> tuple[str, ...]:
+        """The ids of a pass's visits that are checked in although their occurrences have not started."""
+        now_ms, visit_ids = self._ports.clock.now_ms(), []
+        for record in await self.list_for_pass(organizer, pass_id):
+            if record.value.stage is VisitStage.BOOKED and record.value.starts_ms > now_ms:
+                ticket = await self._ports.queries.registration(record.value.registration)
+                if ticket is not None and _is_checked_in(ticket):
+                    visit_ids.append(record.id)
+        return tuple(visit_ids)
 
-    async def advance(self, record: Record[Visit], taken: Decision | None = None) -> Record[Visit]:
-        """Do what can be done now, and return the visit as it is then. `taken`: how its card was decided."""
-        value = deepcopy(record.value)
+    async def advance(self, record: Record[Visit], deduction: Decision | None = None) -> Record[Visit]:
+        """Advance a visit as far as possible now, and return it. Pass the decision about the deduction if it
+        is known."""
+        visit = deepcopy(record.value)
         due_ms = 0
-        if value.stage is VisitStage.TAKING:
-            due_ms = await self._settle(record, value, taken)
-        elif value.stage is VisitStage.BOOKED:
-            due_ms = await self._follow(record, value)
-        changed = await self.records.change(record, value, due_ms=due_ms)
+        if visit.stage is VisitStage.TAKING:
+            due_ms = await self._settle(record, visit, deduction)
+        elif visit.stage is VisitStage.BOOKED:
+            due_ms = await self._recheck(record, visit)
+        changed = await self.records.change(record, visit, due_ms=due_ms)
         return changed or await self.records.get(record.document.organizer, record.id) or record
 
-    def learn(self, numbered: NumberedFact) -> None:
-        """See from a fact whether a visit may have to go back to its card."""
+    def apply_fact(self, numbered: NumberedFact) -> None:
+        """Queue the visits that may have to be returned to their pass because of this fact."""
         fact = numbered.fact
-        found = fact.registration
+        registration = fact.registration
         if fact.kind is FactKind.EVENT_CANCELLED:
-            self._told[fact.organizer, fact.event] = None
-        elif found is not None and found.status not in ACTIVE:
-            if found.visit:
-                self._told[fact.organizer, found.visit.id] = None
-            if found.card:
-                self._told[fact.organizer, found.id] = None
-        if self._told:
+            self._to_recheck[fact.organizer, fact.event] = None
+        elif registration is not None and registration.status not in ACTIVE:
+            if registration.visit:
+                self._to_recheck[fact.organizer, registration.visit.id] = None
+            if registration.card:
+                self._to_recheck[fact.organizer, registration.id] = None
+        if self._to_recheck:
             self._wake.set()
 
     async def run(self) -> None:
-        """Work on visits that are due, until cancelled."""
-        rests_s = _RESTS_S
+        """Process due visits until cancelled."""
+        backoff_s = _BACKOFF_S
         while True:
             self._wake.clear()
             try:
-                while self._told:
-                    organizer, about = next(iter(self._told))
+                while self._to_recheck:
+                    organizer, about = next(iter(self._to_recheck))
                     now_ms = self._ports.clock.now_ms()
-                    await self._store.look_at(organizer, about, now_ms)  # if this fails, it is repeated
-                    del self._told[organizer, about]
-                worked = await self._work()
-                rests_s = _RESTS_S
-            except (PortError, Problem) as error:  # the lease runs out, and the step is repeated
+                    await self._store.schedule_check(organizer, about, now_ms)  # retried if it fails
+                    del self._to_recheck[organizer, about]
+                processed = await self._process_due()
+                backoff_s = _BACKOFF_S
+            except (PortError, Problem) as error:  # the lease expires, and the step is retried
                 _log.warning("visit_interrupted", error=str(error))
-                await asyncio.sleep(rests_s)
-                rests_s = min(2 * rests_s, _RESTS_MAX_S)
+                await asyncio.sleep(backoff_s)
+                backoff_s = min(2 * backoff_s, _BACKOFF_MAX_S)
                 continue
-            if not worked:
+            if not processed:
                 with suppress(TimeoutError):
                     async with asyncio.timeout(limits.JOB_POLL_S):
                         await self._wake.wait()
 
-    async def _work(self) -> int:
+    async def _process_due(self) -> int:
         now_ms = self._ports.clock.now_ms()
-        due = await self.records.due(now_ms, _WORKED_AT_ONCE)
-        for each in due:
-            claimed = await self.records.change(each, each.value, due_ms=now_ms + _LEASE_MS)
+        due = await self.records.due(now_ms, _DUE_BATCH)
+        for record in due:
+            claimed = await self.records.change(record, record.value, due_ms=now_ms + _LEASE_MS)
             if claimed is not None:
                 await self.advance(claimed)
         return len(due)
 
-    async def _settle(self, record: Record[Visit], value: Visit, taken: Decision | None) -> int:
-        """Find out whether somebody has a place now. Without one, the visit goes back."""
-        soon_ms = self._ports.clock.now_ms() + _SOON_MS
-        taken = taken or await self._taken(record)
-        if taken is None:
+    async def _settle(self, record: Record[Visit], visit: Visit, deduction: Decision | None) -> int:
+        """Find out whether the seat was booked, and return the visit if not. Returns the next due time, or
+        0."""
+        soon_ms = self._ports.clock.now_ms() + _RETRY_MS
+        deduction = deduction or await self._deduct_visit(record)
+        if deduction is None:
             return soon_ms
-        if taken.outcome is not Outcome.ACCEPTED:
-            value.refusal = (taken.refusal or Refusal.QUARANTINED).value
-            value.stage = VisitStage.RETURNED
+        if deduction.outcome is not Outcome.ACCEPTED:
+            visit.refusal = (deduction.refusal or Refusal.QUARANTINED).value
+            visit.stage = VisitStage.RETURNED
             return 0
-        date = await self._date(value)
-        decision = None if date is None else await self._asked(record, date)
-        if date is not None and decision is None:
+        occurrence = await self._load_occurrence(visit)
+        decision = None if occurrence is None else await self._seat_decision(record, occurrence)
+        if occurrence is not None and decision is None:
             return soon_ms
         if decision is None:
-            value.refusal = Refusal.UNKNOWN_EVENT.value
-            return await self._give_back(record, value)
+            visit.refusal = Refusal.UNKNOWN_EVENT.value
+            return await self._return_visit(record, visit)
         if decision.outcome is Outcome.ACCEPTED:
-            value.registration, value.stage = decision.subject, VisitStage.BOOKED
-            # Somebody may have withdrawn from the card meanwhile.
-            return self._ports.clock.now_ms() + _SURELY_MS
-        value.refusal = (decision.refusal or Refusal.QUARANTINED).value
-        return await self._give_back(record, value)
+            visit.registration, visit.stage = decision.subject, VisitStage.BOOKED
+            # The buyer may have withdrawn from the purchase of the pass meanwhile.
+            return self._ports.clock.now_ms() + _RECHECK_MS
+        visit.refusal = (decision.refusal or Refusal.QUARANTINED).value
+        return await self._return_visit(record, visit)
 
-    async def _follow(self, record: Record[Visit], value: Visit) -> int:
-        """See whether a place was lost or given back in time, until its date is over. Without its card,
-        nobody keeps a place at a date to come, unless they are in already."""
+    async def _recheck(self, record: Record[Visit], visit: Visit) -> int:
+        """Return a booked visit if its seat was cancelled in time or its occurrence was cancelled. If the
+        pass was cancelled, cancel the upcoming seat unless it is checked in. Returns the next due time, or
+        0."""
         now_ms = self._ports.clock.now_ms()
         queries = self._ports.queries
-        await queries.barrier()  # the next look is hours away
-        found = await queries.registration(value.registration)
-        date = await self._date(value)
-        if found is None or not has_visit(found) or date is None:
-            return await self._give_back(record, value)
-        spec, status = date.event.spec, date.event.status
+        await queries.barrier()  # the next check is hours away
+        registration = await queries.registration(visit.registration)
+        occurrence = await self._load_occurrence(visit)
+        if registration is None or not has_visit(registration) or occurrence is None:
+            return await self._return_visit(record, visit)
+        spec, status = occurrence.event.spec, occurrence.event.status
         if status is EventStatus.CANCELLED:
-            return await self._give_back(record, value)
+            return await self._return_visit(record, visit)
         if status is EventStatus.ENDED or now_ms >= spec.starts_ms():
             return 0 if now_ms >= spec.ends_ms() else spec.ends_ms()
-        card = await queries.registration(value.card)
-        gone = card is None or card.status is RegistrationStatus.CANCELLED
-        counted = card is not None and any(each.id == record.id for each in state_of(card).uses)
-        if gone and found.status in ACTIVE and not (counted and _has_come(found)):
-            # The mail about the end of the card says it, unless somebody else has the date by now.
-            told = card is not None and await is_same_person(self._ports.vault, card, found)
-            command = Cancel(found.id, moved=told or UNSET)
-            if await self._commands.settled(date, command, "card", f"{record.id}/cancel") is None:
-                return now_ms + _SOON_MS
-            return await self._give_back(record, value)
-        return min(now_ms + _LOOK_MS, spec.ends_ms())
+        visit_pass = await queries.registration(visit.card)
+        pass_cancelled = visit_pass is None or visit_pass.status is RegistrationStatus.CANCELLED
+        counted = visit_pass is not None and any(use.id == record.id for use in state_of(visit_pass).uses)
+        if (
+            pass_cancelled
+            and registration.status in ACTIVE
+            and not (counted and _is_checked_in(registration))
+        ):
+            # The mail about the cancelled pass covers this ticket, unless the ticket was transferred.
+            already_notified = visit_pass is not None and await is_same_person(
+                self._ports.vault, visit_pass, registration
+            )
+            command = Cancel(registration.id, moved=already_notified or UNSET)
+            if await self._commands.submit_named(occurrence, command, "card", f"{record.id}/cancel") is None:
+                return now_ms + _RETRY_MS
+            return await self._return_visit(record, visit)
+        return min(now_ms + _POLL_MS, spec.ends_ms())
 
-    async def _give_back(self, record: Record[Visit], value: Visit) -> int:
-        sale = await self._event_cache.latest(value.sale)
-        command = ReturnVisit(value.card, record.id)
-        if await self._commands.settled(sale, command, "card", f"{record.id}/return") is None:
-            return self._ports.clock.now_ms() + _SOON_MS
-        value.stage = VisitStage.RETURNED
+    async def _return_visit(self, record: Record[Visit], visit: Visit) -> int:
+        sale = await self._event_cache.latest(visit.sale)
+        command = ReturnVisit(visit.card, record.id)
+        if await self._commands.submit_named(sale, command, "card", f"{record.id}/return") is None:
+            return self._ports.clock.now_ms() + _RETRY_MS
+        visit.stage = VisitStage.RETURNED
         return 0
 
-    async def _taken(self, record: Record[Visit]) -> Decision | None:
-        """How the card decided; None if it has not yet."""
-        value = record.value
-        sale = await self._event_cache.latest(value.sale)
-        command = UseCard(value.card, record.id, value.date, value.starts_ms)
-        settled = await self._commands.settled(sale, command, "card", f"{record.id}/use")
+    async def _deduct_visit(self, record: Record[Visit]) -> Decision | None:
+        """Submit the idempotent command that deducts the visit. Returns its decision; None if there is none
+        yet."""
+        visit = record.value
+        sale = await self._event_cache.latest(visit.sale)
+        command = UseCard(visit.card, record.id, visit.date, visit.starts_ms)
+        settled = await self._commands.submit_named(sale, command, "card", f"{record.id}/use")
         return None if settled is None else settled.decision
 
-    async def _date(self, value: Visit) -> CachedEvent | None:
-        """The event of the date; None if it was deleted."""
+    async def _load_occurrence(self, visit: Visit) -> CachedEvent | None:
+        """The occurrence's event; None if it was deleted."""
         try:
-            return await self._event_cache.latest(value.date)
+            return await self._event_cache.latest(visit.date)
         except Problem as problem:
             if problem.code != Refusal.UNKNOWN_EVENT:
                 raise
             return None
 
-    async def _asked(self, record: Record[Visit], date: CachedEvent) -> Decision | None:
-        """How the date decided; None if it has not yet. If nobody knows of a request for it, another command
-        takes its id, so that it cannot come later."""
-        value = record.value
-        found = await self._ports.queries.decision(value.command)
-        if found is None:
-            nobody = REGISTRATION + value.date.partition("_")[2]
+    async def _seat_decision(self, record: Record[Visit], occurrence: CachedEvent) -> Decision | None:
+        """The decision about the seat; None if there is none yet. If the request is unknown, a harmless
+        command is submitted under its id, so that the request cannot take effect later."""
+        visit = record.value
+        decided = await self._ports.queries.decision(visit.command)
+        if decided is None:
+            unknown_registration = REGISTRATION + visit.date.partition("_")[2]
             envelope = Envelope(
-                value.command,
-                date.event.organizer,
-                value.date,
-                ReleaseHold(nobody),
+                visit.command,
+                occurrence.event.organizer,
+                visit.date,
+                ReleaseHold(unknown_registration),
                 Actor.SYSTEM,
                 self._ports.clock.now_ms(),
                 "",
             )
             try:
                 await self._submitter.gateway.append_and_wait(
-                    envelope, date.partition, limits.WAIT_DEFAULT_S, ""
+                    envelope, occurrence.partition, limits.WAIT_DEFAULT_S, ""
                 )
             except Problem as problem:
                 if problem.code != "key_reused":
                     raise
-            found = await self._ports.queries.decision(value.command)
-        return None if found is None else found[0]
+            decided = await self._ports.queries.decision(visit.command)
+        return None if decided is None else decided[0]
 
-    async def _ask(self, envelope: Envelope, partition: int) -> None:
-        """Ask for a place. If its outcome is not known, the ledger tells it later."""
+    async def _request_seat(self, envelope: Envelope, partition: int) -> None:
+        """Submit the request for a seat. Errors are only logged: the outcome is read from the ledger
+        later."""
         wait_s = self._submitter.gateway.wait_default_s
         try:
             await self._submitter.gateway.append_and_wait(envelope, partition, wait_s, "")
         except Problem as problem:
             _log.warning("visit_not_asked_for", event=envelope.event, reason=problem.code)
 
-    async def _envelope(
+    async def _build_envelope(
         self,
-        request: Request,
-        card: Registration,
+        request: RequestIdentity,
+        visit_pass: Registration,
         sale: CachedEvent,
-        date: CachedEvent,
+        occurrence: CachedEvent,
         person: Person,
-        visit: str,
+        visit_id: str,
     ) -> Envelope:
-        """The command for a place at the date. What the person has answered before is known there, too."""
-        ticket = cards_of(sale.event.spec, card)[0].ticket
-        asked = {each.key for each in date.event.spec.form.questions}
-        answers: dict[str, Answer] = {key: each for key, each in person.answers.items() if key in asked}
-        given = (person.seat_answers[0] if person.seat_answers else None) or {}
-        seat = SeatIn(ticket, answers={key: each for key, each in given.items() if key in asked})
+        """Build the command that registers for the occurrence, with the answers given when the pass was
+        bought."""
+        ticket = cards_of(sale.event.spec, visit_pass)[0].ticket
+        question_keys = {question.key for question in occurrence.event.spec.form.questions}
+        answers: dict[str, Answer] = {
+            key: answer for key, answer in person.answers.items() if key in question_keys
+        }
+        seat_answers = (person.seat_answers[0] if person.seat_answers else None) or {}
+        seat = SeatIn(
+            ticket, answers={key: answer for key, answer in seat_answers.items() if key in question_keys}
+        )
         body = RegisterBody(Contact(person.name, person.email, person.locale or None), [seat], answers)
-        of_date = replace(request, route=ROUTE, key=f"{card.id}/{request.key}")
+        occurrence_request = replace(request, route=ROUTE, key=f"{visit_pass.id}/{request.key}")
         source = Source.ORGANIZER if request.actor is Actor.ORGANIZER else Source.PUBLIC
-        make = self._register.envelope
+        build = self._register.build_envelope
         try:
-            made = await make(of_date, date, body, source, person.locale, incomplete=True)
+            envelope = await build(
+                occurrence_request, occurrence, body, source, person.locale, incomplete=True
+            )
         except Problem:  # the questions have changed
             body = RegisterBody(body.contact, [SeatIn(ticket)])
-            made = await make(of_date, date, body, source, person.locale, incomplete=True)
-        assert isinstance(made.body, Register)
-        made.body.visit = CardVisit(visit, card.id)
-        made.fingerprint = date.hashes.request(visit.encode())
-        return made
+            envelope = await build(
+                occurrence_request, occurrence, body, source, person.locale, incomplete=True
+            )
+        assert isinstance(envelope.body, Register)
+        envelope.body.visit = CardVisit(visit_id, visit_pass.id)
+        envelope.fingerprint = occurrence.hashes.request(visit_id.encode())
+        return envelope
 
 
-def _has_come(found: Registration) -> bool:
-    return any(seat.checked_in_ms is not None for seat in found.active_seats())
+def _is_checked_in(registration: Registration) -> bool:
+    return any(seat.checked_in_ms is not None for seat in registration.active_seats())

@@ -2,71 +2,71 @@
 
 from __future__ import annotations
 
-from veltrix.door.cash_payments import DoorPayments
-from veltrix.door.checkin import CheckIns
-from veltrix.door.walk_ins import WalkIns
+from veltrix.door.cash_payments import DoorPaymentOperations
+from veltrix.door.checkin import CheckInOperations
+from veltrix.door.walk_ins import WalkInOperations
 from veltrix.encoding.encryption import AddressHashes
-from veltrix.events.code_batches import Codes
-from veltrix.events.operations import Events
-from veltrix.imports.operations import Imports
+from veltrix.events.code_batches import AccessCodeOperations
+from veltrix.events.operations import EventOperations
+from veltrix.imports.operations import ImportOperations
 from veltrix.imports.run import Importer
-from veltrix.jobs.files import FileHandlers
+from veltrix.jobs.files import JobFileOperations
 from veltrix.messaging.bounces import BounceHandler
-from veltrix.messaging.fact_feed import Facts
-from veltrix.messaging.mail_templates import TemplateHandlers
-from veltrix.messaging.messages import MessageHandlers
-from veltrix.messaging.notices import NoticeHandlers
-from veltrix.messaging.past_attendee_operations import EarlierOperations
-from veltrix.messaging.suppressions import Suppressions
-from veltrix.messaging.webhook_operations import Webhooks
-from veltrix.organizers.api_keys import ApiKeys
-from veltrix.organizers.audit_log import AuditOperations
-from veltrix.organizers.branding import BrandingHandlers
+from veltrix.messaging.fact_feed import FactFeedOperations
+from veltrix.messaging.mail_templates import MailTemplateOperations
+from veltrix.messaging.messages import MessageOperations
+from veltrix.messaging.notices import NoticeOperations
+from veltrix.messaging.past_attendee_operations import PastAttendeeOperations
+from veltrix.messaging.suppressions import SuppressionOperations
+from veltrix.messaging.webhook_operations import WebhookOperations
+from veltrix.organizers.api_keys import ApiKeyOperations
+from veltrix.organizers.audit_log import AuditLogOperations
+from veltrix.organizers.branding import BrandingOperations
 from veltrix.organizers.bulk.actions import BulkActionOperations
-from veltrix.organizers.bulk.job_operations import JobHandlers
-from veltrix.organizers.drafts import Drafts
-from veltrix.organizers.privacy.data_export import PersonalDataReports
-from veltrix.organizers.privacy.erasures import Erasures
-from veltrix.organizers.short_links import ShortAddresses
-from veltrix.payments.bank.booking_payments import SharedTransfers
+from veltrix.organizers.bulk.job_operations import JobOperations
+from veltrix.organizers.drafts import DraftOperations
+from veltrix.organizers.privacy.data_export import PersonalDataExportOperations
+from veltrix.organizers.privacy.erasures import ErasureOperations
+from veltrix.organizers.short_links import ShortLinkOperations
+from veltrix.payments.bank.booking_payments import BookingTransferAllocator
 from veltrix.payments.bank.refund_file_operations import RefundFileOperations
-from veltrix.payments.bank.statement_import import BankImport
-from veltrix.payments.bank.statement_uploads import BankUploads
-from veltrix.payments.bank.unmatched_operations import PaymentQuestionOperations
-from veltrix.payments.bank.unmatched_payments import PaymentQuestions
-from veltrix.payments.booking_operations import DateOperations
-from veltrix.payments.lists import PaymentLists
-from veltrix.payments.online.accounting import Books
-from veltrix.payments.online.accounting_exports import BookFiles
-from veltrix.payments.online.accounts import Accounts
+from veltrix.payments.bank.statement_import import StatementImportOperations
+from veltrix.payments.bank.statement_uploads import StatementUploadOperations
+from veltrix.payments.bank.unmatched_operations import UnmatchedPaymentOperations
+from veltrix.payments.bank.unmatched_payments import UnmatchedPaymentStore
+from veltrix.payments.booking_operations import BookingPaymentOperations
+from veltrix.payments.lists import PaymentListOperations
+from veltrix.payments.online.accounting import OnlineAccountingOperations
+from veltrix.payments.online.accounting_exports import OnlineAccountingExports
+from veltrix.payments.online.accounts import ProviderAccounts
 from veltrix.payments.online.operations import OnlinePaymentOperations
-from veltrix.payments.online.reconciliation import Comparison
-from veltrix.payments.operations import Payments
-from veltrix.printing.designs import Designs
-from veltrix.printing.layouts import Layouts
-from veltrix.printing.previews import PrintPreviews
-from veltrix.printing.print_data import PrintedPeople
-from veltrix.printing.print_operations import PrintedLists
-from veltrix.printing.report_files import ReportFiles
+from veltrix.payments.online.reconciliation import ReconciliationOperations
+from veltrix.payments.operations import ManualPaymentOperations
+from veltrix.printing.designs import PrintDesigns
+from veltrix.printing.layouts import PrintLayouts
+from veltrix.printing.previews import PrintPreviewOperations
+from veltrix.printing.print_data import AttendeePrintData
+from veltrix.printing.print_operations import PrintOperations
+from veltrix.printing.report_files import ReportFileOperations
 from veltrix.registrations.history import HistoryOperations
-from veltrix.registrations.lists import Lists
+from veltrix.registrations.lists import RegistrationListOperations
 from veltrix.registrations.note_operations import NoteOperations
-from veltrix.registrations.reports import Reports
-from veltrix.registrations.summaries import Summaries
-from veltrix.series.exports import SeriesExports
+from veltrix.registrations.reports import ReportOperations
+from veltrix.registrations.summaries import SummaryOperations
+from veltrix.series.exports import SeriesExportOperations
 from veltrix.series.operations import SeriesOperations
-from veltrix.series.rebooking_operations import OtherDateOperations
-from veltrix.series.revenue import SeriesMoney
-from veltrix.series.update_operations import SeriesChangeOperations
-from veltrix.server.health import Probes
+from veltrix.series.rebooking_operations import RebookingOperations
+from veltrix.series.revenue import SeriesRevenueOperations
+from veltrix.series.update_operations import SeriesUpdateOperations
+from veltrix.server.health import ProbeOperations
 from veltrix.server.wiring.features import Features
 from veltrix.server.wiring.foundation import Foundation
 from veltrix.server.wiring.site import address_pages, preference_pages, site_handlers
 from veltrix.site.common.pages import Pages
-from veltrix.site.event.posters import Posters
+from veltrix.site.event.posters import PosterOperations
 
 
-def all_handlers(base: Foundation, features: Features, pages: Pages, probes: Probes) -> list[object]:
+def all_handlers(base: Foundation, features: Features, pages: Pages, probes: ProbeOperations) -> list[object]:
     """Every object with operations or pages. Some pages have operations of the API, too."""
     return [
         *_events(base, features),
@@ -93,7 +93,7 @@ def all_handlers(base: Foundation, features: Features, pages: Pages, probes: Pro
 def _events(base: Foundation, features: Features) -> list[object]:
     series, actions = features.series, features.registrations.actions
     return [
-        Events(
+        EventOperations(
             base.ports,
             base.settings,
             base.links,
@@ -112,7 +112,7 @@ def _events(base: Foundation, features: Features) -> list[object]:
             series.generator,
             base.sign_ins,
         ),
-        SeriesChangeOperations(
+        SeriesUpdateOperations(
             base.ports.clock,
             base.settings,
             base.submitter.random_bytes,
@@ -120,9 +120,9 @@ def _events(base: Foundation, features: Features) -> list[object]:
             base.stores.series,
             series.updates,
         ),
-        OtherDateOperations(base.ports, base.settings, base.links, actions, series.rebooking),
+        RebookingOperations(base.ports, base.settings, base.links, actions, series.rebooking),
         features.bookings.operations,
-        DateOperations(
+        BookingPaymentOperations(
             base.ports,
             base.settings,
             base.signer,
@@ -151,18 +151,20 @@ def _registrations(base: Foundation, features: Features) -> list[object]:
             base.ports, base.stores.notes, base.audit_log, registrations.actions, registrations.deliveries
         ),
         registrations.offers,
-        Codes(base.ports.queries, base.ports.clock, base.settings, base.event_cache, base.typed_codes),
+        AccessCodeOperations(
+            base.ports.queries, base.ports.clock, base.settings, base.event_cache, base.typed_codes
+        ),
     ]
 
 
 def _manual_payments(base: Foundation, features: Features) -> list[object]:
     """Payments and refunds by hand and by bank transfer."""
     actions = features.registrations.actions
-    unmatched = PaymentQuestions(base.ports.documents, base.ports.vault, base.signer, base.ports.entropy)
-    transfers = SharedTransfers(
+    unmatched = UnmatchedPaymentStore(base.ports.documents, base.ports.vault, base.signer, base.ports.entropy)
+    transfers = BookingTransferAllocator(
         base.ports.queries, base.ports.clock, base.stores.refund_accounts, features.bookings.actions
     )
-    bank_import = BankImport(
+    bank_import = StatementImportOperations(
         base.ports,
         base.settings,
         base.event_cache,
@@ -173,10 +175,10 @@ def _manual_payments(base: Foundation, features: Features) -> list[object]:
         base.isolation,
     )
     return [
-        PaymentLists(base.ports, base.event_cache, base.people),
-        Payments(base.ports.clock, base.settings, base.submitter, actions),
+        PaymentListOperations(base.ports, base.event_cache, base.people),
+        ManualPaymentOperations(base.ports.clock, base.settings, base.submitter, actions),
         bank_import,
-        BankUploads(
+        StatementUploadOperations(
             base.ports,
             base.settings,
             base.signer,
@@ -185,7 +187,7 @@ def _manual_payments(base: Foundation, features: Features) -> list[object]:
             features.jobs.files,
             bank_import,
         ),
-        PaymentQuestionOperations(
+        UnmatchedPaymentOperations(
             base.ports, base.settings, base.event_cache, base.submitter, unmatched, transfers
         ),
         RefundFileOperations(
@@ -203,23 +205,29 @@ def _manual_payments(base: Foundation, features: Features) -> list[object]:
 def _lists(base: Foundation, features: Features) -> list[object]:
     """Lists, exports, printing, reports and imports."""
     people, isolation = base.people, base.isolation
-    printed = PrintedPeople(base.ports.queries, base.signer, people, base.rows)
-    designs = Designs(base.ports, base.settings, base.signer, base.event_cache)
-    layouts = Layouts(base.stores.brandings, features.images)
-    reports = Reports(base.ports.queries, base.event_cache, people)
+    printed = AttendeePrintData(base.ports.queries, base.signer, people, base.rows)
+    designs = PrintDesigns(base.ports, base.settings, base.signer, base.event_cache)
+    layouts = PrintLayouts(base.stores.brandings, features.images)
+    reports = ReportOperations(base.ports.queries, base.event_cache, people)
     return [
         features.registrations.changes,
-        Lists(base.ports, base.signer, base.event_cache, base.rows, people),
+        RegistrationListOperations(base.ports, base.signer, base.event_cache, base.rows, people),
         features.exports,
         designs,
-        PrintedLists(
-            base.links, base.event_cache, isolation, printed, designs, layouts, features.jobs.runner.courtesy
+        PrintOperations(
+            base.links,
+            base.event_cache,
+            isolation,
+            printed,
+            designs,
+            layouts,
+            features.jobs.runner.create_throttle,
         ),
-        PrintPreviews(base.settings, base.event_cache, isolation, printed, layouts),
-        Summaries(base.ports.queries, base.event_cache, people),
+        PrintPreviewOperations(base.settings, base.event_cache, isolation, printed, layouts),
+        SummaryOperations(base.ports.queries, base.event_cache, people),
         reports,
-        ReportFiles(base.ports.clock, base.event_cache, isolation, reports),
-        Imports(
+        ReportFileOperations(base.ports.clock, base.event_cache, isolation, reports),
+        ImportOperations(
             base.settings,
             base.event_cache,
             base.submitter,
@@ -240,10 +248,10 @@ def _lists(base: Foundation, features: Features) -> list[object]:
 
 def _door(base: Foundation, features: Features) -> list[object]:
     return [
-        CheckIns(base.ports.queries, base.settings, base.links, base.event_cache, base.submitter),
+        CheckInOperations(base.ports.queries, base.settings, base.links, base.event_cache, base.submitter),
         features.door_lists,
-        WalkIns(base.ports.queries, base.settings, base.event_cache, base.submitter),
-        DoorPayments(
+        WalkInOperations(base.ports.queries, base.settings, base.event_cache, base.submitter),
+        DoorPaymentOperations(
             base.ports.queries,
             base.settings,
             base.event_cache,
@@ -256,9 +264,9 @@ def _door(base: Foundation, features: Features) -> list[object]:
 
 
 def _organizers(base: Foundation, features: Features) -> list[object]:
-    short_links = ShortAddresses(base.ports, base.settings, base.signer, base.event_cache)
+    short_links = ShortLinkOperations(base.ports, base.settings, base.signer, base.event_cache)
     return [
-        Erasures(
+        ErasureOperations(
             base.ports,
             base.settings,
             base.signer,
@@ -266,17 +274,19 @@ def _organizers(base: Foundation, features: Features) -> list[object]:
             base.submitter,
             base.system_commands,
             base.notification,
-            features.jobs.files.forget,
+            features.jobs.files.delete_for_event,
             features.invoices.keys.forget_wish,
         ),
-        AuditOperations(base.audit_log),
-        ApiKeys(base.ports, base.settings),
-        Drafts(base.ports, base.settings, base.signer),
+        AuditLogOperations(base.audit_log),
+        ApiKeyOperations(base.ports, base.settings),
+        DraftOperations(base.ports, base.settings, base.signer),
         features.images,
         features.websites,
-        BrandingHandlers(base.settings, base.links, base.event_cache, base.stores.brandings, features.images),
+        BrandingOperations(
+            base.settings, base.links, base.event_cache, base.stores.brandings, features.images
+        ),
         short_links,
-        Posters(
+        PosterOperations(
             base.ports,
             base.links,
             base.event_cache,
@@ -293,12 +303,12 @@ def _notification(base: Foundation) -> list[object]:
     notification = base.notification
     if notification is None:
         return []
-    hashes = AddressHashes.under(base.signer.secret)
+    hashes = AddressHashes.from_secret(base.signer.secret)
     return [
-        Webhooks(base.ports, base.settings, base.links, base.submitter, notification),
-        NoticeHandlers(base.ports.clock, base.settings, base.submitter, notification),
-        Facts(base.ports.log, base.ports.queries, base.settings),
-        Suppressions(base.ports.clock, base.settings, notification, hashes),
+        WebhookOperations(base.ports, base.settings, base.links, base.submitter, notification),
+        NoticeOperations(base.ports.clock, base.settings, base.submitter, notification),
+        FactFeedOperations(base.ports.log, base.ports.queries, base.settings),
+        SuppressionOperations(base.ports.clock, base.settings, notification, hashes),
         BounceHandler(
             notification.notification_settings,
             notification.deliveries,
@@ -315,9 +325,9 @@ def _personal_data(base: Foundation, features: Features) -> list[object]:
     notification = base.notification
     if notification is None:
         return []
-    hashes, actions = AddressHashes.under(base.signer.secret), features.registrations.actions
+    hashes, actions = AddressHashes.from_secret(base.signer.secret), features.registrations.actions
     return [
-        PersonalDataReports(
+        PersonalDataExportOperations(
             base.ports,
             base.signer,
             base.event_cache,
@@ -335,7 +345,7 @@ def _mail_templates(base: Foundation) -> list[object]:
     if notification is None or notification.previews is None:
         return []
     return [
-        TemplateHandlers(
+        MailTemplateOperations(
             base.ports.clock,
             base.settings,
             base.signer,
@@ -354,7 +364,7 @@ def _messages(base: Foundation, features: Features) -> list[object]:
     if notification is None or notification.previews is None or sender is None:
         return []
     return [
-        MessageHandlers(
+        MessageOperations(
             base.ports,
             base.settings,
             base.links,
@@ -366,7 +376,7 @@ def _messages(base: Foundation, features: Features) -> list[object]:
             base.people,
             sender,
         ),
-        EarlierOperations(base.ports.queries, base.event_cache, sender.earlier),
+        PastAttendeeOperations(base.ports.queries, base.event_cache, sender.past_attendees),
     ]
 
 
@@ -374,9 +384,9 @@ def _jobs(base: Foundation, features: Features) -> list[object]:
     """Background jobs, and the operations that start them."""
     jobs, bulk = features.jobs, features.bulk
     return [
-        JobHandlers(base.settings, jobs.runner),
+        JobOperations(base.settings, jobs.runner),
         bulk.reports,
-        FileHandlers(jobs.runner, jobs.files),
+        JobFileOperations(jobs.runner, jobs.files),
         BulkActionOperations(
             base.settings,
             base.signer,
@@ -387,25 +397,27 @@ def _jobs(base: Foundation, features: Features) -> list[object]:
             bulk.actions.job_kind,
         ),
         bulk.exports,
-        SeriesExports(
+        SeriesExportOperations(
             base.ports.queries, base.event_cache, base.stores.series, features.exports, base.isolation
         ),
-        SeriesMoney(base.ports.queries, base.stores.series),
+        SeriesRevenueOperations(base.ports.queries, base.stores.series),
         bulk.imports,
     ]
 
 
 def _online_payments(base: Foundation, features: Features) -> list[object]:
     payments = features.online_payments
-    books = Books(base.event_cache, payments)
+    books = OnlineAccountingOperations(base.event_cache, payments)
     return [
-        Accounts(base.ports.clock, base.settings, base.stores.payment_accounts, payments.practice_tickets),
+        ProviderAccounts(
+            base.ports.clock, base.settings, base.stores.payment_accounts, payments.practice_tickets
+        ),
         OnlinePaymentOperations(
             base.ports, base.settings, base.event_cache, features.registrations.actions, payments
         ),
         books,
-        BookFiles(base.event_cache, base.isolation, books),
-        Comparison(base.ports.clock, base.event_cache, books),
+        OnlineAccountingExports(base.event_cache, base.isolation, books),
+        ReconciliationOperations(base.ports.clock, base.event_cache, books),
     ]
 
 

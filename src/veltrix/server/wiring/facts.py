@@ -1,4 +1,4 @@
-"""Connects the published facts to everything that learns from them."""
+"""Connects the published facts to their consumers."""
 
 from __future__ import annotations
 
@@ -17,16 +17,16 @@ def fact_follower(base: Foundation, features: Features) -> FactFollower:
             base.cache_updates.apply,
             features.online_payments.learn,
             features.invoice_reviews.learn,
-            features.passes.visits.learn,
-            features.bookings.coordinator.learn,
+            features.passes.visits.apply_fact,
+            features.bookings.coordinator.apply_fact,
             features.wallet_updates.learn,
             registrations.changes.publish,
             features.door_lists.publish,
         ),
         on_loss=(
             base.cache_updates.forget,
-            lambda _partition: registrations.seats.forget(),
-            registrations.changes.forget,
-            features.door_lists.forget,
+            lambda _partition: registrations.seats.refresh_all(),
+            registrations.changes.reset_partition,
+            features.door_lists.reset_partition,
         ),
     )

@@ -5,61 +5,61 @@ from __future__ import annotations
 from functools import partial
 from typing import Any
 
-from veltrix.commands.decisions import Decisions
+from veltrix.commands.decisions import DecisionOperations
 from veltrix.door.access import DoorAccess
-from veltrix.door.ticket_list import DoorLists, DoorTicketReader
+from veltrix.door.ticket_list import DoorListOperations, DoorTicketReader
 from veltrix.imports.jobs import ImportJobs
 from veltrix.imports.run import Importer
-from veltrix.invoices.accounting_export import InvoiceBooks
-from veltrix.invoices.booking_invoices import Together
-from veltrix.invoices.corrections import Reviews
-from veltrix.invoices.issuer import DetailsOperations
-from veltrix.invoices.issuing import Invoices
-from veltrix.invoices.number_prefixes import SeriesOperations
+from veltrix.invoices.accounting_export import AccountingExport
+from veltrix.invoices.booking_invoices import BookingInvoices
+from veltrix.invoices.corrections import InvoiceReviewer
+from veltrix.invoices.issuer import InvoiceDetailsOperations
+from veltrix.invoices.issuing import InvoiceService
+from veltrix.invoices.number_prefixes import InvoicePrefixOperations
 from veltrix.invoices.operations import InvoiceOperations
-from veltrix.invoices.retention import InvoiceKeys
-from veltrix.jobs.api_requests import JobRequests
-from veltrix.jobs.files import Files
-from veltrix.jobs.runner import JobKind, Jobs
-from veltrix.messaging.direct_mails import Letters
+from veltrix.invoices.retention import InvoiceKeyRetention
+from veltrix.jobs.api_requests import JobApiClient
+from veltrix.jobs.files import TemporaryFiles
+from veltrix.jobs.runner import JobKind, JobRunner
+from veltrix.messaging.direct_mails import DirectMailer
 from veltrix.messaging.message_sending import MessageSender
-from veltrix.messaging.past_attendees import EarlierPeople
+from veltrix.messaging.past_attendees import PastAttendees
 from veltrix.organizers.bulk.actions import BulkActions
 from veltrix.organizers.bulk.exports import ExportJobs
 from veltrix.organizers.bulk.job_reports import JobReports
 from veltrix.organizers.bulk.tags import TagChanges
-from veltrix.organizers.bulk.ticket_discontinuation import TicketEndings
-from veltrix.organizers.images import Images
-from veltrix.organizers.privacy.answer_retention import AnswerDeletion
-from veltrix.organizers.websites import Websites
+from veltrix.organizers.bulk.ticket_discontinuation import TicketDiscontinuation
+from veltrix.organizers.images import ImageOperations
+from veltrix.organizers.privacy.answer_retention import AnswerRetention
+from veltrix.organizers.websites import WebsiteOperations
 from veltrix.payments.online.lifecycle import OnlinePayments
-from veltrix.payments.online.payer_mails import PayerMails
-from veltrix.payments.online.practice_tickets import PracticeTickets
+from veltrix.payments.online.payer_mails import PayerRefundMails
+from veltrix.payments.online.practice_tickets import PracticeTicketCleanup
 from veltrix.payments.online.purchases import Purchases
-from veltrix.registrations.actions import Registrations
-from veltrix.registrations.corrections import Corrections
-from veltrix.registrations.exports import Exports
+from veltrix.registrations.actions import RegistrationOperations
+from veltrix.registrations.corrections import CorrectionOperations
+from veltrix.registrations.exports import RegistrationExports
 from veltrix.registrations.live.availability import SeatStreams
-from veltrix.registrations.live.changes import Changes
-from veltrix.registrations.live.queue_position import PlaceStreams
+from veltrix.registrations.live.changes import ChangeStreams
+from veltrix.registrations.live.queue_position import QueuePositionStreams
 from veltrix.registrations.register import RegisterHandler
-from veltrix.registrations.transfer_offers import Offers
-from veltrix.series.bookings.booking_actions import AllDates
-from veltrix.series.bookings.coordinator import Bookings
-from veltrix.series.bookings.email_sync import AddressFollowing
+from veltrix.registrations.transfer_offers import TransferOfferOperations
+from veltrix.series.bookings.booking_actions import BookingActions
+from veltrix.series.bookings.coordinator import BookingCoordinator
+from veltrix.series.bookings.email_sync import EmailSync
 from veltrix.series.bookings.mails import BookingMails
 from veltrix.series.bookings.operations import BookingOperations
-from veltrix.series.occurrence_generator import LowBookingAlerts, SeriesMaker
-from veltrix.series.passes.operations import CardOperations
-from veltrix.series.passes.sales import CardSales
-from veltrix.series.passes.sync import CardLikeness
-from veltrix.series.passes.visits import CardVisits
-from veltrix.series.rebooking import DateChanges
-from veltrix.series.update_mails import SeriesMails
-from veltrix.series.updates import SeriesChanges
+from veltrix.series.occurrence_generator import LowBookingAlerts, OccurrenceGenerator
+from veltrix.series.passes.operations import PassOperations
+from veltrix.series.passes.sales import PassSaleOperations
+from veltrix.series.passes.sync import PassSaleSync
+from veltrix.series.passes.visits import PassVisits
+from veltrix.series.rebooking import Rebookings
+from veltrix.series.update_mails import SeriesUpdateMails
+from veltrix.series.updates import SeriesUpdates
 from veltrix.server.wiring.console import Console
 from veltrix.server.wiring.foundation import Foundation
-from veltrix.site.tickets.resend_tickets import ask_for_tickets
+from veltrix.site.tickets.resend_tickets import queue_ticket_resend
 from veltrix.site.tickets.wallet_updates import WalletUpdates
 
 
@@ -67,36 +67,36 @@ class JobParts:
     """Background jobs, and what they work with."""
 
     def __init__(self, base: Foundation) -> None:
-        self.runner = Jobs(base.ports, base.signer, base.submitter.gateway)
-        self.files = Files(base.ports, base.signer)
-        self.requests = JobRequests(base.submitter.random_bytes, self.runner, base.router)
+        self.runner = JobRunner(base.ports, base.signer, base.submitter.gateway)
+        self.files = TemporaryFiles(base.ports, base.signer)
+        self.requests = JobApiClient(base.submitter.random_bytes, self.runner, base.router)
 
 
 class MailParts:
     """The mails that features send directly. Each is None if the process runs without notification."""
 
     def __init__(self, base: Foundation) -> None:
-        self.letters: Letters | None = None
+        self.mailer: DirectMailer | None = None
         self.bookings: BookingMails | None = None
-        self.series: SeriesMails | None = None
-        self.payers: PayerMails | None = None
+        self.series: SeriesUpdateMails | None = None
+        self.payers: PayerRefundMails | None = None
         if base.notification is not None:
-            self.letters = letters = Letters(
+            self.mailer = mailer = DirectMailer(
                 base.ports, base.signer, base.submitter.random_bytes, base.stores.brandings, base.notification
             )
             self.bookings = BookingMails(
-                base.ports, base.links, base.event_cache, base.stores.series, base.mail_reach, letters
+                base.ports, base.links, base.event_cache, base.stores.series, base.mail_reach, mailer
             )
-            self.series = SeriesMails(base.ports.clock, base.mail_reach, letters)
-            self.payers = PayerMails(
-                base.ports.queries, base.ports.vault, base.event_cache, base.mail_reach, letters
+            self.series = SeriesUpdateMails(base.ports.clock, base.mail_reach, mailer)
+            self.payers = PayerRefundMails(
+                base.ports.queries, base.ports.vault, base.event_cache, base.mail_reach, mailer
             )
 
 
 class RegistrationParts:
     """Registering, acting on a registration, and live updates."""
 
-    def __init__(self, base: Foundation, invoices: Invoices) -> None:
+    def __init__(self, base: Foundation, invoices: InvoiceService) -> None:
         self.deliveries = None if base.notification is None else base.notification.deliveries
         self.register = RegisterHandler(
             base.ports.clock,
@@ -109,10 +109,10 @@ class RegistrationParts:
             base.stores.payment_accounts,
             invoices.wish,
         )
-        self.decisions = Decisions(
+        self.decisions = DecisionOperations(
             base.ports.queries, base.ports.clock, base.settings, base.links, base.submitter
         )
-        self.actions = Registrations(
+        self.actions = RegistrationOperations(
             base.ports,
             base.settings,
             base.links,
@@ -121,7 +121,7 @@ class RegistrationParts:
             base.reads,
             base.waitlists,
             base.stores.series,
-            base.dates_together,
+            base.booked_occurrences,
         )
         self.register_without_invoice = RegisterHandler(
             base.ports.clock,
@@ -134,12 +134,12 @@ class RegistrationParts:
             base.stores.payment_accounts,
             wish=None,
         )
-        self.offers = Offers(
+        self.offers = TransferOfferOperations(
             base.ports, base.settings, base.links, base.event_cache, base.submitter, base.reads, self.actions
         )
         self.seats = SeatStreams(base.ports, base.settings, base.event_cache, base.cache_updates, base.hub)
-        self.queue_positions = PlaceStreams(base.submitter, self.decisions, base.hub, base.lines)
-        self.changes = Changes(
+        self.queue_positions = QueuePositionStreams(base.submitter, self.decisions, base.hub, base.lines)
+        self.changes = ChangeStreams(
             base.ports, base.settings, base.event_cache, base.hub, self.actions, self.deliveries
         )
 
@@ -153,12 +153,12 @@ class SeriesParts:
         jobs: JobParts,
         mails: MailParts,
         registrations: RegistrationParts,
-        invoices: Invoices,
+        invoices: InvoiceService,
         alerts: LowBookingAlerts | None,
     ) -> None:
         store, runner = base.stores.series, jobs.runner
-        self.pass_sync = CardLikeness(base.ports, base.event_cache, runner, store, jobs.requests)
-        self.generator = SeriesMaker(
+        self.pass_sync = PassSaleSync(base.ports, base.event_cache, runner, store, jobs.requests)
+        self.generator = OccurrenceGenerator(
             base.ports,
             base.stores.brandings,
             base.notification,
@@ -168,10 +168,10 @@ class SeriesParts:
             self.pass_sync,
             alerts,
         )
-        self.updates = SeriesChanges(
+        self.updates = SeriesUpdates(
             base.ports, base.links, base.event_cache, base.submitter, runner, self.generator, mails.series
         )
-        self.rebooking = DateChanges(
+        self.rebooking = Rebookings(
             base.ports,
             base.signer,
             base.event_cache,
@@ -184,7 +184,7 @@ class SeriesParts:
             invoices.buyer,
         )
 
-        self.pass_sales = CardSales(
+        self.pass_sales = PassSaleOperations(
             base.ports,
             base.settings,
             base.submitter.random_bytes,
@@ -200,7 +200,7 @@ class PassParts:
     """Using a pass for visits."""
 
     def __init__(self, base: Foundation, registrations: RegistrationParts) -> None:
-        self.visits = CardVisits(
+        self.visits = PassVisits(
             base.ports,
             base.event_cache,
             base.submitter,
@@ -208,7 +208,7 @@ class PassParts:
             base.stores.visits,
             registrations.register_without_invoice,
         )
-        self.operations = CardOperations(
+        self.operations = PassOperations(
             base.ports,
             base.settings,
             base.links,
@@ -225,13 +225,13 @@ class BookingParts:
     def __init__(
         self,
         base: Foundation,
-        runner: Jobs,
+        runner: JobRunner,
         mails: MailParts,
         registrations: RegistrationParts,
-        invoices: Invoices,
+        invoices: InvoiceService,
         passes: PassParts,
     ) -> None:
-        self.coordinator = Bookings(
+        self.coordinator = BookingCoordinator(
             base.ports,
             base.signer,
             base.event_cache,
@@ -251,24 +251,24 @@ class BookingParts:
             registrations.register,
             self.coordinator,
         )
-        self.actions = AllDates(
+        self.actions = BookingActions(
             base.ports,
             base.event_cache,
             base.submitter,
             base.stores.series,
-            base.dates_together,
+            base.booked_occurrences,
             base.audit_log,
             runner,
             mails.bookings,
         )
-        self.email_sync = AddressFollowing(
+        self.email_sync = EmailSync(
             base.ports,
             base.event_cache,
             base.submitter,
-            base.dates_together,
+            base.booked_occurrences,
             base.audit_log,
             runner,
-            passes.visits.places_of,
+            passes.visits.registration_ids,
             mails.bookings,
         )
 
@@ -280,7 +280,7 @@ class BulkParts:
         self,
         base: Foundation,
         jobs: JobParts,
-        exports: Exports,
+        exports: RegistrationExports,
         payments: OnlinePayments,
         register: RegisterHandler,
     ) -> None:
@@ -288,7 +288,10 @@ class BulkParts:
         send_tickets = None
         if notification is not None:
             send_tickets = partial(
-                ask_for_tickets, base.ports.clock, base.submitter.rules, notification.notification_settings
+                queue_ticket_resend,
+                base.ports.clock,
+                base.submitter.rules,
+                notification.notification_settings,
             )
         self.reports = JobReports(base.ports, base.signer, runner, base.isolation)
         self.actions = BulkActions(
@@ -300,7 +303,7 @@ class BulkParts:
             base.people,
             send_tickets,
             payments.problems.unsent,
-            TicketEndings(base.ports.clock, jobs.requests),
+            TicketDiscontinuation(base.ports.clock, jobs.requests),
             TagChanges(base.ports.clock, base.stores.notes, base.actors),
         )
         self.exports = ExportJobs(
@@ -338,8 +341,8 @@ class InvoiceHandlers:
         base: Foundation,
         jobs: JobParts,
         registrations: RegistrationParts,
-        invoices: Invoices,
-        images: Images,
+        invoices: InvoiceService,
+        images: ImageOperations,
     ) -> None:
         self.operations = InvoiceOperations(
             base.ports.queries,
@@ -350,7 +353,7 @@ class InvoiceHandlers:
             images,
             base.isolation,
         )
-        self.exports = InvoiceBooks(
+        self.exports = AccountingExport(
             base.ports,
             base.settings,
             base.signer,
@@ -368,13 +371,13 @@ class Features:
         self.jobs = JobParts(base)
         self.mails = MailParts(base)
         self.invoices = _invoices(base)
-        self.invoice_reviews = Reviews(
+        self.invoice_reviews = InvoiceReviewer(
             base.ports, base.signer, base.event_cache, base.submitter, self.invoices.series
         )
         self.registrations = RegistrationParts(base, self.invoices)
 
         door_tickets = DoorTicketReader(
-            base.ports.vault, base.signer, base.event_cache, base.stores.series, base.dates_together
+            base.ports.vault, base.signer, base.event_cache, base.stores.series, base.booked_occurrences
         )
         self.door_access = DoorAccess(
             base.ports, base.settings, base.signer, base.event_cache, base.actors, door_tickets
@@ -386,29 +389,33 @@ class Features:
         self.bookings = BookingParts(
             base, self.jobs.runner, self.mails, self.registrations, self.invoices, self.passes
         )
-        self.corrections = Corrections(
+        self.corrections = CorrectionOperations(
             base.ports, base.settings, base.submitter, self.registrations.actions, self.bookings.email_sync
         )
         self.online_payments = _online_payments(base, self.mails)
 
-        self.door_lists = DoorLists(
+        self.door_lists = DoorListOperations(
             base.ports.queries, base.ports.clock, base.signer, base.event_cache, door_tickets
         )
         self.wallet_updates = WalletUpdates(
             base.ports, base.settings, base.links, base.event_cache, base.stores.brandings
         )
-        self.answer_deletion = AnswerDeletion(
+        self.answer_deletion = AnswerRetention(
             base.ports,
             base.signer,
             base.event_cache,
             base.submitter,
             base.system_commands,
             self.jobs.runner,
-            self.jobs.files.forget,
+            self.jobs.files.delete_for_event,
         )
-        self.exports = Exports(base.ports.queries, base.event_cache, base.rows, base.isolation, base.people)
-        self.images = Images(base.ports, base.settings, base.signer, base.stores.brandings, base.isolation)
-        self.websites = Websites(base.ports, base.settings, base.signer)
+        self.exports = RegistrationExports(
+            base.ports.queries, base.event_cache, base.rows, base.isolation, base.people
+        )
+        self.images = ImageOperations(
+            base.ports, base.settings, base.signer, base.stores.brandings, base.isolation
+        )
+        self.websites = WebsiteOperations(base.ports, base.settings, base.signer)
         self.bulk = BulkParts(
             base, self.jobs, self.exports, self.online_payments, self.registrations.register_without_invoice
         )
@@ -445,10 +452,12 @@ def _online_payments(base: Foundation, mails: MailParts) -> OnlinePayments:
         base.submitter.rules,
         base.system_commands,
         base.stores.payment_accounts,
-        base.dates_together,
+        base.booked_occurrences,
         mails.bookings,
     )
-    practice_tickets = PracticeTickets(records, base.stores.practice, purchases.submit, base.ports.clock)
+    practice_tickets = PracticeTicketCleanup(
+        records, base.stores.practice, purchases.submit, base.ports.clock
+    )
     return OnlinePayments(
         base.ports,
         base.settings,
@@ -462,12 +471,14 @@ def _online_payments(base: Foundation, mails: MailParts) -> OnlinePayments:
     )
 
 
-def _invoices(base: Foundation) -> Invoices:
-    issuer = DetailsOperations(base.ports, base.settings, base.signer)
-    number_prefixes = SeriesOperations(base.ports, base.settings, base.signer, base.event_cache)
-    keys = InvoiceKeys(base.ports, base.settings, base.signer, base.event_cache, base.system_commands)
-    bookings = Together(base.ports, base.signer, base.event_cache, base.submitter.rules, base.system_commands)
-    return Invoices(
+def _invoices(base: Foundation) -> InvoiceService:
+    issuer = InvoiceDetailsOperations(base.ports, base.settings, base.signer)
+    number_prefixes = InvoicePrefixOperations(base.ports, base.settings, base.signer, base.event_cache)
+    keys = InvoiceKeyRetention(base.ports, base.settings, base.signer, base.event_cache, base.system_commands)
+    bookings = BookingInvoices(
+        base.ports, base.signer, base.event_cache, base.submitter.rules, base.system_commands
+    )
+    return InvoiceService(
         base.ports,
         base.settings,
         base.event_cache,
@@ -481,11 +492,11 @@ def _invoices(base: Foundation) -> Invoices:
     )
 
 
-def _message_sender(base: Foundation, runner: Jobs) -> MessageSender | None:
+def _message_sender(base: Foundation, runner: JobRunner) -> MessageSender | None:
     notification = base.notification
     if notification is None or notification.previews is None or notification.carried_out is None:
         return None
-    past_attendees = EarlierPeople(base.ports, base.signer, base.event_cache, notification, base.people)
+    past_attendees = PastAttendees(base.ports, base.signer, base.event_cache, notification, base.people)
     return MessageSender(
         base.ports,
         base.links,

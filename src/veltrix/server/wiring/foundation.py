@@ -1,4 +1,4 @@
-"""Constructs what all features build on: stores, caches and the way to the log."""
+"""Constructs what all features build on: stores, caches and command submission."""
 
 from __future__ import annotations
 
@@ -6,16 +6,16 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from veltrix.commands.announcer import Announcer
-from veltrix.commands.booked_occurrences import DatesTogether
+from veltrix.commands.booked_occurrences import BookingLookup
 from veltrix.commands.cache_updates import CacheUpdates
-from veltrix.commands.code_lookup import TypedCodes
+from veltrix.commands.code_lookup import AccessCodeLookup
 from veltrix.commands.consistent_reads import ConsistentReads
 from veltrix.commands.decision_responses import DecisionResponses
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.gateway import CommandGateway
-from veltrix.commands.intake import Demand
+from veltrix.commands.intake import DemandEstimator
 from veltrix.commands.key_reserve import KeyReserve
-from veltrix.commands.rules_versions import RulesInForce
+from veltrix.commands.rules_versions import RulesVersions
 from veltrix.commands.service_state import ServiceState
 from veltrix.commands.settings import LiveSettings, Settings
 from veltrix.commands.submitter import CommandSubmitter, RandomBytes
@@ -26,11 +26,11 @@ from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.door.access import DoorDevices
 from veltrix.jobs.system_commands import SystemCommands
-from veltrix.messaging.deliverability import MailReach
+from veltrix.messaging.deliverability import DeliverabilityChecker
 from veltrix.observability.tracing import Tracer
-from veltrix.payments.bank.refund_files import RefundFiles
+from veltrix.payments.bank.refund_files import RefundFileStore
 from veltrix.payments.online.accounts import AccountStore
-from veltrix.payments.online.practice_provider import PRACTICE, Practice
+from veltrix.payments.online.practice_provider import PRACTICE, PracticeProvider
 from veltrix.payments.online.records import payment_records
 from veltrix.payments.online.refund_checks import RefundChecks
 from veltrix.ports.identity import IdentityProvider
@@ -39,22 +39,22 @@ from veltrix.ports.payment_books import BookedProvider
 from veltrix.ports.people_search import PeopleSearch
 from veltrix.ports.registration import ConsolePorts, NotificationPorts, Ports
 from veltrix.ports.system import Clock
-from veltrix.records.actors import Actors
+from veltrix.records.actors import ActorDirectory
 from veltrix.records.audit_log import AuditLog
 from veltrix.records.brandings import BrandingStore
-from veltrix.records.locks import Turns
-from veltrix.records.notes import Notes
-from veltrix.records.refund_accounts import RefundAccounts
-from veltrix.registrations.bounced_mail import PeopleWithMail
+from veltrix.records.locks import Locks
+from veltrix.records.notes import NoteStore
+from veltrix.records.refund_accounts import RefundAccountStore
+from veltrix.registrations.bounced_mail import BounceAwarePeopleSearch
 from veltrix.registrations.live.queue_position import Lines
 from veltrix.registrations.people_index import PeopleIndex
-from veltrix.registrations.rows import Rows
+from veltrix.registrations.rows import RegistrationRows
 from veltrix.series.passes.visits import VisitStore
 from veltrix.series.records import SeriesStore
-from veltrix.web.event_streams import Hub
+from veltrix.web.event_streams import StreamHub
 from veltrix.web.links import Links
 from veltrix.web.meters import Meters
-from veltrix.web.rate_limits import RateLimits
+from veltrix.web.rate_limits import RateLimiter
 from veltrix.web.routing import InProcessRouter
 
 
@@ -82,14 +82,14 @@ class Stores:
         self.series = SeriesStore(ports, signer)
         self.visits = VisitStore(ports, signer)
         self.payments = payment_records(ports.documents, signer, ports.entropy)
-        self.practice = Practice(ports, signer, base_url)
+        self.practice = PracticeProvider(ports, signer, base_url)
         self.payment_accounts = AccountStore(
             ports, signer, {**externals.payment_providers, PRACTICE: self.practice}
         )
-        self.notes = Notes(ports.documents, ports.vault, signer, ports.entropy)
-        self.refund_accounts = RefundAccounts(ports.documents, ports.vault, signer, ports.entropy)
+        self.notes = NoteStore(ports.documents, ports.vault, signer, ports.entropy)
+        self.refund_accounts = RefundAccountStore(ports.documents, ports.vault, signer, ports.entropy)
         self.brandings = BrandingStore(ports.documents, signer, ports.entropy, ports.clock)
-        self.turns = Turns(ports.documents, signer, ports.entropy, ports.clock)
+        self.turns = Locks(ports.documents, signer, ports.entropy, ports.clock)
 
 
 class Foundation:
@@ -114,7 +114,7 @@ class Foundation:
                 externals.console.members, signer, ports.clock, ports.entropy, stores.series
             )
         members = None if self.sign_ins is None else ConsoleMembers(self.sign_ins)
-        self.actors = Actors(ports.access, members, DoorDevices(ports, signer))
+        self.actors = ActorDirectory(ports.access, members, DoorDevices(ports, signer))
         self.audit_log = AuditLog(ports, signer, self.actors)
 
         self.reads = ConsistentReads(ports.queries)
@@ -122,29 +122,31 @@ class Foundation:
         self.waitlists = WaitlistPositions(ports.queries)
         self.cache_updates = CacheUpdates(self.event_cache, self.waitlists)
         people = externals.people or PeopleIndex(ports.queries, ports.vault, stores.notes)
-        self.people = PeopleWithMail(people, self.notification, ports.queries)
+        self.people = BounceAwarePeopleSearch(people, self.notification, ports.queries)
 
         self.lines = Lines(ports.log.identity.partitions, settings.stream_coalesce_s)
-        self.hub = Hub(ports.clock, settings.stream_clients_max, settings.stream_heartbeat_s, self.meters)
-        self.demand = Demand()
+        self.hub = StreamHub(
+            ports.clock, settings.stream_clients_max, settings.stream_heartbeat_s, self.meters
+        )
+        self.demand = DemandEstimator()
         self.code_guesses = _code_guesses(ports.clock, settings)
-        self.typed_codes = TypedCodes(self.code_guesses)
+        self.typed_codes = AccessCodeLookup(self.code_guesses)
         self.submitter = self._build_submitter(settings)
 
         self.system_commands = SystemCommands(self.ports.clock, self.submitter.gateway)
-        self.dates_together = DatesTogether(
+        self.booked_occurrences = BookingLookup(
             self.ports, self.signer, self.event_cache, self.submitter.rules, self.stores.series
         )
-        self.refund_files = RefundFiles(
+        self.refund_files = RefundFileStore(
             self.ports,
             self.signer,
             self.stores.series,
-            self.dates_together,
+            self.booked_occurrences,
             self.stores.refund_accounts,
             self.stores.turns,
         )
-        self.rows = Rows(self.ports.vault, self.signer, self.stores.notes)
-        self.mail_reach = MailReach(self.settings, self.signer, self.notification)
+        self.rows = RegistrationRows(self.ports.vault, self.signer, self.stores.notes)
+        self.mail_reach = DeliverabilityChecker(self.settings, self.signer, self.notification)
 
     def _build_submitter(self, settings: Settings) -> CommandSubmitter:
         ports = self.ports
@@ -161,7 +163,7 @@ class Foundation:
         )
         return CommandSubmitter(
             gateway,
-            RulesInForce(ports.queries, ports.clock),
+            RulesVersions(ports.queries, ports.clock),
             reserve,
             RandomBytes(ports.entropy),
             Announcer(RefundChecks(self.stores.payments, ports.clock), self.stores.visits),
@@ -171,7 +173,7 @@ class Foundation:
         )
 
 
-def _code_guesses(clock: Clock, settings: Settings) -> RateLimits:
+def _code_guesses(clock: Clock, settings: Settings) -> RateLimiter:
     """Limits how often a client may type a wrong access code."""
     per_s, burst = 1 / limits.CODE_GUESS_S, limits.CODE_GUESSES_MAX
-    return RateLimits(clock, per_s, burst, settings.trusted_proxies, settings.rate_times, "codes ")
+    return RateLimiter(clock, per_s, burst, settings.trusted_proxies, settings.rate_times, "codes ")

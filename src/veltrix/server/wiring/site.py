@@ -7,65 +7,67 @@ from veltrix.server.wiring.features import Features
 from veltrix.server.wiring.foundation import Foundation
 from veltrix.site.common.pages import Pages
 from veltrix.site.event.embedding import EmbeddedPages
-from veltrix.site.event.event_list import EventLists
+from veltrix.site.event.event_list import PublicEventListPages
 from veltrix.site.event.event_page import EventPages, EventViews
-from veltrix.site.event.event_previews import EventPreviews
-from veltrix.site.event.queue_page import RushPages
+from veltrix.site.event.event_previews import EventPreviewOperations
+from veltrix.site.event.queue_page import QueuedRegistrationOperations
 from veltrix.site.event.series_page import SeriesPages
-from veltrix.site.registration.attendee_bounces import FriendPages, UnreachedFriends
+from veltrix.site.registration.attendee_bounces import AttendeeBouncePages, BouncedAttendeesSection
 from veltrix.site.registration.door_pay_page import DoorPayPages
-from veltrix.site.registration.edit_page import EditPage
-from veltrix.site.registration.email_change import AddressChanges, AddressProofs
+from veltrix.site.registration.edit_page import EditRegistrationPages
+from veltrix.site.registration.email_change import AddressProofs, EmailChangeOperations
 from veltrix.site.registration.invoice_pages import InvoicePages, InvoicePart
-from veltrix.site.registration.mail_preferences import PreferencePages
-from veltrix.site.registration.pay_page import PayPages, PracticePages
-from veltrix.site.registration.refund_page import RefundPages
+from veltrix.site.registration.mail_preferences import MailPreferencePages
+from veltrix.site.registration.pay_page import PayPages, PracticeCheckoutPages
+from veltrix.site.registration.refund_page import RefundAccountPages
 from veltrix.site.registration.refund_status import RefundStatus
 from veltrix.site.registration.registration_page import (
-    Part,
     RegistrationPages,
     RegistrationRenderer,
-    RegistrationViewers,
+    RegistrationViewLoader,
+    SectionLoader,
 )
-from veltrix.site.registration.transfer_page import OfferPages
-from veltrix.site.registration.transferred_payments import GivenMoney
+from veltrix.site.registration.transfer_page import TicketTransferPages
+from veltrix.site.registration.transferred_payments import TransferredTicketRefundSection
 from veltrix.site.series.booking_page import BookingPages, BookingPart
-from veltrix.site.series.pass_page import CardPages, PassPart
-from veltrix.site.series.rebooking_page import DatePages, RebookingPart
-from veltrix.site.tickets.apple_wallet_service import AppleService
-from veltrix.site.tickets.my_tickets import MyTickets
-from veltrix.site.tickets.resend_tickets import TicketsAgain
-from veltrix.site.tickets.ticket_files import TicketFiles
+from veltrix.site.series.pass_page import PassPages, PassPart
+from veltrix.site.series.rebooking_page import RebookingPages, RebookingPart
+from veltrix.site.tickets.apple_wallet_service import AppleWalletOperations
+from veltrix.site.tickets.my_tickets import MyTicketsOperations
+from veltrix.site.tickets.resend_tickets import ResendTicketsOperations
+from veltrix.site.tickets.ticket_files import TicketDownloads
 from veltrix.site.tickets.ticket_page import TicketPage
-from veltrix.site.tickets.valid_tickets import HeldTickets
+from veltrix.site.tickets.valid_tickets import ValidTicketLoader
 
 
 def site_handlers(base: Foundation, features: Features, pages: Pages) -> list[object]:
     """The pages that need no notification."""
-    refunds = RefundStatus(base.stores.payments, base.dates_together)
+    refunds = RefundStatus(base.stores.payments, base.booked_occurrences)
     rebooking = RebookingPart(
         base.ports.vault, base.signer, base.event_cache, pages, features.series.rebooking, refunds
     )
-    friends = UnreachedFriends(base.ports.vault, base.mail_reach)
+    friends = BouncedAttendeesSection(base.ports.vault, base.mail_reach)
     passes = PassPart(
         base.ports, base.signer, base.event_cache, pages, base.stores.series, features.passes.operations
     )
-    parts: dict[str, Part] = {
+    parts: dict[str, SectionLoader] = {
         "card": passes.part,
         "of_card": passes.of_visit,
         "other_dates": rebooking.part,
-        "money_back": rebooking.money_part,
+        "money_back": rebooking.refund_section,
         "together": BookingPart(
             base.ports.clock,
             base.signer,
             base.stores.series,
-            base.dates_together,
+            base.booked_occurrences,
             pages,
             features.online_payments.purchases,
         ).together,
         "unreached": friends.unreached,
         "refund_failed": refunds.refund_failed,
-        "given": GivenMoney(base.ports.queries, base.dates_together, pages, base.stores.payments).said,
+        "given": TransferredTicketRefundSection(
+            base.ports.queries, base.booked_occurrences, pages, base.stores.payments
+        ).messages,
         "invoices": InvoicePart(pages, features.invoices).part,
     }
     own_page = RegistrationRenderer(
@@ -74,12 +76,12 @@ def site_handlers(base: Foundation, features: Features, pages: Pages) -> list[ob
         base.mail_reach,
         base.notification,
         pages,
-        RegistrationViewers(
+        RegistrationViewLoader(
             base.ports,
             base.links,
             base.waitlists,
             base.stores.payment_accounts,
-            base.dates_together,
+            base.booked_occurrences,
             base.refund_files,
             refunds,
         ),
@@ -97,7 +99,7 @@ def site_handlers(base: Foundation, features: Features, pages: Pages) -> list[ob
 def _event_pages(base: Foundation, features: Features, pages: Pages) -> list[object]:
     """The pages before registering."""
     registrations = features.registrations
-    lists = EventLists(
+    lists = PublicEventListPages(
         base.ports,
         base.settings,
         base.links,
@@ -130,7 +132,7 @@ def _event_pages(base: Foundation, features: Features, pages: Pages) -> list[obj
         lists,
         events,
         EmbeddedPages(pages, events),
-        EventPreviews(
+        EventPreviewOperations(
             base.ports,
             base.settings,
             base.links,
@@ -139,7 +141,7 @@ def _event_pages(base: Foundation, features: Features, pages: Pages) -> list[obj
             pages,
             events,
         ),
-        RushPages(
+        QueuedRegistrationOperations(
             base.ports.queries,
             base.settings,
             base.links,
@@ -159,7 +161,7 @@ def _registration_pages(
     features: Features,
     pages: Pages,
     own_page: RegistrationRenderer,
-    friends: UnreachedFriends,
+    friends: BouncedAttendeesSection,
 ) -> list[object]:
     """A registration's page and its forms."""
     actions, payments = features.registrations.actions, features.online_payments
@@ -175,7 +177,7 @@ def _registration_pages(
             payments,
             own_page,
         ),
-        OfferPages(
+        TicketTransferPages(
             base.ports,
             base.settings,
             base.signer,
@@ -186,9 +188,9 @@ def _registration_pages(
             own_page,
             features.registrations.offers,
         ),
-        RefundPages(base.dates_together, base.refund_files, pages, own_page),
-        EditPage(base.ports.vault, base.ports.clock, pages, actions, features.corrections),
-        FriendPages(base.ports.vault, pages, own_page, features.corrections, friends),
+        RefundAccountPages(base.booked_occurrences, base.refund_files, pages, own_page),
+        EditRegistrationPages(base.ports.vault, base.ports.clock, pages, actions, features.corrections),
+        AttendeeBouncePages(base.ports.vault, pages, own_page, features.corrections, friends),
         pay_pages,
         DoorPayPages(
             base.ports.queries,
@@ -200,7 +202,7 @@ def _registration_pages(
             pay_pages,
             payments,
         ),
-        PracticePages(pages, base.stores.practice),
+        PracticeCheckoutPages(pages, base.stores.practice),
         InvoicePages(pages, actions, own_page, features.invoices),
     ]
 
@@ -216,7 +218,7 @@ def _series_pages(
     actions, series = features.registrations.actions, features.series
     occurrences = SeriesPages(base.ports.queries, base.ports.clock, base.settings, pages, base.stores.series)
     return [
-        DatePages(
+        RebookingPages(
             base.ports.queries,
             base.signer,
             base.submitter,
@@ -239,7 +241,7 @@ def _series_pages(
             features.bookings.actions,
             base.stores.payment_accounts,
         ),
-        CardPages(
+        PassPages(
             base.ports,
             base.settings,
             base.links,
@@ -247,21 +249,21 @@ def _series_pages(
             actions,
             own_page,
             features.passes.operations,
-            features.mails.letters,
+            features.mails.mailer,
         ),
     ]
 
 
 def _ticket_pages(base: Foundation, features: Features, pages: Pages) -> list[object]:
-    tickets = HeldTickets(
+    tickets = ValidTicketLoader(
         base.ports, base.links, base.stores.payment_accounts, pages, features.registrations.actions
     )
     return [
         TicketPage(base.ports.clock, base.settings, pages, tickets),
-        TicketFiles(
+        TicketDownloads(
             base.ports, base.settings, base.links, pages, tickets, base.isolation, features.wallet_updates
         ),
-        AppleService(base.settings, features.wallet_updates),
+        AppleWalletOperations(base.settings, features.wallet_updates),
     ]
 
 
@@ -270,12 +272,12 @@ def preference_pages(base: Foundation, features: Features, pages: Pages) -> list
     notification = base.notification
     if notification is None:
         return []
-    actions, hashes = features.registrations.actions, AddressHashes.under(base.signer.secret)
-    resending = TicketsAgain(
+    actions, hashes = features.registrations.actions, AddressHashes.from_secret(base.signer.secret)
+    resending = ResendTicketsOperations(
         base.ports.clock, base.settings, base.event_cache, base.submitter.rules, notification, pages, actions
     )
     return [
-        PreferencePages(
+        MailPreferencePages(
             base.ports, base.settings, base.signer, notification, hashes, pages, actions, resending
         ),
         resending,
@@ -284,12 +286,12 @@ def preference_pages(base: Foundation, features: Features, pages: Pages) -> list
 
 def address_pages(base: Foundation, features: Features, pages: Pages) -> list[object]:
     """The pages that mail a link to an address: changing it, and finding its tickets."""
-    notification, letters = base.notification, features.mails.letters
-    if notification is None or notification.previews is None or letters is None:
+    notification, mailer = base.notification, features.mails.mailer
+    if notification is None or notification.previews is None or mailer is None:
         return []
     actions = features.registrations.actions
     return [
-        AddressChanges(
+        EmailChangeOperations(
             base.ports,
             base.settings,
             base.links,
@@ -298,10 +300,10 @@ def address_pages(base: Foundation, features: Features, pages: Pages) -> list[ob
             pages,
             actions,
             features.corrections,
-            letters,
+            mailer,
             AddressProofs(
                 base.ports, base.event_cache, base.submitter.random_bytes, base.reads, notification.secret_key
             ),
         ),
-        MyTickets(base.ports, base.settings, base.links, base.stores.brandings, pages, letters),
+        MyTicketsOperations(base.ports, base.settings, base.links, base.stores.brandings, pages, mailer),
     ]

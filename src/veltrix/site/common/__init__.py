@@ -1,1 +1,1 @@
-"""What all public pages share: rendering, forms, and the views of events and registrations."""
+"""Code shared by all public pages: rendering, form parsing, and view models of events and registrations."""

@@ -1,4 +1,4 @@
-"""When and where an event is, as its page shows it at a glance."""
+"""Formats an event's date, time, venue and programme for its public page, for tickets and for posters."""
 
 from __future__ import annotations
 
@@ -10,23 +10,23 @@ from urllib.parse import quote_plus
 
 from veltrix.domain.event import EventSpec, Text
 from veltrix.formatting.formats import (
-    clock_time,
-    day_and_hours,
-    local_time,
-    long_day,
+    format_day_and_hours,
+    format_iso_local,
+    format_long_day,
+    format_time_of_day,
     short_month,
     zone_label,
 )
 
-_MAP: Final = "https://www.google.com/maps/search/?api=1&query="
-"""Finds places by name and by address, and opens the map program of phones."""
+_MAP_SEARCH_URL: Final = "https://www.google.com/maps/search/?api=1&query="
+"""A map search that finds venues by name or address, and opens the map app on phones."""
 _ONLINE: Final = re.compile(r"\bonline\b|\bweb(?:inar|cast)?\b|\blive-?stream\b|\bzoom\b|://", re.IGNORECASE)
 
 
-class EventFacts(NamedTuple):
-    """The leaf of a calendar (`month`, `day`), the time in two lines, and the place with its address.
+class EventTimeAndVenue(NamedTuple):
+    """When and where an event is: a calendar icon (`month`, `day`), the time in two lines, and the venue.
 
-    `zone` is there for people elsewhere: it is empty if everybody comes to a place. `map` leads there.
+    `zone` is set only for events that are online or have no venue; `map` is a map link for all others.
     """
 
     month: str
@@ -39,48 +39,47 @@ class EventFacts(NamedTuple):
     map: str
 
 
-def event_facts(spec: EventSpec, language: str) -> EventFacts:
-    """The facts in one language."""
+def event_time_and_venue(spec: EventSpec, language: str) -> EventTimeAndVenue:
     times = spec.starts_ms(), spec.ends_ms(), spec.time_zone
     venue = spec.venue.best(language) if spec.venue else ""
     place, _, address = venue.partition(", ")
-    elsewhere = is_elsewhere(spec.venue)
-    return EventFacts(
+    remote = may_attend_remotely(spec.venue)
+    return EventTimeAndVenue(
         *short_month(spec.starts_ms(), spec.time_zone, language),
-        *day_and_hours(*times, language),
-        zone=zone_label(*times) if elsewhere else "",
+        *format_day_and_hours(*times, language),
+        zone=zone_label(*times) if remote else "",
         place=place,
         address=address,
-        map="" if elsewhere else _MAP + quote_plus(venue),
+        map="" if remote else _MAP_SEARCH_URL + quote_plus(venue),
     )
 
 
-class TicketDay(NamedTuple):
-    """When a ticket is valid, in words. `day` is empty if that is several days, and `clock` if it is all
-    day."""
+class TicketValidity(NamedTuple):
+    """When a ticket is valid; `words` is the text to show. `day` is empty for several days, and `clock` for a
+    whole day."""
 
     day: str
     clock: str
     words: str
 
 
-def ticket_day(spec: EventSpec, categories: Collection[str], language: str) -> TicketDay:
-    """When a ticket of these categories is valid. Of a longer event, it may be for one day, as the check-in
-    lists say that admit it."""
+def ticket_validity(spec: EventSpec, categories: Collection[str], language: str) -> TicketValidity:
+    """When a ticket of these categories is valid. At a multi-day event, that is a single day if all check-in
+    lists that admit the ticket open on that day."""
     times = spec.starts_ms(), spec.ends_ms(), spec.time_zone
-    first, last = day_and_hours(*times, language)
-    if not last.startswith("– "):
-        clock = clock_time(spec.starts_ms(), spec.time_zone, language)
-        return TicketDay(spec.starts_local[:10], clock, f"{first}, {clock}")
-    opens = {
-        None if each.window is None or each.window.opens_ms is None
-        else local_time(each.window.opens_ms, spec.time_zone)[:10]
-        for each in spec.check_in_lists if each.admits(categories)
+    first_line, second_line = format_day_and_hours(*times, language)
+    if not second_line.startswith("– "):
+        clock = format_time_of_day(spec.starts_ms(), spec.time_zone, language)
+        return TicketValidity(spec.starts_local[:10], clock, f"{first_line}, {clock}")
+    opening_days = {
+        None if check_in_list.window is None or check_in_list.window.opens_ms is None
+        else format_iso_local(check_in_list.window.opens_ms, spec.time_zone)[:10]
+        for check_in_list in spec.check_in_lists if check_in_list.admits(categories)
     }  # fmt: skip
-    day = opens.pop() if len(opens) == 1 else None
+    day = opening_days.pop() if len(opening_days) == 1 else None
     if day is None:
-        return TicketDay("", "", f"{first} {last}")
-    return TicketDay(day, "", long_day(date.fromisoformat(day), language))
+        return TicketValidity("", "", f"{first_line} {second_line}")
+    return TicketValidity(day, "", format_long_day(date.fromisoformat(day), language))
 
 
 class ProgrammeDay(NamedTuple):
@@ -93,21 +92,23 @@ class ProgrammeDay(NamedTuple):
 def programme(spec: EventSpec, language: str) -> list[ProgrammeDay]:
     """The programme in one language, in the organizer's order."""
     days: dict[int, list[tuple[str, str, str]]] = {}
-    for each in spec.programme:
-        details = each.details.best(language) if each.details else ""
-        days.setdefault(each.day, []).append((each.time, each.title.best(language), details))
-    first = date.fromisoformat(spec.starts_local[:10])
+    for item in spec.programme:
+        details = item.details.best(language) if item.details else ""
+        days.setdefault(item.day, []).append((item.time, item.title.best(language), details))
+    first_day = date.fromisoformat(spec.starts_local[:10])
     return [
-        ProgrammeDay(long_day(first + timedelta(days=day - 1), language) if len(days) > 1 else "", items)
+        ProgrammeDay(
+            format_long_day(first_day + timedelta(days=day - 1), language) if len(days) > 1 else "", items
+        )
         for day, items in days.items()
     ]
 
 
-def is_elsewhere(venue: Text | None) -> bool:
-    """Whether people may take part from other time zones."""
+def may_attend_remotely(venue: Text | None) -> bool:
+    """Whether attendees may be in other time zones: the event is online or has no venue."""
     return venue is None or is_online(venue.best())
 
 
 def is_online(venue: str) -> bool:
-    """Whether people need not go anywhere."""
+    """Whether the venue's text suggests an online event."""
     return _ONLINE.search(venue) is not None

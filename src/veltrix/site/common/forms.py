@@ -1,11 +1,11 @@
-"""Converts HTML form fields to API request bodies, and faults back to fields.
+"""Converts the registration form's fields to API request bodies, and validation errors back to field names.
 
 The fields of the first seat begin with `s0.`. Its add-ons are `s0.a.KEY`, or `s0.g.GROUP` if only one of a
-group can be chosen. `s0.price.TICKET` is what somebody wants to pay for it. Answers are `s0.q.KEY` or
-`q.KEY`, with a field `….CHOICE` for each choice of which there can be several. `s0.drawn` names the ticket
-and add-ons for which the page showed questions. With `s0.later`, the attendee answers them.
+group can be chosen. `s0.price.TICKET` is the price that the buyer chooses. Answers are `s0.q.KEY` or `q.KEY`,
+with a field `….CHOICE` for each option of a multiple choice. `s0.drawn` names the ticket and add-ons whose
+questions the page rendered. With `s0.later`, the attendee answers them later.
 
-`n.TICKET` is how many tickets of a kind somebody wants. `take_counts` makes seats of that.
+`n.TICKET` is the quantity of a ticket category; `apply_quantities` turns quantities into seats.
 """
 
 from __future__ import annotations
@@ -22,14 +22,14 @@ from veltrix.domain.countries import COUNTRIES
 from veltrix.domain.event import Category, EventSpec, Form, Question, QuestionKind, QuestionScope
 from veltrix.encoding.encryption import Answer
 from veltrix.schemas.registration_requests import BUYER_FIELDS, YES_OR_NO, RegisterBody, is_asked
-from veltrix.site.common.ticket_types import CategoryView, decimal_of, minor_of
+from veltrix.site.common.ticket_types import CategoryView, format_decimal_input, parse_decimal_input
 from veltrix.texts import texts
-from veltrix.web.problems import Explained, FaultAt, Problem, invalid_body
-from veltrix.web.requests import fault_of
+from veltrix.web.problems import Explained, FieldFault, Problem, invalid_body
+from veltrix.web.requests import parse_msgspec_error
 
 _FIELDS_MAX = 1_000
-COUNT: Final = "n."
-"""What the names of the number fields begin with."""
+QUANTITY_PREFIX: Final = "n."
+"""The name prefix of the quantity fields."""
 _SEAT_FIELD: Final = re.compile(r"s([0-9]{1,2})\.(.+)", re.DOTALL)
 
 
@@ -44,78 +44,86 @@ def read_form(raw: bytes) -> dict[str, str]:
     return dict(pairs)
 
 
-def seats_asked(values: dict[str, str], most: int) -> int:
-    """The number of seats in the form."""
-    found = re.match(r"\s*([0-9]{1,3})(?![0-9])", values.get("seats", ""))
-    return min(max(int(found[1]), 1), most) if found else 1
+def requested_seat_count(values: dict[str, str], maximum: int) -> int:
+    """The number of seats that the form requests, clamped to between 1 and `maximum`."""
+    match = re.match(r"\s*([0-9]{1,3})(?![0-9])", values.get("seats", ""))
+    return min(max(int(match[1]), 1), maximum) if match else 1
 
 
-def take_counts(values: dict[str, str], spec: EventSpec) -> list[int]:
-    """Give the form the seats that its number fields ask for, and return the places of the new ones.
+def apply_quantities(values: dict[str, str], spec: EventSpec) -> list[int]:
+    """Rewrite the seat fields in `values` to match the quantity fields, and return the indexes of the new
+    seats.
 
-    Seats keep what was typed for them, if need be with another ticket. The first one always stays, because it
-    is that of the person who registers; without any ticket it has the category "".
+    Seats keep their input, with another category if necessary. The first seat always stays, because it is the
+    contact's; if no ticket is chosen, its category is "".
     """
-    if not any(name.startswith(COUNT) for name in values):
+    if not any(name.startswith(QUANTITY_PREFIX) for name in values):
         return []
-    left = []
-    for each in spec.categories:
-        found = re.match(r"\s*([0-9]{1,3})(?![0-9])", values.get(COUNT + each.key, ""))
-        left += [each.key] * min(int(found[1]) if found else 0, limits.SEATS_PER_REGISTRATION_MAX)
-    left = left[: limits.SEATS_PER_REGISTRATION_MAX]
+    unassigned = []
+    for spec_category in spec.categories:
+        match = re.match(r"\s*([0-9]{1,3})(?![0-9])", values.get(QUANTITY_PREFIX + spec_category.key, ""))
+        unassigned += [spec_category.key] * min(
+            int(match[1]) if match else 0, limits.SEATS_PER_REGISTRATION_MAX
+        )
+    unassigned = unassigned[: limits.SEATS_PER_REGISTRATION_MAX]
     seats: list[tuple[int, str]] = []
     while (category := values.get(f"s{len(seats)}.category")) is not None:
-        kept = category in left
-        if kept:
-            left.remove(category)
-        seats.append((len(seats), category if kept else ""))
-    for place, (index, category) in enumerate(seats):
-        if not category and left:
-            seats[place] = index, left.pop(0)
+        still_requested = category in unassigned
+        if still_requested:
+            unassigned.remove(category)
+        seats.append((len(seats), category if still_requested else ""))
+    for position, (index, category) in enumerate(seats):
+        if not category and unassigned:
+            seats[position] = index, unassigned.pop(0)
     if seats and not seats[0][1]:
-        last = next((each for each in reversed(seats) if each[1]), None)
-        if last is not None:
-            seats.remove(last)
-            seats[0] = 0, last[1]
-    kept_seats = [each for each in seats if each[1] or not each[0]]
-    _renumber(values, [index for index, _ in kept_seats])
-    categories = [category for _, category in kept_seats] + left
+        last_seat = next((seat for seat in reversed(seats) if seat[1]), None)
+        if last_seat is not None:
+            seats.remove(last_seat)
+            seats[0] = 0, last_seat[1]
+    kept_seats = [seat for seat in seats if seat[1] or not seat[0]]
+    _renumber_seats(values, [index for index, _ in kept_seats])
+    categories = [category for _, category in kept_seats] + unassigned
     values |= {f"s{index}.category": category for index, category in enumerate(categories)}
     values["seats"] = str(len(categories))
     return list(range(len(kept_seats), len(categories)))
 
 
-def _renumber(values: dict[str, str], kept: list[int]) -> None:
+def _renumber_seats(values: dict[str, str], kept_indexes: list[int]) -> None:
     """Keep only these seats' fields, numbered from 0."""
-    if any(place != index for place, index in enumerate(kept)) or f"s{len(kept)}.category" in values:
+    if (
+        any(position != index for position, index in enumerate(kept_indexes))
+        or f"s{len(kept_indexes)}.category" in values
+    ):
         fields = [(name, _SEAT_FIELD.fullmatch(name)) for name in values]
-        found = {name: (int(match[1]), match[2]) for name, match in fields if match}
-        typed = {name: values.pop(name) for name in found}
-        for name, (index, field) in found.items():
-            if index in kept:
-                values[f"s{kept.index(index)}.{field}"] = typed[name]
+        seat_fields = {name: (int(match[1]), match[2]) for name, match in fields if match}
+        seat_values = {name: values.pop(name) for name in seat_fields}
+        for name, (index, field) in seat_fields.items():
+            if index in kept_indexes:
+                values[f"s{kept_indexes.index(index)}.{field}"] = seat_values[name]
 
 
-def copy_first(values: dict[str, str], name: str, categories: Iterable[Category]) -> None:
-    """Give a seat the answers and free add-ons of the first one, as its button `s1.same` asks for. What costs
-    money is chosen for each ticket."""
-    found = re.fullmatch(r"(s[0-9]{1,2}\.)same", name)
-    if found is None:
+def copy_first_seat(values: dict[str, str], name: str, categories: Iterable[Category]) -> None:
+    """Copy the first seat's answers and free add-ons to the seat whose button `name` (such as `s1.same`) was
+    pressed. Paid add-ons must be chosen for each ticket."""
+    match = re.fullmatch(r"(s[0-9]{1,2}\.)same", name)
+    if match is None:
         return
-    free = {each.key for each in categories if not each.may_cost}
+    free_keys = {category.key for category in categories if not category.may_cost}
 
-    def copied(seat: str) -> dict[str, str]:
-        extras = (f"{seat}a.", f"{seat}g.")
+    def copyable_fields(seat: str) -> dict[str, str]:
+        addon_prefixes = (f"{seat}a.", f"{seat}g.")
         return {
             field: text
             for field, text in values.items()
-            if field.startswith(f"{seat}q.") or (field.startswith(extras) and text in free)
+            if field.startswith(f"{seat}q.") or (field.startswith(addon_prefixes) and text in free_keys)
         }
 
-    first = copied("s0.")
-    for field in copied(found[1]):
+    first_seat_fields = copyable_fields("s0.")
+    for field in copyable_fields(match[1]):
         del values[field]
-    values |= {found[1] + each.removeprefix("s0."): text for each, text in first.items()}
+    values |= {
+        match[1] + field_name.removeprefix("s0."): text for field_name, text in first_seat_fields.items()
+    }
 
 
 def addons_chosen(
@@ -136,9 +144,9 @@ def addon_field(seat: int, key: str, group: str | None) -> str:
     return f"s{seat}.a.{key}" if group is None else f"s{seat}.g.{group}"
 
 
-def body_of(values: dict[str, str], spec: EventSpec, language: str) -> RegisterBody:
+def register_body_from_form(values: dict[str, str], spec: EventSpec, language: str) -> RegisterBody:
     """The API request body for these fields. Raises `Problem` invalid_body."""
-    count = seats_asked(values, limits.SEATS_PER_REGISTRATION_MAX)
+    count = requested_seat_count(values, limits.SEATS_PER_REGISTRATION_MAX)
     seats = []
     for index in range(count):
         category, addons = values.get(f"s{index}.category", ""), addons_chosen(values, index, spec.categories)
@@ -147,22 +155,24 @@ def body_of(values: dict[str, str], spec: EventSpec, language: str) -> RegisterB
             seat["addons"] = addons
         price = values.get(price_field(index, category), "").strip()
         if price:
-            seat["price_minor"] = _chosen_minor(price, index, spec.category(category))
+            seat["price_minor"] = _parse_chosen_price(price, index, spec.category(category))
         name, email = (values.get(f"s{index}.{field}", "").strip() for field in ("attendee", "email"))
         if name or email:
             seat["attendee"] = {"name": name, "email": email} if email else {"name": name}
-        asked = [each for each in spec.form.questions if is_asked(each, (category, *addons))]
+        questions = [question for question in spec.form.questions if is_asked(question, (category, *addons))]
         # None without answers, as the page's script sends it: both must count as the same request.
         if values.get(f"s{index}.later"):
             seat |= {"attendee": None, "answers": None, "answers_later": True}
         else:
-            seat["answers"] = answers_of(values, f"s{index}.q.", asked, QuestionScope.SEAT) or None
+            seat["answers"] = (
+                parse_form_answers(values, f"s{index}.q.", questions, QuestionScope.SEAT) or None
+            )
         seats.append(seat)
     version = values.get("form_version", "")
     body: dict[str, Any] = {
         "contact": {"name": values.get("name", ""), "email": values.get("email", ""), "locale": language},
         "seats": seats,
-        "answers": answers_of(values, "q.", spec.form.questions, QuestionScope.REGISTRATION),
+        "answers": parse_form_answers(values, "q.", spec.form.questions, QuestionScope.REGISTRATION),
         "form_version": int(version) if re.fullmatch(r"[0-9]{1,9}", version) else None,
         "access_code": values.get("code", "").strip() or None,
     }
@@ -174,24 +184,26 @@ def body_of(values: dict[str, str], spec: EventSpec, language: str) -> RegisterB
     try:
         return msgspec.convert(body, RegisterBody)
     except msgspec.ValidationError as error:
-        raise invalid_body(fault_of(str(error))) from None
+        raise invalid_body(parse_msgspec_error(str(error))) from None
 
 
-def _chosen_minor(text: str, seat: int, category: Category | None) -> int:
-    """The price that somebody typed for a seat. Raises `Problem` invalid_body."""
+def _parse_chosen_price(text: str, seat: int, category: Category | None) -> int:
+    """Parse the price that the buyer entered for a seat. Raises `Problem` invalid_body."""
     currency = "EUR" if category is None else category.currency
-    minor = minor_of(text, currency)
+    minor = parse_decimal_input(text, currency)
     if minor is None:
-        example = decimal_of(1_250, currency)
-        raise invalid_body(FaultAt(f"/seats/{seat}/price_minor", "no_number", {"example": example}))
+        example = format_decimal_input(1_250, currency)
+        raise invalid_body(FieldFault(f"/seats/{seat}/price_minor", "no_number", {"example": example}))
     return minor
 
 
 def chosen_prices(values: Mapping[str, str], tickets: Iterable[str], spec: EventSpec) -> list[int | None]:
-    """What people want to pay for these tickets, so far as it can be read."""
-    currencies = {each.key: each.currency for each in spec.categories if each.minimum_minor is not None}
+    """The price that the buyer entered for each ticket; None where it is fixed, missing or invalid."""
+    currencies = {
+        category.key: category.currency for category in spec.categories if category.minimum_minor is not None
+    }
     return [
-        minor_of(values.get(price_field(seat, key), "").strip(), currencies[key])
+        parse_decimal_input(values.get(price_field(seat, key), "").strip(), currencies[key])
         if key in currencies
         else None
         for seat, key in enumerate(tickets)
@@ -199,24 +211,25 @@ def chosen_prices(values: Mapping[str, str], tickets: Iterable[str], spec: Event
 
 
 def price_field(seat: int, key: str) -> str:
-    """The name of the field with the price that somebody chooses."""
+    """The name of the field for a price that the buyer chooses."""
     return f"s{seat}.price.{key}"
 
 
-def answers_of(
-    values: Mapping[str, str], prefix: str, asked: Iterable[Question], scope: QuestionScope
+def parse_form_answers(
+    values: Mapping[str, str], prefix: str, questions: Iterable[Question], scope: QuestionScope
 ) -> dict[str, Answer]:
-    """The answers. Browsers do not send unticked checkboxes, so a missing one means no."""
+    """The answers to the questions of this scope. Browsers do not send unticked checkboxes, so a missing one
+    means no."""
     answers: dict[str, Answer] = {}
-    for question in asked:
+    for question in questions:
         if question.scope is scope:
-            answer = answer_of(values, prefix, question)
+            answer = parse_form_answer(values, prefix, question)
             if answer is not None:
                 answers[question.key] = answer
     return answers
 
 
-def answer_of(values: Mapping[str, str], prefix: str, question: Question) -> Answer | None:
+def parse_form_answer(values: Mapping[str, str], prefix: str, question: Question) -> Answer | None:
     """The answer to a question; None if there is none."""
     field = prefix + question.key
     if question.kind in YES_OR_NO:
@@ -227,9 +240,9 @@ def answer_of(values: Mapping[str, str], prefix: str, question: Question) -> Ans
     return text if text.strip() else None
 
 
-def can_show(question: Question, answer: Answer | None) -> bool:
-    """Whether the question's field can have this answer. After a change of the form, older ones may not fit;
-    they stay until they are replaced."""
+def can_display_answer(question: Question, answer: Answer | None) -> bool:
+    """Whether the question's field can display this answer. After the form has changed, an older answer may
+    not fit; it is kept until it is replaced."""
     if answer is None:
         return True
     if question.kind is QuestionKind.MULTIPLE:
@@ -239,7 +252,7 @@ def can_show(question: Question, answer: Answer | None) -> bool:
     return question.kind is not QuestionKind.COUNTRY or answer in COUNTRIES
 
 
-def fields_of(prefix: str, answers: Mapping[str, Answer]) -> dict[str, str]:
+def answers_to_fields(prefix: str, answers: Mapping[str, Answer]) -> dict[str, str]:
     """Answers as form fields. A browser does not send unticked checkboxes, so false is left out."""
     fields: dict[str, str] = {}
     for key, answer in answers.items():
@@ -251,30 +264,35 @@ def fields_of(prefix: str, answers: Mapping[str, Answer]) -> dict[str, str]:
 
 
 def lacks_fields(values: Mapping[str, str], seat: int, spec: EventSpec) -> bool:
-    """Whether a seat's ticket has questions or add-ons that the page did not show, or does not go with the
-    chosen add-ons. That happens without JavaScript, when somebody chooses another ticket."""
-    drawn = values.get(f"s{seat}.drawn")
-    if drawn is None:
+    """Whether a seat's ticket has questions or add-ons that the page did not show, or does not allow the
+    chosen add-ons. That happens when a visitor without JavaScript chooses another ticket."""
+    rendered_for = values.get(f"s{seat}.drawn")
+    if rendered_for is None:
         return False
     ticket, addons = values.get(f"s{seat}.category", ""), addons_chosen(values, seat, spec.categories)
-    offered = {each.key for each in spec.categories if each.adds_to(ticket)}
+    offered = {category.key for category in spec.categories if category.adds_to(ticket)}
     if not offered.issuperset(addons):
         return True
-    return not set(_shown(spec, ticket, addons)) <= set(_shown(spec, drawn.partition(" ")[0], drawn.split()))
+    return not set(_visible_inputs(spec, ticket, addons)) <= set(
+        _visible_inputs(spec, rendered_for.partition(" ")[0], rendered_for.split())
+    )
 
 
-def _shown(spec: EventSpec, ticket: str, chosen: Collection[str]) -> Iterator[str]:
-    """The questions and add-ons that are shown for this ticket with these add-ons."""
-    yield from (each.key for each in spec.categories if each.adds_to(ticket))
+def _visible_inputs(spec: EventSpec, ticket: str, chosen: Collection[str]) -> Iterator[str]:
+    """Identifiers of the add-ons, price input and questions that the form shows for this ticket and these
+    add-ons."""
+    yield from (category.key for category in spec.categories if category.adds_to(ticket))
     yield from (
-        f"={each.key}" for each in spec.categories if each.key == ticket and each.minimum_minor is not None
+        f"={category.key}"
+        for category in spec.categories
+        if category.key == ticket and category.minimum_minor is not None
     )
     for question in spec.form.questions:
         if question.scope is QuestionScope.SEAT and is_asked(question, (ticket, *chosen)):
             yield f"?{question.key}"
 
 
-def field_of(pointer: str) -> str:
+def field_for_pointer(pointer: str) -> str:
     """The form field for a JSON pointer into the request body."""
     parts = pointer.split("/")[1:]
     if parts[:1] == ["contact"] and len(parts) > 1:
@@ -296,16 +314,19 @@ def field_of(pointer: str) -> str:
 def faults_by_field(errors: list[Explained], language: str) -> dict[str, str]:
     """Error messages by form field."""
     colon = texts(language, "formats")["colon"]
-    return {field_of(error.field): f"{error.fault}{colon} {error.remedy}" for error in errors}
+    return {field_for_pointer(error.field): f"{error.fault}{colon} {error.remedy}" for error in errors}
 
 
 def is_decided(problem: Problem) -> bool:
-    """Whether the problem is a decision, which stays the same for its Idempotency-Key."""
+    """Whether the problem is a recorded decision, so that a retry with the same Idempotency-Key gets it
+    again."""
     return "decision" in problem.members or problem.code == "key_reused"
 
 
 def seat_questions(form: Form, categories: Collection[str]) -> list[Question]:
-    """The questions of each seat that somebody with these categories is asked."""
+    """The per-seat questions that apply to a seat with these categories."""
     return [
-        each for each in form.questions if each.scope is QuestionScope.SEAT and is_asked(each, categories)
+        question
+        for question in form.questions
+        if question.scope is QuestionScope.SEAT and is_asked(question, categories)
     ]

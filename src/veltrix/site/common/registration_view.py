@@ -1,4 +1,8 @@
-"""The content of a registration's page, and of the page to try the API."""
+"""Builds the view model of the page behind a registration's link: status, tickets, add-ons, payment and
+refunds. Ticket pages and wallet passes use the same view.
+
+`group_operations` is unrelated: it prepares the OpenAPI description for the API documentation page.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +12,7 @@ from typing import Any, NamedTuple
 import msgspec
 from msgspec import UNSET
 
-from veltrix.commands.booked_occurrences import DateTogether, keepable_together
+from veltrix.commands.booked_occurrences import BookedOccurrence, total_retainable
 from veltrix.domain import limits
 from veltrix.domain.codes import find_code
 from veltrix.domain.credentials import Signer
@@ -36,21 +40,32 @@ from veltrix.domain.registration import (
     RegistrationStatus,
     Seat,
 )
-from veltrix.formatting.formats import amount, day_and_time, grouped, minute, money
-from veltrix.formatting.refund_terms import terms_for, to_giver
+from veltrix.formatting.formats import (
+    amount,
+    format_iban,
+    format_instant,
+    format_local_datetime,
+    format_price,
+)
+from veltrix.formatting.refund_terms import refund_terms_for, refund_to_previous_holder_text
 from veltrix.ports.queries import PoolView
-from veltrix.schemas.personal_data import RegistrationData
-from veltrix.schemas.registration_responses import arrival_text, is_unknown
-from veltrix.series.bookings.refund_methods import by_day, coming_back, owed_by_way, way_back
-from veltrix.site.common.event_view import date_cancelled, paragraphs, transfer_is_late
-from veltrix.site.common.ticket_types import ON_SALE, AppliedCode, CategoryView, TicketTypes
+from veltrix.schemas.personal_data import PersonalData
+from veltrix.schemas.registration_responses import arrival_text, is_missing_details
+from veltrix.series.bookings.refund_methods import (
+    describe_refunds_due,
+    refund_method,
+    refunds_due_by_method,
+    sum_refunds_by_day,
+)
+from veltrix.site.common.event_view import bank_transfer_is_late, occurrence_cancelled_text, paragraphs
+from veltrix.site.common.ticket_types import ON_SALE, AppliedCode, CategoryView, CategoryViewBuilder
 from veltrix.texts import texts
 from veltrix.web.links import Links
 
 
 class AddOnView(NamedTuple):
-    """An add-on of a ticket. `state` says in words if it has no place yet, or none any more. `back` says what
-    comes back if it is given back."""
+    """An add-on of a ticket. `state` is a text if the add-on is waitlisted, held or inactive. `back`
+    describes the refund if it is cancelled now."""
 
     number: int
     title: str
@@ -63,9 +78,9 @@ class AddOnView(NamedTuple):
 
 
 class SeatView(NamedTuple):
-    """A ticket as its holder sees it. `state` says what became of it if it is not active. `more`: the add-ons
-    that can still be added. `back` says what comes back for the whole ticket, and `place` which ticket of the
-    registration it is. With the link `claim`, its attendee enters what is still missing."""
+    """A ticket as its holder sees it. `place` is its position within the registration. `state` says why it is
+    not active. `more`: the add-ons that can still be added. `back` describes the refund for the ticket with
+    its add-ons. `claim` is the link with which its attendee enters missing details."""
 
     number: int
     place: int
@@ -87,13 +102,15 @@ class SeatView(NamedTuple):
 
 
 class PaymentView(NamedTuple):
-    """What the registration costs and how it is paid; amounts are empty if they are zero. `kept`: the total
-    is what the organizer keeps; `kept_part` is how much of it that is while some tickets are left.
-    `undecided`: the organizer may still keep the `refund`. `way_back` says how it arrives, and `sent` what
-    was sent back, when and to where. `account` is set while something has to be transferred. `to_giver`: what
-    goes to whoever passed the ticket on. `door_instead`: a transfer may not arrive in time. If all
-    this is about several `dates` that were given back, these say when they are. `several_ways`: their
-    money does not all go back in the same way."""
+    """What the registration costs and how it is paid; amounts are empty if they are zero.
+
+    `kept`: the total is a cancellation fee; `kept_part` is the fee included in the total while some tickets
+    remain. `undecided`: the organizer may still retain the `refund`. `way_back` says how the refund arrives,
+    and `sent` lists the refunds made. `account` is set while a bank transfer is due. `to_giver`: the part of
+    the refund that goes to the previous holder. `door_instead`: a bank transfer may not arrive in time.
+    `dates` lists the occurrences if the sums cover several cancelled ones; `several_ways`: their refunds use
+    different methods.
+    """
 
     total: str
     kept: bool
@@ -119,8 +136,8 @@ class PaymentView(NamedTuple):
 
 
 class PermissionView(NamedTuple):
-    """Something that people may allow. `seat` is the number of the ticket that it is about, if any;
-    `place` says which ticket of the registration that is."""
+    """A consent question and its answer. If it concerns one ticket, `seat` is that ticket's number and
+    `place` its position within the registration."""
 
     question: str
     label: str
@@ -130,9 +147,9 @@ class PermissionView(NamedTuple):
 
 
 class RegistrationPageView(NamedTuple):
-    """A registration as its holder sees it. `terms` say what comes back for tickets that are given back, and
-    `back` what that is now for all of them. `waiting` says what people on the waitlist should know, and
-    `visit` until when the visit of a card comes back."""
+    """A registration as its holder sees it. `terms` is the cancellation policy, and `back` the refund if all
+    tickets are cancelled now. `waiting` has hints for the waitlist. `visit` says until when cancelling
+    returns the visit to the pass."""
 
     status: str
     status_text: str
@@ -166,113 +183,112 @@ def offers_addons(event: Event, registration: Registration) -> bool:
     return (
         event.status is EventStatus.OPEN
         and registration.status in ACTIVE
-        and any(each.addon_to is not None for each in event.spec.categories)
+        and any(category.addon_to is not None for category in event.spec.categories)
     )
 
 
-class RegistrationViewer:
-    """Makes the content of the page behind a link. `single` is the only ticket that the link gives access to;
-    `ahead`: how many are before it on the waitlist."""
+class RegistrationViewBuilder:
+    """Builds a `RegistrationPageView`. `single` is the seat number if the link gives access to only one
+    ticket. `ahead` is the number of registrations ahead on the waitlist. Callers set the public attributes
+    before calling `view`."""
 
     def __init__(
         self,
         registration: Registration,
         event: Event,
-        opened: RegistrationData,
+        personal_data: PersonalData,
         signer: Signer,
         links: Links,
         language: str,
         now_ms: int,
-        single: int | None = None,
+        only_seat: int | None = None,
         ahead: int | None = None,
     ) -> None:
         self._registration = registration
         self._event = event
-        self._opened = opened
+        self._personal_data = personal_data
         self._signer = signer
         self._links = links
         self._language = language
         self._text: Mapping[str, str] = texts(language, "pages")
         self._now_ms = now_ms
-        self._single = single
-        self._ahead = ahead
+        self._only_seat = only_seat
+        self._waitlist_ahead = ahead
         self._can_change = can_change(registration, event)
         self.pools: Sequence[PoolView] = ()
         """The event's free seats, if add-ons can still be added."""
-        self.asks_account, self.refund_iban = False, ""
-        """Whether money goes back to an account that this page's reader enters, and that account if it is
-        known."""
-        self.takes_money = True
-        """Whether real tickets can be paid online."""
-        self.left_by_bank_minor: int | None = None
-        """How much can still go back online after a bank has taken money back; None if none has."""
+        self.needs_refund_account, self.refund_iban = False, ""
+        """Whether the refund goes to a bank account that the reader enters, and its IBAN if it is known."""
+        self.accepts_real_payments = True
+        """Whether the organizer can take real online payments, as opposed to practice mode."""
+        self.refundable_after_chargeback_minor: int | None = None
+        """How much can still be refunded online after a chargeback; None without a chargeback."""
         self.places: Mapping[int, int] = {}
-        """How many wait before each waiting add-on, by seat number."""
-        self.paid_dates: Sequence[DateTogether] = (DateTogether(registration, event),)
-        """The dates whose money is shown as one sum."""
+        """How many are ahead of each waitlisted add-on, by seat number."""
+        self.summed_occurrences: Sequence[BookedOccurrence] = (BookedOccurrence(registration, event),)
+        """The occurrences of a booking whose payments are shown as one sum."""
 
     def view(self) -> RegistrationPageView:
-        """The content of the page."""
-        registration, event, single = self._registration, self._event, self._single
-        shown, lead = self._status()
+        registration, event, only_seat = self._registration, self._event, self._only_seat
+        status, lead = self._status()
         seats = [
-            self._seat(index, seat)
+            self._seat_view(index, seat)
             for index, seat in enumerate(registration.seats)
-            if seat.addon is UNSET and single in (None, seat.number)
+            if seat.addon is UNSET and only_seat in (None, seat.number)
         ]
-        if single is not None and shown in ACTIVE and not seats[0].active:
-            shown, lead = RegistrationStatus.CANCELLED, self._text["lead_returned"]
-        person = self._opened.person if single is None else self._opened.seats.get(single)
-        active = self._can_change and shown in ACTIVE
+        if only_seat is not None and status in ACTIVE and not seats[0].active:
+            status, lead = RegistrationStatus.CANCELLED, self._text["lead_returned"]
+        person = self._personal_data.person if only_seat is None else self._personal_data.seats.get(only_seat)
+        active = self._can_change and status in ACTIVE
         return RegistrationPageView(
-            status=shown.value,
-            status_text=self._status_text(shown),
+            status=status.value,
+            status_text=self._status_text(status),
             lead=lead,
             name=person.name if person else "",
             email=person.email if person else "",
             seats=seats,
-            payment=None if single is not None else self._payment(),
+            payment=None if only_seat is not None else self._payment_view(),
             arrival=arrival_text(registration.arrival),
-            decided_at=minute(registration.decided_ms, event.spec.time_zone, self._language),
+            decided_at=format_instant(registration.decided_ms, event.spec.time_zone, self._language),
             zone=event.spec.time_zone,
-            may_confirm=active and single is None and self._may_confirm(),
+            may_confirm=active and only_seat is None and self._may_confirm(),
             may_change=active and person is not None,
-            may_cancel=active and single is None and self._may_return(registration.active_seats()),
+            may_cancel=active and only_seat is None and self._may_cancel(registration.active_seats()),
             permissions=list(self._permissions()),
-            terms=self._terms() if active else "",
-            back=self._back(registration.active_seats()),
+            terms=self._cancellation_policy() if active else "",
+            back=self._refund_preview(registration.active_seats()),
             practice=registration.is_practice,
-            waiting=list(self._waiting()) if shown is RegistrationStatus.WAITLISTED else [],
-            visit=self._visit() if active and single is None else "",
+            waiting=list(self._waitlist_hints()) if status is RegistrationStatus.WAITLISTED else [],
+            visit=self._visit_deadline_text() if active and only_seat is None else "",
         )
 
-    def _waiting(self) -> Iterator[str]:
-        """What people on the waitlist should know: what they may wait for, and when they pay."""
+    def _waitlist_hints(self) -> Iterator[str]:
+        """Hints for a waitlisted registration: how tickets from several pools wait, and when payment is
+        due."""
         spec = self._event.spec
         tickets = self._registration.tickets()
-        kinds = [spec.category(each.category) for each in tickets]
-        if len({pool for each in kinds if each is not None for pool in each.pools}) > 1:
+        categories = [spec.category(ticket.category) for ticket in tickets]
+        if len({pool for category in categories if category is not None for pool in category.pools}) > 1:
             yield self._text["waits_rule"]
-        if any(each.price_minor for each in tickets):
+        if any(ticket.price_minor for ticket in tickets):
             yield self._text["pay_waits"]
 
-    def _terms(self) -> str:
-        """What was promised to whoever gives tickets back."""
-        return terms_for(self._event.spec, self._registration, self._now_ms, self._language)
+    def _cancellation_policy(self) -> str:
+        return refund_terms_for(self._event.spec, self._registration, self._now_ms, self._language)
 
-    def _visit(self) -> str:
-        """Until when the visit of a card that paid for this date comes back."""
+    def _visit_deadline_text(self) -> str:
+        """Until when cancelling returns the visit to the pass that paid for this occurrence."""
         spec = self._event.spec
         if self._registration.visit is UNSET:
             return ""
         until_ms = visit_returns_until_ms(spec, self._registration)
         if until_ms <= self._now_ms:
             return self._text["card_visit_lost"]
-        time = minute(until_ms, spec.time_zone, self._language)
+        time = format_instant(until_ms, spec.time_zone, self._language)
         return self._text["card_visit_until"].format(time=time)
 
-    def _back(self, seats: Sequence[Seat]) -> str:
-        """What comes back if these seats are given back now, to where and by when."""
+    def _refund_preview(self, seats: Sequence[Seat]) -> str:
+        """Describe the refund if these seats are cancelled now: amount, method, fee and recipient."""
         registration, text = self._registration, self._text
         if registration.visit is not UNSET:
             late = is_late(self._event.spec, registration, self._now_ms)
@@ -281,109 +297,126 @@ class RegistrationViewer:
         if payment is UNSET or not payment.paid_minor:
             return ""
         numbers = {seat.number for seat in seats}
-        found = back_minor(self._event.spec, registration, numbers, self._now_ms)
-        after = if_given_back(self._event.spec, registration, numbers, self._now_ms)
+        refund_and_fee = back_minor(self._event.spec, registration, numbers, self._now_ms)
+        after_cancellation = if_given_back(self._event.spec, registration, numbers, self._now_ms)
         currency = registration.seats[0].currency
-        if found is None:
-            said = text["cancel_refund"]
-        elif not found[0]:
+        if refund_and_fee is None:
+            message = text["cancel_refund"]
+        elif not refund_and_fee[0]:
             return text["back_nothing"]
-        elif self.left_by_bank_minor is not None and found[0] > self.left_by_bank_minor:
-            return text["owed_disputed" if self._single is None else "cancel_refund"]
+        elif (
+            self.refundable_after_chargeback_minor is not None
+            and refund_and_fee[0] > self.refundable_after_chargeback_minor
+        ):
+            return text["owed_disputed" if self._only_seat is None else "cancel_refund"]
         else:
-            shown, kept = (amount(minor, currency, self._language) for minor in found)
-            way = way_back(after)
-            said = text[f"back_{way}"].format(amount=shown)
-            if way == "transfer" and self.asks_account:
-                known = text["refund_goes"].format(iban=masked(self.refund_iban))
-                said += " " + (known if self.refund_iban else text["refund_asks"])
-            if found[1]:
-                said += " " + text["back_kept"].format(amount=kept)
-        if self._single is not None:
-            return f"{said} {text['back_to_giver']}"
-        giver_minor = to_giver_minor(after) - to_giver_minor(registration)
-        all_minor = min(payment.paid_minor, registration.total_minor()) - after.total_minor()
-        return f"{said} {to_giver(giver_minor, all_minor, currency, self._language)}".rstrip()
+            refund, fee = (amount(minor, currency, self._language) for minor in refund_and_fee)
+            method = refund_method(after_cancellation)
+            message = text[f"back_{method}"].format(amount=refund)
+            if method == "transfer" and self.needs_refund_account:
+                account_text = text["refund_goes"].format(iban=mask_iban(self.refund_iban))
+                message += " " + (account_text if self.refund_iban else text["refund_asks"])
+            if refund_and_fee[1]:
+                message += " " + text["back_kept"].format(amount=fee)
+        if self._only_seat is not None:
+            return f"{message} {text['back_to_giver']}"
+        previous_holder_minor = to_giver_minor(after_cancellation) - to_giver_minor(registration)
+        refund_total_minor = (
+            min(payment.paid_minor, registration.total_minor()) - after_cancellation.total_minor()
+        )
+        previous_holder_text = refund_to_previous_holder_text(
+            previous_holder_minor, refund_total_minor, currency, self._language
+        )
+        return f"{message} {previous_holder_text}".rstrip()
 
-    def _to_giver(self) -> str:
-        """What of the refund that is owed goes to whoever paid and passed the ticket on. Of a cancelled
-        event, everything can go back."""
-        found = self._registration
+    def _previous_holder_refund_text(self) -> str:
+        """Describe the part of the refund that goes to the previous holder, who paid for the ticket. For a
+        cancelled event, a full refund is assumed."""
+        registration = self._registration
         if self._event.status is EventStatus.CANCELLED:
-            found = if_returned(found, cancelled=True)
-        all_minor = 0 if found.payment is UNSET else found.payment.paid_minor - found.total_minor()
-        return to_giver(to_giver_minor(found), all_minor, found.seats[0].currency, self._language)
+            registration = if_returned(registration, cancelled=True)
+        refund_total_minor = (
+            0
+            if registration.payment is UNSET
+            else registration.payment.paid_minor - registration.total_minor()
+        )
+        return refund_to_previous_holder_text(
+            to_giver_minor(registration), refund_total_minor, registration.seats[0].currency, self._language
+        )
 
-    def _way_back(self, due_minor: int) -> str:
-        """How a refund that is owed arrives, and to whom. The organizer may still have to decide it, for
-        tickets that were given back and for a cancelled event."""
+    def _refund_method_text(self, due_minor: int) -> str:
+        """Describe how and to whom a refund that is due is paid. For cancelled tickets and cancelled events,
+        the organizer may still have to decide on it."""
         text, registration = self._text, self._registration
         if due_minor < 0:
-            owed = owed_by_way(each.registration for each in self.paid_dates)
-            way = next(iter(owed), way_back(registration))
+            due_by_method = refunds_due_by_method(
+                occurrence.registration for occurrence in self.summed_occurrences
+            )
+            method = next(iter(due_by_method), refund_method(registration))
             undecided = self._is_undecided()
-            said: str = text["owed_undecided" if undecided else f"owed_{way}"]
-            if len(owed) > 1 and not undecided:
-                said = coming_back(owed, registration.seats[0].currency, self._language)
-            minor = sure_minor(self._event.spec, registration)
-            if undecided and len(self.paid_dates) > 1:
-                minor = -due_minor - keepable_together(self.paid_dates)
-            if minor:
-                shown = amount(minor, registration.seats[0].currency, self._language)
-                said += " " + text["at_least"].format(amount=shown)
-            return f"{said} {self._to_giver()}".rstrip()
+            message: str = text["owed_undecided" if undecided else f"owed_{method}"]
+            if len(due_by_method) > 1 and not undecided:
+                message = describe_refunds_due(due_by_method, registration.seats[0].currency, self._language)
+            guaranteed_minor = sure_minor(self._event.spec, registration)
+            if undecided and len(self.summed_occurrences) > 1:
+                guaranteed_minor = -due_minor - total_retainable(self.summed_occurrences)
+            if guaranteed_minor:
+                guaranteed = amount(guaranteed_minor, registration.seats[0].currency, self._language)
+                message += " " + text["at_least"].format(amount=guaranteed)
+            return f"{message} {self._previous_holder_refund_text()}".rstrip()
         cancelled = self._event.status is EventStatus.CANCELLED
         return text["owed_undecided"] if cancelled and returnable_minor(registration, cancelled=True) else ""
 
     def _is_undecided(self) -> bool:
-        """Whether the organizer still decides about some of the money that the page shows."""
-        return any(undecided_minor(each.registration) for each in self.paid_dates)
+        """Whether the organizer has yet to decide on a refund for any of the occurrences shown."""
+        return any(undecided_minor(occurrence.registration) for occurrence in self.summed_occurrences)
 
-    def _sent(self, returned: Sequence[Money]) -> Iterator[str]:
-        """What was sent back. It is not known when from before rules version 7."""
+    def _refund_history(self, refunds: Sequence[Money]) -> Iterator[str]:
+        """One sentence for each refund made. Refunds from before rules version 7 have no time and are left
+        out."""
         text, zone, currency = self._text, self._event.spec.time_zone, self._registration.seats[0].currency
-        ways = {MoneySource.PROVIDER: "sent_online", MoneySource.TRANSFER: "sent_transfer"}
-        for each in by_day(returned, zone) if len(self.paid_dates) > 1 else returned:
-            if each.at_ms is not UNSET:
-                yield text[ways.get(each.source, "sent_by_hand")].format(
-                    amount=amount(each.amount_minor, currency, self._language),
-                    time=minute(each.at_ms, zone, self._language),
+        text_keys = {MoneySource.PROVIDER: "sent_online", MoneySource.TRANSFER: "sent_transfer"}
+        for refund in sum_refunds_by_day(refunds, zone) if len(self.summed_occurrences) > 1 else refunds:
+            if refund.at_ms is not UNSET:
+                yield text[text_keys.get(refund.source, "sent_by_hand")].format(
+                    amount=amount(refund.amount_minor, currency, self._language),
+                    time=format_instant(refund.at_ms, zone, self._language),
                 )
 
     def _permissions(self) -> Iterator[PermissionView]:
-        """What this page's reader can allow."""
-        registration, single = self._registration, self._single
-        person = self._opened.person if single is None else self._opened.seats.get(single)
+        """The consent questions that the reader may answer."""
+        registration, only_seat = self._registration, self._only_seat
+        person = self._personal_data.person if only_seat is None else self._personal_data.seats.get(only_seat)
         if person is None or registration.status not in ACTIVE:
             return
         for question in self._event.spec.form.questions:
             if question.kind is not QuestionKind.PERMISSION:
                 continue
             label, key = question.label.best(self._language), question.key
-            of_seat = question.scope is QuestionScope.SEAT
-            if single is not None or not of_seat:
-                if of_seat or single is None or key in person.answers:
+            per_seat = question.scope is QuestionScope.SEAT
+            if only_seat is not None or not per_seat:
+                if per_seat or only_seat is None or key in person.answers:
                     yield PermissionView(key, label, person.answers.get(key) is True)
                 continue
-            given = dict(enumerate(person.seat_answers))
+            answers_by_index = dict(enumerate(person.seat_answers))
             for index, seat in enumerate(registration.seats):
                 if seat.active and seat.addon is UNSET and seat.box is None:
-                    allowed = (given.get(index) or {}).get(key) is True
-                    place = registration.place_of(seat.number)
-                    yield PermissionView(key, label, allowed, seat.number, place)
+                    allowed = (answers_by_index.get(index) or {}).get(key) is True
+                    position = registration.place_of(seat.number)
+                    yield PermissionView(key, label, allowed, seat.number, position)
 
-    def _status_text(self, shown: RegistrationStatus) -> str:
+    def _status_text(self, status: RegistrationStatus) -> str:
         seats = self._registration.seats
-        if shown is RegistrationStatus.CANCELLED and all(seat.passed_on is not UNSET for seat in seats):
+        if status is RegistrationStatus.CANCELLED and all(seat.passed_on is not UNSET for seat in seats):
             return self._text["status_passed_on"]
-        return self._text[f"status_{shown.value}"]
+        return self._text[f"status_{status.value}"]
 
     def _status(self) -> tuple[RegistrationStatus, str]:
-        """The status as it is shown, and what it means."""
+        """The status to show, and a sentence that explains it."""
         registration, event, text = self._registration, self._event, self._text
         status, zone = registration.status, event.spec.time_zone
         if event.status is EventStatus.CANCELLED:
-            lead = date_cancelled(event, self._language) or text["lead_event_cancelled"]
+            lead = occurrence_cancelled_text(event, self._language) or text["lead_event_cancelled"]
             return RegistrationStatus.CANCELLED, lead
         is_past = status is RegistrationStatus.CONFIRMED and event.spec.ends_ms() <= self._now_ms
         if is_past or (event.status is EventStatus.ENDED and status in ACTIVE):
@@ -392,19 +425,20 @@ class RegistrationViewer:
             deadline_ms = min(registration.hold_deadline_ms or 0, event.spec.ends_ms())
             lead = "lead_held" if self._may_confirm() else "lead_held_organizer"
             if registration.payment and registration.payment.method is not PaymentMethod.AT_DOOR:
-                by_others = self._single is not None  # the contact pays
+                by_others = self._only_seat is not None  # the contact pays
                 lead = f"lead_held_{'friend' if by_others else registration.payment.method.value}"
-            return status, text[lead].format(deadline=minute(deadline_ms, zone, self._language))
+            return status, text[lead].format(deadline=format_instant(deadline_ms, zone, self._language))
         if status is RegistrationStatus.CANCELLED and all(
             seat.passed_on is not UNSET for seat in registration.seats
         ):
             return status, text["lead_passed_on"]
-        if status is RegistrationStatus.WAITLISTED and not self._ahead:
+        if status is RegistrationStatus.WAITLISTED and not self._waitlist_ahead:
             return status, text["lead_next"]
-        return status, text[f"lead_{status.value}"].format(ahead=self._ahead)
+        return status, text[f"lead_{status.value}"].format(ahead=self._waitlist_ahead)
 
     def _may_confirm(self) -> bool:
-        """Whether people confirm this hold themselves. What is paid is confirmed by the organizer."""
+        """Whether the contact may confirm this hold. Never if the event or the registration involves
+        payment."""
         spec, registration = self._event.spec, self._registration
         if registration.status is not RegistrationStatus.HELD:
             return False
@@ -412,59 +446,68 @@ class RegistrationViewer:
             return False
         return spec.holds is None or spec.holds.registrant_may_confirm
 
-    def _may_return(self, seats: Sequence[Seat]) -> bool:
-        """Whether people may give these places back. They may always leave a waitlist, and give up a hold."""
+    def _may_cancel(self, seats: Sequence[Seat]) -> bool:
+        """Whether the holder may cancel these seats. Leaving a waitlist and releasing a hold are always
+        allowed."""
         if any(seat.checked_in_ms is not None for seat in seats):
             return False
         confirmed = self._registration.status is RegistrationStatus.CONFIRMED
-        theirs = any(seat.has_place and seat.held_until_ms is None for seat in seats)
-        return may_return(self._event.spec, self._registration, self._now_ms) or not (confirmed and theirs)
+        has_firm_seat = any(seat.has_place and seat.held_until_ms is None for seat in seats)
+        return may_return(self._event.spec, self._registration, self._now_ms) or not (
+            confirmed and has_firm_seat
+        )
 
-    def _seat(self, index: int, seat: Seat) -> SeatView:
+    def _seat_view(self, index: int, seat: Seat) -> SeatView:
         registration, event = self._registration, self._event
         addons = [
-            each
-            for each in registration.seats
-            if each.addon is not UNSET and each.addon.ticket == seat.number
+            other
+            for other in registration.seats
+            if other.addon is not UNSET and other.addon.ticket == seat.number
         ]
-        order = [each.key for each in event.spec.categories]
-        addons.sort(key=lambda each: order.index(each.category) if each.category in order else len(order))
+        category_order = [category.key for category in event.spec.categories]
+        addons.sort(
+            key=lambda addon: (
+                category_order.index(addon.category)
+                if addon.category in category_order
+                else len(category_order)
+            )
+        )
         name, email = self._attendee(index, seat)
         active = self._can_change and seat.active
         ticket = ""
-        hidden = self._single is None and seat.is_transferred
+        hidden = self._only_seat is None and seat.is_transferred
         if active and registration.status is RegistrationStatus.CONFIRMED and not hidden:
             ticket = self._signer.ticket(registration.event, seat.number, seat.holder)
-        several = len(registration.tickets()) > 1 or self._single is not None
-        passed_on = seat.passed_on is not UNSET
-        going = [seat, *(each for each in addons if each.active)]
+        several = len(registration.tickets()) > 1 or self._only_seat is not None
+        transferred = seat.passed_on is not UNSET
+        ticket_and_addons = [seat, *(addon for addon in addons if addon.active)]
         return SeatView(
             seat.number,
             registration.place_of(seat.number),
             self._title(seat),
             self._text["card_pays"]
             if registration.visit
-            else money(seat.price_minor, seat.currency, self._language),
+            else format_price(seat.price_minor, seat.currency, self._language),
             seat.active,
-            "" if seat.active else self._text["seat_passed_on" if passed_on else "seat_cancelled"],
+            "" if seat.active else self._text["seat_passed_on" if transferred else "seat_cancelled"],
             name,
             email,
             seat.checked_in_ms is not None,
             ticket,
             self._links.ticket_qr_code(event.id, ticket).svg() if ticket else "",
-            active and several and self._may_return(going),
-            self._back(going),
+            active and several and self._may_cancel(ticket_and_addons),
+            self._refund_preview(ticket_and_addons),
             active and event.spec.passing_on and seat.checked_in_ms is None,
-            [self._addon(each, seat) for each in addons] if seat.active else [],
-            self._more(seat, addons) if active and self._single is None else [],
-            self._claim(index, seat) if active and self._single is None else "",
+            [self._addon_view(addon, seat) for addon in addons] if seat.active else [],
+            self._available_addons(seat, addons) if active and self._only_seat is None else [],
+            self._claim_link(index, seat) if active and self._only_seat is None else "",
         )
 
-    def _claim(self, index: int, seat: Seat) -> str:
-        """The link for the attendee of a ticket about which something must still be known; empty if nothing
-        is missing. The first ticket is the contact's."""
-        person, spec = self._opened.person, self._event.spec
-        if person is None or not is_unknown(self._registration, index, person, spec):
+    def _claim_link(self, index: int, seat: Seat) -> str:
+        """The link with which a ticket's attendee enters missing details; empty if none are missing. The
+        first ticket is the contact's."""
+        person, spec = self._personal_data.person, self._event.spec
+        if person is None or not is_missing_details(self._registration, index, person, spec):
             return ""
         return self._links.page(self._signer.seat_link(self._registration.id, seat.number, seat.holder))
 
@@ -477,23 +520,24 @@ class RegistrationViewer:
         return title
 
     def _attendee(self, index: int, seat: Seat) -> tuple[str, str]:
-        """Who has the ticket, if it is not the contact. The address only if the contact entered it."""
-        if self._single is not None:
+        """Name and address of the ticket's attendee, if that is not the contact. The address is shown only if
+        the contact entered it."""
+        if self._only_seat is not None:
             return "", ""
-        opened = self._opened
-        if seat.number in opened.seats:
-            holder = opened.seats[seat.number]
+        personal_data = self._personal_data
+        if seat.number in personal_data.seats:
+            holder = personal_data.seats[seat.number]
             if holder is None:
                 return "", ""
             return holder.name, "" if seat.is_transferred else holder.email
-        attendees = [] if opened.person is None else opened.person.attendees
-        named = attendees[index] if index < len(attendees) else None
-        return (named.name, named.email or "") if named else ("", "")
+        attendees = [] if personal_data.person is None else personal_data.person.attendees
+        attendee = attendees[index] if index < len(attendees) else None
+        return (attendee.name, attendee.email or "") if attendee else ("", "")
 
-    def _addon(self, seat: Seat, ticket: Seat) -> AddOnView:
+    def _addon_view(self, seat: Seat, ticket: Seat) -> AddOnView:
         assert seat.addon is not UNSET
         text, status, state = self._text, seat.addon.status, ""
-        price = money(seat.price_minor, seat.currency, self._language)
+        price = format_price(seat.price_minor, seat.currency, self._language)
         waits = seat.active and status is AddOnStatus.WAITING
         if waits:
             state = text["addon_waiting"]
@@ -501,7 +545,7 @@ class RegistrationViewer:
                 state = text["addon_in_line"].format(place=self.places[seat.number] + 1)
             price = text["addon_price_later"].format(price=price) if seat.price_minor else ""
         elif seat.active and status is AddOnStatus.HELD:
-            deadline = minute(seat.held_until_ms or 0, self._event.spec.time_zone, self._language)
+            deadline = format_instant(seat.held_until_ms or 0, self._event.spec.time_zone, self._language)
             state = text["addon_held"].format(deadline=deadline)
         elif not seat.active:
             reasons = {AddOnStatus.FULL: "addon_full", AddOnStatus.EXPIRED: "addon_unpaid"}
@@ -514,48 +558,48 @@ class RegistrationViewer:
             seat.active,
             state,
             waits,
-            may_cancel and self._may_return([seat]),
-            "" if waits else self._back([seat]),
+            may_cancel and self._may_cancel([seat]),
+            "" if waits else self._refund_preview([seat]),
         )
 
-    def _more(self, ticket: Seat, addons: Sequence[Seat]) -> list[CategoryView]:
-        """The add-ons that this ticket can still have."""
+    def _available_addons(self, ticket: Seat, addons: Sequence[Seat]) -> list[CategoryView]:
+        """The add-ons that can still be added to this ticket."""
         spec = self._event.spec
         windows = spec.windows or (Window(),)
-        if not self.pools or not any(each.contains(self._now_ms) for each in windows):
+        if not self.pools or not any(window.contains(self._now_ms) for window in windows):
             return []
         code = None if ticket.code is UNSET else find_code(spec, ticket.code)
         applied = None if code is None else AppliedCode(code, None)
-        views = TicketTypes(spec, self._language, self._now_ms, self.pools, 0, applied).views()
-        has = {seat.category for seat in addons if seat.active}
-        groups = {each.group for each in views if each.key in has and each.group}
+        views = CategoryViewBuilder(spec, self._language, self._now_ms, self.pools, 0, applied).views()
+        chosen_keys = {seat.category for seat in addons if seat.active}
+        chosen_groups = {addon.group for addon in views if addon.key in chosen_keys and addon.group}
         return [
-            each
-            for each in views
-            if each.fits(ticket.category)
-            and each.offer in ON_SALE
-            and each.key not in has
-            and each.group not in groups
-            and len(has) < limits.ADDONS_PER_TICKET_MAX
+            addon
+            for addon in views
+            if addon.fits(ticket.category)
+            and addon.offer in ON_SALE
+            and addon.key not in chosen_keys
+            and addon.group not in chosen_groups
+            and len(chosen_keys) < limits.ADDONS_PER_TICKET_MAX
         ]
 
-    def _payment(self) -> PaymentView | None:
+    def _payment_view(self) -> PaymentView | None:
         """What it costs and how it is paid; None if it is free."""
         registration, language, spec = self._registration, self._language, self._event.spec
         payment = registration.payment
-        dates = [each.registration for each in self.paid_dates]
-        payments = [each.payment for each in dates if each.payment is not UNSET]
-        total_minor = sum(each.total_minor() for each in dates)
-        paid_minor = sum(each.paid_minor for each in payments)
-        if self._event.status is EventStatus.CANCELLED:  # nobody owes anything for it
+        registrations = [occurrence.registration for occurrence in self.summed_occurrences]
+        payments = [booked.payment for booked in registrations if booked.payment is not UNSET]
+        total_minor = sum(booked.total_minor() for booked in registrations)
+        paid_minor = sum(booked_payment.paid_minor for booked_payment in payments)
+        if self._event.status is EventStatus.CANCELLED:  # nothing is due for a cancelled event
             total_minor = min(total_minor, paid_minor)
-        returned = [back for each in payments for back in each.returned or ()]
-        returned_minor = sum(each.amount_minor for each in returned)
-        if not total_minor and not paid_minor and not returned_minor:
+        refunds = [refund for booked_payment in payments for refund in booked_payment.returned or ()]
+        refunded_minor = sum(refund.amount_minor for refund in refunds)
+        if not total_minor and not paid_minor and not refunded_minor:
             return None
         currency = registration.seats[0].currency
 
-        def shown(minor: int) -> str:
+        def format_positive(minor: int) -> str:
             return amount(minor, currency, language) if minor > 0 else ""
 
         due_minor = 0 if payment is UNSET else total_minor - paid_minor
@@ -565,41 +609,44 @@ class RegistrationViewer:
         online = owes and spec.payment is not None and spec.payment.online is not None
         is_real = registration.status is RegistrationStatus.CONFIRMED or bool(registration.invoices)
         if is_real and not registration.is_practice:
-            online = online and self.takes_money
-        by_transfer = payment is not UNSET and payment.method is PaymentMethod.TRANSFER
-        account = terms if owes and by_transfer else None
+            online = online and self.accepts_real_payments
+        by_bank_transfer = payment is not UNSET and payment.method is PaymentMethod.TRANSFER
+        account = terms if owes and by_bank_transfer else None
         deadline_ms, note = registration.hold_deadline_ms, terms.instructions if terms else None
         return PaymentView(
-            shown(total_minor),
+            format_positive(total_minor),
             registration.status not in SEATED,
-            shown(registration.kept_minor()) if registration.status in SEATED else "",
-            shown(paid_minor + returned_minor),
-            shown(returned_minor),
-            shown(due_minor),
-            shown(-due_minor),
+            format_positive(registration.kept_minor()) if registration.status in SEATED else "",
+            format_positive(paid_minor + refunded_minor),
+            format_positive(refunded_minor),
+            format_positive(due_minor),
+            format_positive(-due_minor),
             self._is_undecided(),
-            "" if payment is UNSET else self._way_back(due_minor),
-            list(self._sent(returned)),
+            "" if payment is UNSET else self._refund_method_text(due_minor),
+            list(self._refund_history(refunds)),
             at_door and self._now_ms < spec.ends_ms() and self._event.status is not EventStatus.ENDED,
             online,
             account,
-            "" if account is None else grouped(account.iban),
+            "" if account is None else format_iban(account.iban),
             "" if account is None else payment_reference(registration),
-            "" if deadline_ms is None else minute(deadline_ms, spec.time_zone, language),
+            "" if deadline_ms is None else format_instant(deadline_ms, spec.time_zone, language),
             "" if note is None else note.best(language),
-            self._to_giver(),
+            self._previous_holder_refund_text(),
             account is not None
             and bool(spec.payment and spec.payment.at_door)
-            and transfer_is_late(spec, self._now_ms),
-            [day_and_time(each.event.spec.starts_local, language) for each in self.paid_dates]
-            if len(dates) > 1
+            and bank_transfer_is_late(spec, self._now_ms),
+            [
+                format_local_datetime(occurrence.event.spec.starts_local, language)
+                for occurrence in self.summed_occurrences
+            ]
+            if len(registrations) > 1
             else [],
-            len(owed_by_way(dates)) > 1,
+            len(refunds_due_by_method(registrations)) > 1,
         )
 
 
-def masked(iban: str) -> str:
-    """The beginning and the end of an IBAN: enough for its owner."""
+def mask_iban(iban: str) -> str:
+    """The first and last four characters of an IBAN: enough for its owner to recognize it."""
     return f"{iban[:4]} … {iban[-4:]}"
 
 
@@ -607,7 +654,7 @@ def group_operations(description: dict[str, Any]) -> list[tuple[str, list[dict[s
     """The operations of the API by tag, from its OpenAPI description."""
     groups: dict[str, list[dict[str, Any]]] = {tag["name"]: [] for tag in description["tags"]}
     for path, methods in description["paths"].items():
-        for method, each in methods.items():
+        for method, operation in methods.items():
             bodies = [
                 {
                     "media_type": media_type,
@@ -615,16 +662,16 @@ def group_operations(description: dict[str, Any]) -> list[tuple[str, list[dict[s
                     if isinstance(content["example"], str)
                     else msgspec.json.format(msgspec.json.encode(content["example"]), indent=2).decode(),
                 }
-                for media_type, content in each.get("requestBody", {}).get("content", {}).items()
+                for media_type, content in operation.get("requestBody", {}).get("content", {}).items()
                 if "example" in content  # not for files
             ]
-            groups[each["tags"][0]].append(
+            groups[operation["tags"][0]].append(
                 {
-                    "id": each["operationId"],
+                    "id": operation["operationId"],
                     "method": method.upper(),
                     "path": path,
-                    "summary": each["summary"],
-                    "description": paragraphs(each.get("description", "")),
+                    "summary": operation["summary"],
+                    "description": paragraphs(operation.get("description", "")),
                     "parameters": [
                         {
                             "name": parameter["name"],
@@ -633,15 +680,17 @@ def group_operations(description: dict[str, Any]) -> list[tuple[str, list[dict[s
                             "meaning": parameter.get("description", ""),
                             "value": "",
                         }
-                        for parameter in each["parameters"]
+                        for parameter in operation["parameters"]
                     ],
                     "bodies": bodies,
                     "rows": min(24, max((body["example"].count("\n") + 2 for body in bodies), default=3)),
                     "answers": [
-                        {"status": status, "lines": answer["description"].replace("- `", "`").split("\n")}
-                        for status, answer in each["responses"].items()
+                        {"status": status, "lines": response["description"].replace("- `", "`").split("\n")}
+                        for status, response in operation["responses"].items()
                     ],
-                    "streams": any(parameter["name"] == "Last-Event-ID" for parameter in each["parameters"]),
+                    "streams": any(
+                        parameter["name"] == "Last-Event-ID" for parameter in operation["parameters"]
+                    ),
                 }
             )
     return list(groups.items())

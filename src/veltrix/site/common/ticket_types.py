@@ -1,4 +1,8 @@
-"""What an event's tickets and add-ons cost, and whether they can be had now."""
+"""Computes the price and availability of an event's ticket categories and add-ons for the public pages.
+
+A category can follow another one (`after`), as a regular price follows an early-bird price: it goes on sale
+once its predecessor is sold out or over.
+"""
 
 from __future__ import annotations
 
@@ -12,16 +16,23 @@ from typing import Final, NamedTuple
 from veltrix.domain.codes import locked_categories, price_with
 from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.domain.event import AccessCode, Category, Discount, EventSpec, EventStatus, WaitlistMode, Window
-from veltrix.formatting.formats import amount, day_near, money, percents, whole
+from veltrix.formatting.formats import (
+    amount,
+    format_count,
+    format_percents,
+    format_price,
+    format_relative_day,
+)
 from veltrix.ports.queries import EventView, PoolView
-from veltrix.site.common.event_summary import is_elsewhere
+from veltrix.site.common.event_summary import may_attend_remotely
 from veltrix.texts import texts
 
 
-class Offer(StrEnum):
-    """What a request for a ticket would get now.
+class CategoryAvailability(StrEnum):
+    """The availability of a category now.
 
-    `next`: it is sold once another ticket is sold out or over. `locked`: people need a code for it.
+    `FREE`: seats are available. `LATER`, `OVER`: outside its sales window. `NEXT`: it is sold once its
+    predecessor is sold out or over. `LOCKED`: it needs an access code.
     """
 
     FREE = "free"
@@ -33,21 +44,20 @@ class Offer(StrEnum):
     LOCKED = "locked"
 
 
-ON_SALE: Final = (Offer.FREE, Offer.WAITLIST)
+ON_SALE: Final = (CategoryAvailability.FREE, CategoryAvailability.WAITLIST)
 
 
 class AppliedCode(NamedTuple):
-    """A code that somebody entered. `left`: for how many tickets it can still be used; None is unlimited."""
+    """An access code that the visitor entered. `left`: for how many more tickets it is valid; None is
+    unlimited."""
 
     code: AccessCode
     left: int | None
 
 
 class PriceChoice(NamedTuple):
-    """What people can pay for a ticket whose price they choose: in words, and as the form's input has it.
-
-    `discount` is that of the code that was entered.
-    """
+    """The price input of a pay-what-you-want ticket: a hint, and the minimum, suggested price and step as
+    decimals. `discount` comes from the entered access code."""
 
     hint: str
     least: str
@@ -57,12 +67,12 @@ class PriceChoice(NamedTuple):
 
 
 class CategoryView(NamedTuple):
-    """A ticket or add-on in one language.
+    """A ticket category or add-on in one language.
 
-    `price_minor` is its price with the code that was entered, `full_minor` the one without; `before` is the
-    latter as text, if they differ. `free`: the seats left in its scarcest pool. `note` says so in words, and
-    `period` until when it is sold. `live`: the page updates the note. `leads`: another ticket is sold once
-    this one is gone. With `choice`, people choose their price, and it says how.
+    `price_minor` is the price with the entered access code, `full_minor` the price without it; `before` is
+    the full price as text, if they differ. `free`: the seats left in its scarcest pool. `note` describes the
+    availability, and `period` until when it is sold. `live`: the page's script updates the note. `leads`:
+    another category follows this one. `choice` is set if buyers choose the price.
     """
 
     key: str
@@ -76,7 +86,7 @@ class CategoryView(NamedTuple):
     currency: str
     pools: tuple[str, ...]
     free: int
-    offer: Offer
+    offer: CategoryAvailability
     note: str
     period: str
     live: bool
@@ -91,8 +101,8 @@ class CategoryView(NamedTuple):
         return self.addon_to is not None and (not self.addon_to or ticket in self.addon_to)
 
 
-class TicketTypes:
-    """The categories of an event, as a visitor with this code sees them now."""
+class CategoryViewBuilder:
+    """Builds the `CategoryView`s of an event as a visitor with this access code sees them now."""
 
     def __init__(
         self,
@@ -107,182 +117,197 @@ class TicketTypes:
         self._language = language
         self._text: Mapping[str, str] = texts(language, "pages")
         self._now_ms = now_ms
-        self._free = {pool.key: pool.free for pool in pools}
+        self._free_by_pool = {pool.key: pool.free for pool in pools}
         self._waiting = waiting
-        self._applied = applied
+        self._applied_code = applied
         self._locked = locked_categories(spec)
-        self._next = {each.after for each in spec.categories if each.after is not None}
+        self._predecessor_keys = {
+            category.after for category in spec.categories if category.after is not None
+        }
 
     def views(self) -> list[CategoryView]:
-        """All that the visitor may see."""
-        return [self._view(each) for each in self._spec.categories if self._is_shown(each)]
+        """All categories except hidden ones that the access code does not unlock."""
+        return [self._view(category) for category in self._spec.categories if self._is_shown(category)]
 
     def _is_shown(self, category: Category) -> bool:
         return not category.hidden or (
-            self._applied is not None and self._applied.code.unlocks((category.key,))
+            self._applied_code is not None and self._applied_code.code.unlocks((category.key,))
         )
 
     def _view(self, category: Category) -> CategoryView:
         text, language, currency = self._text, self._language, category.currency
-        offer = self._offer(category)
-        price_minor = price_with(None if self._applied is None else self._applied.code, category)
+        availability = self._availability(category)
+        price_minor = price_with(None if self._applied_code is None else self._applied_code.code, category)
         full_minor = category.price_minor
-        free = least(self._free, category.pools)
-        note = text[f"offer_{offer.value}"]
-        if offer is Offer.FREE:
-            note = note.format(free=whole(free, language))
-        elif offer is Offer.LATER:
-            note = note.format(time=self._day((category.window or Window()).opens_ms or 0))
-        elif offer is Offer.NEXT:
-            before = self._spec.category(category.after or "")
-            note = note.format(ticket="" if before is None else before.title.best(language))
-            if before is not None and before.title == category.title:
+        free = seats_in_scarcest_pool(self._free_by_pool, category.pools)
+        note = text[f"offer_{availability.value}"]
+        if availability is CategoryAvailability.FREE:
+            note = note.format(free=format_count(free, language))
+        elif availability is CategoryAvailability.LATER:
+            note = note.format(time=self._format_day((category.window or Window()).opens_ms or 0))
+        elif availability is CategoryAvailability.NEXT:
+            predecessor = self._spec.category(category.after or "")
+            note = note.format(ticket="" if predecessor is None else predecessor.title.best(language))
+            if predecessor is not None and predecessor.title == category.title:
                 note = text["next_price"]
         return CategoryView(
             category.key,
             category.title.best(language),
             category.summary.best(language) if category.summary else "",
-            self._price(category, price_minor),
+            self._price_text(category, price_minor),
             price_minor,
             full_minor,
             amount(full_minor, currency, language)
             if price_minor != full_minor and category.minimum_minor is None
             else "",
-            text["price_tax"].format(tax=percents(category.tax_rates_bp, language))
+            text["price_tax"].format(tax=format_percents(category.tax_rates_bp, language))
             if category.tax_rates_bp and price_minor
             else "",
             currency,
             category.pools,
             free,
-            offer,
+            availability,
             note,
-            self._period(category) if offer in ON_SALE else "",
-            offer in ON_SALE or (offer is Offer.FULL and category.key not in self._next),
-            category.key in self._next,
+            self._sales_period_text(category) if availability in ON_SALE else "",
+            availability in ON_SALE
+            or (availability is CategoryAvailability.FULL and category.key not in self._predecessor_keys),
+            category.key in self._predecessor_keys,
             category.key in self._locked,
             category.addon_to,
             category.group,
-            self._choice(category),
+            self._price_choice(category),
         )
 
-    def _price(self, category: Category, price_minor: int) -> str:
-        least_minor, currency = category.minimum_minor, category.currency
-        if least_minor is None:
-            return money(price_minor, currency, self._language)
-        if not least_minor:
+    def _price_text(self, category: Category, price_minor: int) -> str:
+        minimum_minor, currency = category.minimum_minor, category.currency
+        if minimum_minor is None:
+            return format_price(price_minor, currency, self._language)
+        if not minimum_minor:
             return self._text["price_chosen"]
-        return self._text["price_from"].format(least=amount(least_minor, currency, self._language))
+        return self._text["price_from"].format(least=amount(minimum_minor, currency, self._language))
 
-    def _choice(self, category: Category) -> PriceChoice | None:
-        """What people can pay, if they choose it."""
-        least_minor, currency = category.minimum_minor, category.currency
-        if least_minor is None:
+    def _price_choice(self, category: Category) -> PriceChoice | None:
+        """The price input; None if the price is fixed."""
+        minimum_minor, currency = category.minimum_minor, category.currency
+        if minimum_minor is None:
             return None
-        usual = amount(category.price_minor, currency, self._language)
-        least = amount(least_minor, currency, self._language)
-        hint = self._text["price_choice" if least_minor else "price_any"].format(usual=usual, least=least)
-        code = None if self._applied is None else self._applied.code
+        suggested = amount(category.price_minor, currency, self._language)
+        minimum = amount(minimum_minor, currency, self._language)
+        hint = self._text["price_choice" if minimum_minor else "price_any"].format(
+            usual=suggested, least=minimum
+        )
+        code = None if self._applied_code is None else self._applied_code.code
         return PriceChoice(
             hint,
-            decimal_of(least_minor, currency),
-            decimal_of(category.price_minor, currency),
-            decimal_of(1, currency),
+            format_decimal_input(minimum_minor, currency),
+            format_decimal_input(category.price_minor, currency),
+            format_decimal_input(1, currency),
             code.discount if code is not None and code.opens((category.key,)) else None,
         )
 
-    def _offer(self, category: Category) -> Offer:
-        """What a request for it would get, also by its place in a row of prices and by its code."""
-        offer = self._by_seats(category)
-        if offer is Offer.OVER:
-            return offer
+    def _availability(self, category: Category) -> CategoryAvailability:
+        """The availability, taking access codes and preceding or following categories into account."""
+        availability = self._base_availability(category)
+        if availability is CategoryAvailability.OVER:
+            return availability
         if category.key in self._locked and (
-            self._applied is None or not self._applied.code.unlocks((category.key,))
+            self._applied_code is None or not self._applied_code.code.unlocks((category.key,))
         ):
-            return Offer.LOCKED
-        before = None if category.after is None else self._spec.category(category.after)
-        if before is not None and self._is_left(before, category):
-            return Offer.NEXT
-        following = [each for each in self._spec.categories if each.after == category.key]
-        if offer is Offer.WAITLIST and any(not self._is_left(category, each) for each in following):
-            return Offer.FULL  # nobody waits for the old price, which does not come back
-        return offer
+            return CategoryAvailability.LOCKED
+        predecessor = None if category.after is None else self._spec.category(category.after)
+        if predecessor is not None and self._is_still_sold(predecessor, category):
+            return CategoryAvailability.NEXT
+        successors = [other for other in self._spec.categories if other.after == category.key]
+        if availability is CategoryAvailability.WAITLIST and any(
+            not self._is_still_sold(category, successor) for successor in successors
+        ):
+            return CategoryAvailability.FULL  # nobody waits for the old price, which does not come back
+        return availability
 
-    def _is_left(self, category: Category, following: Category) -> bool:
-        """Whether it is still sold, or will be, so that the ticket that follows is not yet. While only the
-        seats that both need are taken, people wait for the first one."""
-        offer = self._by_seats(category)
-        if offer is Offer.WAITLIST:
-            own = [pool for pool in category.pools if pool not in following.pools]
-            return not own or least(self._free, own) > 0
-        return offer in (Offer.FREE, Offer.LATER)
+    def _is_still_sold(self, category: Category, following: Category) -> bool:
+        """Whether `category` is still sold or will be, so that `following` is not on sale yet. While only the
+        pools shared by both are full, visitors join the waitlist of `category`."""
+        availability = self._base_availability(category)
+        if availability is CategoryAvailability.WAITLIST:
+            own_pools = [pool for pool in category.pools if pool not in following.pools]
+            return not own_pools or seats_in_scarcest_pool(self._free_by_pool, own_pools) > 0
+        return availability in (CategoryAvailability.FREE, CategoryAvailability.LATER)
 
-    def _by_seats(self, category: Category) -> Offer:
-        """What a request for it would get by its dates and free seats alone."""
+    def _base_availability(self, category: Category) -> CategoryAvailability:
+        """The availability by sales window and free seats alone."""
         window, waitlist = category.window, self._spec.waitlist
         if window is not None and not window.contains(self._now_ms):
             early = window.opens_ms is not None and self._now_ms < window.opens_ms
-            return Offer.LATER if early else Offer.OVER
-        if least(self._free, category.pools) and not (self._waiting and is_strict(self._spec)):
-            return Offer.FREE
+            return CategoryAvailability.LATER if early else CategoryAvailability.OVER
+        if seats_in_scarcest_pool(self._free_by_pool, category.pools) and not (
+            self._waiting and has_strict_waitlist(self._spec)
+        ):
+            return CategoryAvailability.FREE
         if waitlist is None:
-            return Offer.FULL
+            return CategoryAvailability.FULL
         # Each add-on has a waitlist of its own.
         is_full = category.addon_to is None and self._waiting >= waitlist.size
-        return Offer.FULL if is_full else Offer.WAITLIST
+        return CategoryAvailability.FULL if is_full else CategoryAvailability.WAITLIST
 
-    def _day(self, ms: int, *, ends: bool = False) -> str:
-        zone, far = self._spec.time_zone, is_elsewhere(self._spec.venue)
-        return day_near(ms, self._now_ms, zone, self._language, ends=ends, dated=far)
+    def _format_day(self, ms: int, *, ends: bool = False) -> str:
+        zone, remote = self._spec.time_zone, may_attend_remotely(self._spec.venue)
+        return format_relative_day(ms, self._now_ms, zone, self._language, ends=ends, dated=remote)
 
-    def _period(self, category: Category) -> str:
-        """Until when it is sold, or until how many are, if another ticket follows."""
+    def _sales_period_text(self, category: Category) -> str:
+        """The text that says until when the category is sold and, if another one follows, how many tickets it
+        has."""
         closes_ms = None if category.window is None else category.window.closes_ms
-        count = self._share(category) if category.key in self._next else 0
+        count = self._own_capacity(category) if category.key in self._predecessor_keys else 0
         key = "until_day_or_sold" if closes_ms and count else "until_day" if closes_ms else "until_sold"
         if not closes_ms and not count:
             return ""
-        return self._text[key].format(day=self._day(closes_ms or 0, ends=True), count=count)
+        return self._text[key].format(day=self._format_day(closes_ms or 0, ends=True), count=count)
 
-    def _share(self, category: Category) -> int:
-        """How many there are at most: the capacity of the pools that nothing else uses; 0 without one."""
-        others = {pool for each in self._spec.categories if each is not category for pool in each.pools}
-        own = [pool.capacity for pool in self._spec.pools if pool.key in {*category.pools} - others]
-        return min(own, default=0)
+    def _own_capacity(self, category: Category) -> int:
+        """The smallest capacity among the pools that only this category uses; 0 if there is no such pool."""
+        shared_pools = {
+            pool for other in self._spec.categories if other is not category for pool in other.pools
+        }
+        capacities = [
+            pool.capacity for pool in self._spec.pools if pool.key in {*category.pools} - shared_pools
+        ]
+        return min(capacities, default=0)
 
 
-def decimal_of(minor: int, currency: str) -> str:
-    """An amount as number inputs have it: with a point, in every language."""
+def format_decimal_input(minor: int, currency: str) -> str:
+    """Format an amount for a number input, which uses a decimal point in every language."""
     return str(Decimal(minor).scaleb(-MINOR_DIGITS.get(currency, 2)))
 
 
-def minor_of(text: str, currency: str) -> int | None:
-    """The amount in a number input; None if it is none."""
+def parse_decimal_input(text: str, currency: str) -> int | None:
+    """Parse the value of a number input into minor units; None if it is not a valid amount."""
     if not re.fullmatch(r"\d{1,12}(?:\.\d{1,4})?", text, re.ASCII):
         return None
     minor = Decimal(text).scaleb(MINOR_DIGITS.get(currency, 2))
     return int(minor) if minor == int(minor) else None
 
 
-def is_strict(spec: EventSpec) -> bool:
+def has_strict_waitlist(spec: EventSpec) -> bool:
     """Whether new registrations join the waitlist as soon as anybody waits. With several pools, that depends
     on the pools they wait for."""
     return spec.waitlist is not None and spec.waitlist.mode is WaitlistMode.STRICT and len(spec.pools) == 1
 
 
-def would_wait(view: EventView, tickets: Sequence[str]) -> bool:
-    """Whether tickets of these categories would be waited for, as `offer` in the page's script reckons it."""
+def would_be_waitlisted(view: EventView, tickets: Sequence[str]) -> bool:
+    """Whether a registration for these categories would join the waitlist. Mirrors `offer` in the page's
+    script."""
     spec = view.event.spec
     if view.event.status is not EventStatus.OPEN or not spec.waitlist or view.waiting >= spec.waitlist.size:
         return False
     categories = filter(None, map(spec.category, tickets))
     taken = Counter(pool for category in categories for pool in category.pools)
     is_short = any(pool.free < taken[pool.key] for pool in view.pools)
-    return is_short or (is_strict(spec) and view.waiting > 0)
+    return is_short or (has_strict_waitlist(spec) and view.waiting > 0)
 
 
-def least(room: Mapping[str, int], pools: Collection[str]) -> int:
-    """The room in the scarcest of these pools."""
-    return min((room.get(pool, 0) for pool in pools), default=0)
+def seats_in_scarcest_pool(seats_by_pool: Mapping[str, int], pools: Collection[str]) -> int:
+    """The number of seats in the scarcest of these pools."""
+    return min((seats_by_pool.get(pool, 0) for pool in pools), default=0)
 
 
 def total_minor(
@@ -291,30 +316,35 @@ def total_minor(
     applied: AppliedCode | None,
     chosen_minor: Sequence[int | None] = (),
 ) -> int:
-    """What these seats cost, each with the categories of its ticket and add-ons. If the code can be used for
-    fewer seats, those that need it come first. `chosen_minor` are the prices that people chose for their
-    tickets."""
-    by_key = {each.key: each for each in views}
+    """The total price of seats, each given as the category keys of its ticket and add-ons. If the access code
+    covers fewer seats, those that it unlocks come first. `chosen_minor` are the prices that the buyer
+    chose."""
+    by_key = {view.key: view for view in views}
     chosen = [[by_key[key] for key in keys if key in by_key] for keys in seats]
-    for each, own_minor in zip(chosen, chosen_minor, strict=False):
-        each[:] = [one if own_minor is None else _at_price(one, own_minor) for one in each]
-    reduced = [
-        index for index, each in enumerate(chosen) if any(one.price_minor != one.full_minor for one in each)
+    for seat_items, custom_minor in zip(chosen, chosen_minor, strict=False):
+        seat_items[:] = [
+            item if custom_minor is None else _at_price(item, custom_minor) for item in seat_items
+        ]
+    discounted = [
+        index
+        for index, seat_items in enumerate(chosen)
+        if any(item.price_minor != item.full_minor for item in seat_items)
     ]
-    reduced.sort(key=lambda index: not any(one.locked for one in chosen[index]))
-    covered = set(reduced if applied is None else reduced[: applied.left])
+    discounted.sort(key=lambda index: not any(item.locked for item in chosen[index]))
+    covered = set(discounted if applied is None else discounted[: applied.left])
     return sum(
-        one.price_minor if index in covered else one.full_minor
-        for index, each in enumerate(chosen)
-        for one in each
-        if one.addon_to is None or one.offer is Offer.FREE  # nothing is owed for a place in line
+        item.price_minor if index in covered else item.full_minor
+        for index, seat_items in enumerate(chosen)
+        for item in seat_items
+        if item.addon_to is None
+        or item.offer is CategoryAvailability.FREE  # a waitlisted add-on costs nothing yet
     )
 
 
-def _at_price(view: CategoryView, own_minor: int) -> CategoryView:
-    """A ticket for the price that somebody chose, if they can."""
+def _at_price(view: CategoryView, custom_minor: int) -> CategoryView:
+    """The category at the price that the buyer chose; unchanged if its price is fixed."""
     if view.choice is None:
         return view
     discount = view.choice.discount
-    price_minor = own_minor if discount is None else discount.applied(own_minor)
-    return view._replace(price_minor=price_minor, full_minor=own_minor)
+    price_minor = custom_minor if discount is None else discount.applied(custom_minor)
+    return view._replace(price_minor=price_minor, full_minor=custom_minor)

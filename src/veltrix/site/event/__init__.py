@@ -1,1 +1,1 @@
-"""Pages before registering: an event or series, the list of events, embedded forms and the queue."""
+"""The pages that visitors see before registering: event, series, event list, embedded forms and the queue."""

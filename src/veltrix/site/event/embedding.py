@@ -1,44 +1,45 @@
-"""Pages that websites show in a frame: the registration form, and what is left.
+"""The pages that organizers embed in a frame on their own websites: the registration form, and the free
+seats.
 
-They need no cookies. Whoever registers gets the private page in a new tab, because no website may frame it.
+They need no cookies. After registering, the visitor opens the registration's page in a new tab, because no
+website may frame that private page.
 """
 
 from __future__ import annotations
 
 from veltrix.site.common.pages import Pages
 from veltrix.site.event.event_page import EventPages
-from veltrix.web.authorization import Who
+from veltrix.web.authorization import Audience
 from veltrix.web.operations import Operation, html_page
-from veltrix.web.requests import Answer, Call
+from veltrix.web.requests import HttpRequest, HttpResponse
 
 _SEE_OTHER = 303
 
 
 class EmbeddedPages:
-    """Handlers of these pages, and of the script that makes the frame."""
-
-    def __init__(self, pages: Pages, events: EventPages) -> None:
+    def __init__(self, pages: Pages, event_pages: EventPages) -> None:
         self._pages = pages
-        self._events = events
+        self._event_pages = event_pages
 
-    @html_page("GET", "/embed/{event}", "embeddedForm", Who.EVERYBODY)
-    async def form(self, call: Call) -> Answer:
-        """The event's page with the form, without what surrounds it."""
-        return await self._events.event(call)
+    @html_page("GET", "/embed/{event}", "embeddedForm", Audience.EVERYBODY)
+    async def form(self, call: HttpRequest) -> HttpResponse:
+        """The event page reduced to its registration form."""
+        return await self._event_pages.event(call)
 
-    @html_page("POST", "/embed/{event}", "embeddedFormSent", Who.EVERYBODY)
-    async def send(self, call: Call) -> Answer:
-        """The form again, or a link to the new registration."""
-        answer = await self._events.register(call)
-        if answer.status != _SEE_OTHER:
-            return answer
-        location = dict(answer.headers)[b"location"].decode("ascii")
+    @html_page("POST", "/embed/{event}", "embeddedFormSent", Audience.EVERYBODY)
+    async def send(self, call: HttpRequest) -> HttpResponse:
+        """Register, and show a link to the new registration instead of redirecting; or show the form
+        again."""
+        response = await self._event_pages.register(call)
+        if response.status != _SEE_OTHER:
+            return response
+        location = dict(response.headers)[b"location"].decode("ascii")
         return self._pages.page(call, "registered.html", location=location)
 
-    @html_page("GET", "/embed/{event}/seats", "embeddedSeats", Who.EVERYBODY)
-    async def seats(self, call: Call) -> Answer:
-        """The tickets and what is left of them, with a link to the form."""
-        return await self._events.event(call)
+    @html_page("GET", "/embed/{event}/seats", "embeddedSeats", Audience.EVERYBODY)
+    async def seats(self, call: HttpRequest) -> HttpResponse:
+        """The ticket categories and their free seats, with a link to the form."""
+        return await self._event_pages.event(call)
 
     @Operation(
         "GET",
@@ -46,14 +47,15 @@ class EmbeddedPages:
         "embedScript",
         "The script for websites",
         documented=False,
-        open_to=Who.EVERYBODY,
+        open_to=Audience.EVERYBODY,
     )
-    async def script(self, call: Call) -> Answer:
-        """The script that a website includes. Its address is fixed, so browsers ask for it now and then."""
-        answer = self._pages.file("embed.js")
-        answer.headers = [
+    async def script(self, call: HttpRequest) -> HttpResponse:
+        """The script that a website includes to create the frame. Its URL is fixed, so it is cached only
+        briefly."""
+        response = self._pages.file("embed.js")
+        response.headers = [
             (b"cache-control", b"public, max-age=600"),
             (b"x-content-type-options", b"nosniff"),
             (b"cross-origin-resource-policy", b"cross-origin"),
         ]
-        return answer
+        return response

@@ -1,8 +1,8 @@
-"""An organizer's public events: a page, and a feed that calendar programs subscribe to.
+"""The start page, and an organizer's public events as a page and as an iCalendar feed.
 
-Public are the events that are open, closed or over, unless the organizer keeps one out of the list. Drafts
-never are. Cancelled events are left out too, because they may have been drafts until then; calendars remove
-what is no longer in the feed.
+Events that are open, closed or ended are public, unless the organizer has unlisted them. Drafts never are.
+Cancelled events are left out too, because they may have been drafts until then; calendar apps remove what is
+no longer in the feed.
 """
 
 from __future__ import annotations
@@ -18,34 +18,34 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.event import EventStatus, Text
 from veltrix.domain.identifiers import EVENT, is_id
-from veltrix.formatting.formats import day_and_time
-from veltrix.formatting.ical import calendar_of, entry_of, utc
-from veltrix.formatting.markdown import as_plain
-from veltrix.organizers.websites import Websites
+from veltrix.formatting.formats import format_local_datetime
+from veltrix.formatting.ical import build_calendar_entry, new_calendar, utc_datetime
+from veltrix.formatting.markdown import markdown_to_text
+from veltrix.organizers.websites import WebsiteOperations
 from veltrix.ports.queries import EventView
 from veltrix.ports.registration import Ports
 from veltrix.records.brandings import BrandingStore
-from veltrix.series.occurrence_generator import public_dates, title_of
+from veltrix.series.occurrence_generator import public_occurrences, template_title
 from veltrix.site.common.event_view import EventPageView, event_view
 from veltrix.site.common.pages import Pages
 from veltrix.site.event.series_page import SeriesPages
-from veltrix.web.authorization import Who
+from veltrix.web.authorization import Audience
 from veltrix.web.links import Links
 from veltrix.web.operations import html_page
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, Call
+from veltrix.web.requests import HttpRequest, HttpResponse
 
-_PUBLIC: Final = frozenset({EventStatus.OPEN, EventStatus.CLOSED, EventStatus.ENDED})
-_REFRESH: Final = timedelta(hours=1)
+_PUBLIC_STATUSES: Final = frozenset({EventStatus.OPEN, EventStatus.CLOSED, EventStatus.ENDED})
+_REFRESH_INTERVAL: Final = timedelta(hours=1)
 
 
-class _Read(NamedTuple):
+class _CachedEventList(NamedTuple):
     events: Sequence[EventView]
     until_s: float
 
 
-class SeriesLine(NamedTuple):
-    """A series in the list, with its next date."""
+class SeriesListRow(NamedTuple):
+    """A series as one row of the list: its next occurrence, and the number of upcoming ones (`dates`)."""
 
     url: str
     title: str
@@ -54,9 +54,7 @@ class SeriesLine(NamedTuple):
     starts: str
 
 
-class EventLists:
-    """Handlers of the list and the feed."""
-
+class PublicEventListPages:
     def __init__(
         self,
         ports: Ports,
@@ -64,7 +62,7 @@ class EventLists:
         links: Links,
         brandings: BrandingStore,
         pages: Pages,
-        websites: Websites,
+        websites: WebsiteOperations,
         series: SeriesPages,
     ) -> None:
         self._ports = ports
@@ -74,175 +72,186 @@ class EventLists:
         self.series = series
         self._pages = pages
         self._websites = websites
-        self._read: OrderedDict[tuple[str, bool], _Read] = OrderedDict()
+        self._cache: OrderedDict[tuple[str, bool], _CachedEventList] = OrderedDict()
 
     async def sites(self, organizer: str) -> Sequence[str]:
-        """The websites that may show the organizer's forms."""
+        """The websites that may embed the organizer's forms."""
         return (await self._websites.find(organizer)).sites
 
-    async def page(self, call: Call, organizer: str) -> Answer:
-        """The organizer's events that are not over, the next one first."""
-        views = await self._events(organizer, single=True)
-        series = await self._series(call, organizer)
+    async def page(self, call: HttpRequest, organizer: str) -> HttpResponse:
+        """List the organizer's series and the events that have not ended, the earliest first."""
+        views = await self._listed_events(organizer, single=True)
+        series = await self._series_rows(call, organizer)
         if not views and not series:
-            await self._events(organizer)  # there may be nothing at all
-        await self._pages.brand(call, organizer)
+            await self._listed_events(organizer)  # raises if the organizer has no public event
+        await self._pages.load_branding(call, organizer)
         now_ms, language = self._ports.clock.now_ms(), self._pages.language(call)
-        coming = [each for each in views if each.event.spec.ends_ms() > now_ms]
-        lines: list[tuple[str, SeriesLine | None, EventPageView | None]]
-        lines = [(each.starts, each, None) for each in series]
-        for each in coming:
-            event = self._pages.translated(call, each.event)
-            shown = event_view(event, language, now_ms, each.pools, each.waiting)
-            lines.append((event.spec.starts_local, None, shown))
+        upcoming = [view for view in views if view.event.spec.ends_ms() > now_ms]
+        rows: list[tuple[str, SeriesListRow | None, EventPageView | None]]
+        rows = [(series_row.starts, series_row, None) for series_row in series]
+        for view in upcoming:
+            event = self._pages.translated(call, view.event)
+            page_view = event_view(event, language, now_ms, view.pools, view.waiting)
+            rows.append((event.spec.starts_local, None, page_view))
         feed = f"{self._settings.current.base_url}/e/{organizer}/calendar.ics"
-        answer = self._pages.page(
+        response = self._pages.page(
             call,
             "event_list.html",
             organizer=organizer,
-            lines=sorted(lines, key=lambda line: line[0]),
+            lines=sorted(rows, key=lambda row: row[0]),
             feed=feed,
             subscribe=f"webcal://{feed.partition('://')[2]}",
         )
-        answer.private = False
-        answer.headers.append((b"cache-control", b"no-cache"))
-        return answer
+        response.private = False
+        response.headers.append((b"cache-control", b"no-cache"))
+        return response
 
-    @html_page("GET", "/", "startPage", Who.EVERYBODY)
-    async def start(self, call: Call) -> Answer:
-        """The way to the organizers' events and to the console, or where the operator's setting leads."""
+    @html_page("GET", "/", "startPage", Audience.EVERYBODY)
+    async def start(self, call: HttpRequest) -> HttpResponse:
+        """List the organizers with upcoming events, or redirect to the configured `start_page`."""
         settings, now_ms = self._settings.current, self._ports.clock.now_ms()
         if settings.start_page:
-            return Answer(302, headers=[(b"location", settings.start_page.encode())], private=False)
+            return HttpResponse(302, headers=[(b"location", settings.start_page.encode())], private=False)
         organizers = []
         for organizer in await self._ports.queries.organizers(limits.ORGANIZERS_ON_START_PAGE):
             try:
-                coming = bool(await self._series(call, organizer)) or any(
-                    each.event.spec.ends_ms() > now_ms for each in await self._events(organizer, single=True)
+                has_upcoming = bool(await self._series_rows(call, organizer)) or any(
+                    view.event.spec.ends_ms() > now_ms
+                    for view in await self._listed_events(organizer, single=True)
                 )
             except Problem:  # only drafts, and events that were cancelled
                 continue
-            if coming:
+            if has_upcoming:
                 name = (await self._brandings.find(organizer, "")).name
                 organizers.append((organizer, name or organizer))
         return self._pages.page(call, "start.html", version=settings.version, organizers=organizers)
 
-    @html_page("GET", "/e/{organizer}/calendar.ics", "eventCalendar", Who.EVERYBODY)
-    async def calendar(self, call: Call) -> Answer:
-        """The same as a calendar, with the events of the last months; or a single event by its id."""
+    @html_page("GET", "/e/{organizer}/calendar.ics", "eventCalendar", Audience.EVERYBODY)
+    async def calendar(self, call: HttpRequest) -> HttpResponse:
+        """The organizer's feed, including the events of recent months; or a single event, if the path has an
+        event id."""
         organizer = call.params["organizer"]
         if organizer.startswith(EVENT):
-            return await self._single(call, organizer)
-        views = [*await self._events(organizer, single=True)]
+            return await self._single_event_calendar(call, organizer)
+        views = [*await self._listed_events(organizer, single=True)]
         unlisted = (await self._websites.find(organizer)).unlisted
-        for record in await self.series.store.all(organizer):
+        for record in await self.series.store.list_all(organizer):
             if record.id not in unlisted:
-                views += await self.series.events(organizer, record.id)
+                views += await self.series.feed_occurrences(organizer, record.id)
         if not views:
-            await self._events(organizer)  # which says so if there is nothing at all
-        return await self._feed(call, organizer, sorted(views, key=lambda each: each.event.spec.starts_ms()))
+            await self._listed_events(organizer)  # raises if the organizer has no public event
+        return await self._feed(call, organizer, sorted(views, key=lambda view: view.event.spec.starts_ms()))
 
-    @html_page("GET", "/e/{organizer}/{slug}/calendar.ics", "seriesFeed", Who.EVERYBODY)
-    async def series_calendar(self, call: Call) -> Answer:
-        """The dates of a series as a calendar."""
+    @html_page("GET", "/e/{organizer}/{slug}/calendar.ics", "seriesFeed", Audience.EVERYBODY)
+    async def series_calendar(self, call: HttpRequest) -> HttpResponse:
+        """The feed of a series' occurrences."""
         organizer, series = call.params["organizer"], call.params["slug"]
-        views = await self.series.events(organizer, series)
+        views = await self.series.feed_occurrences(organizer, series)
         title = views[0].event.spec.title.best(self._pages.language(call)) if views else organizer
         return await self._feed(call, organizer, views, title)
 
-    async def _feed(self, call: Call, organizer: str, views: Sequence[EventView], title: str = "") -> Answer:
-        await self._pages.brand(call, organizer)
+    async def _feed(
+        self, call: HttpRequest, organizer: str, views: Sequence[EventView], title: str = ""
+    ) -> HttpResponse:
+        await self._pages.load_branding(call, organizer)
         oldest_ms = self._ports.clock.now_ms() - limits.LISTED_PAST_DAYS * limits.DAY_MS
-        calendar = calendar_of("PUBLISH")
+        calendar = new_calendar("PUBLISH")
         name = title or call.branding.name or organizer
         calendar.add("name", name)
         calendar.add("x-wr-calname", name)
-        calendar.add("refresh-interval", _REFRESH, {"VALUE": "DURATION"})
+        calendar.add("refresh-interval", _REFRESH_INTERVAL, {"VALUE": "DURATION"})
         calendar.add("x-published-ttl", "PT1H")
-        for each in views:
-            if each.event.spec.ends_ms() > oldest_ms:
-                calendar.add_component(self._entry(call, each))
-        return _file(calendar)
+        for view in views:
+            if view.event.spec.ends_ms() > oldest_ms:
+                calendar.add_component(self._calendar_entry(call, view))
+        return _calendar_response(calendar)
 
-    async def _single(self, call: Call, event: str) -> Answer:
+    async def _single_event_calendar(self, call: HttpRequest, event: str) -> HttpResponse:
         """One event, for visitors who add it to their calendar. Raises `Problem` unknown_event."""
         view = await self._ports.queries.event(event) if is_id(EVENT, event) else None
-        if view is None or view.event.status not in _PUBLIC:
+        if view is None or view.event.status not in _PUBLIC_STATUSES:
             raise Problem("unknown_event")
-        calendar = calendar_of("PUBLISH")
-        calendar.add_component(self._entry(call, view))
-        return _file(calendar)
+        calendar = new_calendar("PUBLISH")
+        calendar.add_component(self._calendar_entry(call, view))
+        return _calendar_response(calendar)
 
-    def _entry(self, call: Call, view: EventView) -> icalendar.Event:
+    def _calendar_entry(self, call: HttpRequest, view: EventView) -> icalendar.Event:
         event = self._pages.translated(call, view.event)
         spec, language = event.spec, self._pages.language(call)
         venue = spec.venue.best(language) if spec.venue else None
         url = self._links.event_page(event.id)
         times = spec.starts_ms(), spec.ends_ms()
-        entry = entry_of(spec.title.best(language), venue, times, url, cancelled=False)
+        entry = build_calendar_entry(spec.title.best(language), venue, times, url, cancelled=False)
         if spec.description:
-            entry.add("description", as_plain(spec.description.best(language)))
+            entry.add("description", markdown_to_text(spec.description.best(language)))
         entry.add("uid", event.id)
         entry.add("sequence", event.version)
-        entry.add("dtstamp", utc(event.changed_ms))
-        entry.add("last-modified", utc(event.changed_ms))
+        entry.add("dtstamp", utc_datetime(event.changed_ms))
+        entry.add("last-modified", utc_datetime(event.changed_ms))
         return entry
 
-    async def _series(self, call: Call, organizer: str) -> list[SeriesLine]:
-        """The series that have dates to come, each as one line."""
+    async def _series_rows(self, call: HttpRequest, organizer: str) -> list[SeriesListRow]:
+        """One row for each listed, open series with upcoming occurrences."""
         unlisted, language = (await self._websites.find(organizer)).unlisted, self._pages.language(call)
-        now_ms, found = self._ports.clock.now_ms(), []
-        for record in await self.series.store.all(organizer):
-            left = [each for each in public_dates(record.value, now_ms) if not each.cancelled]
-            if left and record.value.open and record.id not in unlisted:
-                title = Text(**title_of(record.value.template)).best(language)
-                starts = min(each.starts for each in left)
-                when = day_and_time(starts, language)
-                found.append(SeriesLine(f"/e/{organizer}/{record.id}", title, when, len(left), starts))
-        return found
+        now_ms, rows = self._ports.clock.now_ms(), []
+        for record in await self.series.store.list_all(organizer):
+            upcoming = [
+                occurrence
+                for occurrence in public_occurrences(record.value, now_ms)
+                if not occurrence.cancelled
+            ]
+            if upcoming and record.value.open and record.id not in unlisted:
+                title = Text(**template_title(record.value.template)).best(language)
+                starts = min(occurrence.starts for occurrence in upcoming)
+                when = format_local_datetime(starts, language)
+                rows.append(SeriesListRow(f"/e/{organizer}/{record.id}", title, when, len(upcoming), starts))
+        return rows
 
-    async def _events(self, organizer: str, *, single: bool = False) -> Sequence[EventView]:
-        """The public events, the earliest first. Raises `Problem` unknown_event if there is none. `single`:
-        only those that belong to no series, which may be none."""
+    async def _listed_events(self, organizer: str, *, single: bool = False) -> Sequence[EventView]:
+        """The listed public events, the earliest first, from a short-lived cache. Raises `Problem`
+        unknown_event if the organizer has no public event. With `single`, only events outside any series, and
+        an empty result is no error."""
         now_s, key = self._ports.clock.monotonic_s(), (organizer, single)
-        known = self._read.get(key)
-        if known is None or known.until_s <= now_s:
-            found = await (self._single_ones(organizer) if single else self._all(organizer))
-            known = _Read(found, now_s + limits.EVENT_LIST_FRESH_S)
-            self._read[key] = known
-            self._read.move_to_end(key)
-            if len(self._read) > limits.PAGES_CACHED:
-                self._read.popitem(last=False)
+        cached = self._cache.get(key)
+        if cached is None or cached.until_s <= now_s:
+            views = await (
+                self._load_standalone_events(organizer) if single else self._load_public_events(organizer)
+            )
+            cached = _CachedEventList(views, now_s + limits.EVENT_LIST_FRESH_S)
+            self._cache[key] = cached
+            self._cache.move_to_end(key)
+            if len(self._cache) > limits.PAGES_CACHED:
+                self._cache.popitem(last=False)
         unlisted = set((await self._websites.find(organizer)).unlisted)
-        listed = [each for each in known.events if each.event.id not in unlisted]
-        if not known.events and not single:
+        listed = [view for view in cached.events if view.event.id not in unlisted]
+        if not cached.events and not single:
             raise Problem("unknown_event")
         return listed
 
-    async def _single_ones(self, organizer: str) -> Sequence[EventView]:
-        queries, dates = self._ports.queries, await self.series.store.dates(organizer)
-        ids = [each for each in await queries.event_ids(organizer) if each not in dates]
-        found = [await queries.event(each) for each in ids[-limits.LISTED_SCANNED_MAX :]]
-        public = [each for each in found if each is not None and each.event.status in _PUBLIC]
-        return sorted(public, key=lambda each: (each.event.spec.starts_ms(), each.event.id))
+    async def _load_standalone_events(self, organizer: str) -> Sequence[EventView]:
+        queries, occurrence_ids = self._ports.queries, await self.series.store.series_ids_by_event(organizer)
+        ids = [event_id for event_id in await queries.event_ids(organizer) if event_id not in occurrence_ids]
+        views = [await queries.event(event_id) for event_id in ids[-limits.LISTED_SCANNED_MAX :]]
+        public = [view for view in views if view is not None and view.event.status in _PUBLIC_STATUSES]
+        return sorted(public, key=lambda view: (view.event.spec.starts_ms(), view.event.id))
 
-    async def _all(self, organizer: str) -> Sequence[EventView]:
-        found: list[EventView] = []
-        after, scanned = "", 0
+    async def _load_public_events(self, organizer: str) -> Sequence[EventView]:
+        views: list[EventView] = []
+        cursor, scanned = "", 0
         while scanned < limits.LISTED_SCANNED_MAX:
-            page = await self._ports.queries.events(organizer, after, limits.PAGE_MAX_ROWS)
-            found += [each for each in page if each.event.status in _PUBLIC]
+            page = await self._ports.queries.events(organizer, cursor, limits.PAGE_MAX_ROWS)
+            views += [view for view in page if view.event.status in _PUBLIC_STATUSES]
             scanned += len(page)
             if len(page) < limits.PAGE_MAX_ROWS:
                 break
-            after = page[-1].event.id
-        return sorted(found, key=lambda each: (each.event.spec.starts_ms(), each.event.id))
+            cursor = page[-1].event.id
+        return sorted(views, key=lambda view: (view.event.spec.starts_ms(), view.event.id))
 
 
-def _file(calendar: icalendar.Calendar) -> Answer:
+def _calendar_response(calendar: icalendar.Calendar) -> HttpResponse:
     headers = [
         (b"cache-control", b"public, max-age=300"),
         (b"x-content-type-options", b"nosniff"),
         (b"vary", b"Accept-Language"),
     ]
-    return Answer(200, calendar.to_ical(), headers, b"text/calendar; charset=utf-8", private=False)
+    return HttpResponse(200, calendar.to_ical(), headers, b"text/calendar; charset=utf-8", private=False)

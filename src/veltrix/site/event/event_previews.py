@@ -1,4 +1,9 @@
-"""Shows the page of an event before the public sees it: while its form is filled in, and as a draft."""
+"""Previews of an event's page before it is public: for an unsaved event, and for a draft through a secret
+link.
+
+The link is signed together with a random number that is stored for the event, so deleting the number revokes
+the link.
+"""
 
 from __future__ import annotations
 
@@ -15,21 +20,22 @@ from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.event_validation import check_spec
 from veltrix.domain.identifiers import EVENT
 from veltrix.encoding.encryption import KeyedHashes
-from veltrix.events.operations import owned
+from veltrix.events.operations import load_own_event
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import EventView, PoolView
 from veltrix.ports.registration import Ports
-from veltrix.records.store import Records
-from veltrix.schemas.events import EventIn, faults_in_body, spec_of
+from veltrix.records.store import RecordStore
+from veltrix.schemas.event_parsing import faults_in_body, parse_event_spec
+from veltrix.schemas.events import EventIn
 from veltrix.site.common.pages import Pages
 from veltrix.site.event.event_page import EventPages
-from veltrix.web.authorization import Who
+from veltrix.web.authorization import Audience
 from veltrix.web.links import Links
-from veltrix.web.operations import EVENTS, Operation, Shape, html_page
+from veltrix.web.operations import EVENTS, BodySchema, Operation, html_page
 from veltrix.web.problems import Problem, invalid_body
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
-_NOT_CREATED: Final = EVENT + "0" * 32
+_UNSAVED_EVENT_ID: Final = EVENT + "0" * 32
 _NUMBER_BYTES: Final = 4
 _EXAMPLE: Final = {
     "slug": "autumn-evening",
@@ -49,12 +55,10 @@ class PreviewOut(msgspec.Struct):
     url: str | None
 
 
-_SHOWN: Final = {200: Shape(PreviewOut, meaning="The address")}
+_RESPONSES: Final = {200: BodySchema(PreviewOut, meaning="The address")}
 
 
-class EventPreviews:
-    """Handlers of previews, and of the links to drafts."""
-
+class EventPreviewOperations:
     def __init__(
         self,
         ports: Ports,
@@ -71,8 +75,8 @@ class EventPreviews:
         self._event_cache = event_cache
         self._random_bytes = random_bytes
         self._pages = pages
-        self._events = events
-        self._numbers = Records(ports.documents, links.signer, ports.entropy, "preview", int)
+        self._event_pages = events
+        self._link_numbers = RecordStore(ports.documents, links.signer, ports.entropy, "preview", int)
 
     @Operation(
         "POST",
@@ -82,21 +86,21 @@ class EventPreviews:
         EVENTS,
         scope=Scope.READ,
         by_event=True,
-        body=(Shape(EventIn, example=_EXAMPLE),),
-        answers={200: Shape(None, "text/html", "The page as it will be when registration is open")},
+        body=(BodySchema(EventIn, example=_EXAMPLE),),
+        answers={200: BodySchema(None, "text/html", "The page as it will be when registration is open")},
     )
-    async def unsaved(self, call: Call) -> Answer:
-        """The page of the event in the body."""
+    async def unsaved(self, call: HttpRequest) -> HttpResponse:
+        """Render the page of the event in the request body, without storing it."""
         call.query()
         body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        spec, faults = spec_of(body, KeyedHashes(b""))
+        spec, faults = parse_event_spec(body, KeyedHashes(b""))
         faults += faults_in_body(check_spec(spec), body)
         if faults:
             raise invalid_body(*faults)
         now_ms = self._ports.clock.now_ms()
-        event = Event(_NOT_CREATED, call.organizer_key.organizer, spec, "", now_ms, now_ms)
-        pools = tuple(PoolView(each.key, each.capacity, 0, each.capacity) for each in spec.pools)
-        return await self._page(call, EventView(event, pools, 0, 0, 0))
+        event = Event(_UNSAVED_EVENT_ID, call.organizer_key.organizer, spec, "", now_ms, now_ms)
+        pools = tuple(PoolView(pool.key, pool.capacity, 0, pool.capacity) for pool in spec.pools)
+        return await self._render(call, EventView(event, pools, 0, 0, 0))
 
     @Operation(
         "GET",
@@ -105,15 +109,14 @@ class EventPreviews:
         "Read the link that shows a draft",
         EVENTS,
         scope=Scope.READ,
-        answers=_SHOWN,
+        answers=_RESPONSES,
         problems=("unknown_event",),
     )
-    async def read(self, call: Call) -> Answer:
-        """The link, if there is one."""
+    async def read(self, call: HttpRequest) -> HttpResponse:
         call.query()
-        event = (await owned(self._event_cache, call)).event
-        number = await self._numbers.get(event.organizer, event.id)
-        return self._out(event, None if number is None else number.value)
+        event = (await load_own_event(self._event_cache, call)).event
+        number = await self._link_numbers.get(event.organizer, event.id)
+        return self._url_response(event, None if number is None else number.value)
 
     @Operation(
         "POST",
@@ -124,20 +127,20 @@ class EventPreviews:
         "Whoever has it sees the page, without an account. It ends when the event opens. If there is a link "
         "already, you get that one.",
         scope=Scope.WRITE,
-        answers=_SHOWN,
+        answers=_RESPONSES,
         problems=("unknown_event",),
     )
-    async def share(self, call: Call) -> Answer:
-        """The link, which is made if there is none."""
-        await call.no_body(self._settings.current.body_max_bytes)
-        event = (await owned(self._event_cache, call)).event
+    async def share(self, call: HttpRequest) -> HttpResponse:
+        """Return the preview link, creating it if there is none."""
+        await call.discard_body(self._settings.current.body_max_bytes)
+        event = (await load_own_event(self._event_cache, call)).event
         number = int.from_bytes(self._random_bytes.token(_NUMBER_BYTES), "big")
         now_ms = self._ports.clock.now_ms()
-        made = self._numbers.new(
+        record = self._link_numbers.new(
             event.organizer, event.id, number, now_ms, event=event.id,
             expires_ms=now_ms + limits.PREVIEW_DAYS * limits.DAY_MS,
         )  # fmt: skip
-        await self._numbers.add(made)
+        await self._link_numbers.add(record)
         return await self.read(call)
 
     @Operation(
@@ -150,38 +153,39 @@ class EventPreviews:
         answers={204: None},
         problems=("unknown_event",),
     )
-    async def end(self, call: Call) -> Answer:
-        """End the link, if there is one."""
+    async def end(self, call: HttpRequest) -> HttpResponse:
         call.query()
-        event = (await owned(self._event_cache, call)).event
-        await self._numbers.remove(event.organizer, event.id)
-        return Answer(204)
+        event = (await load_own_event(self._event_cache, call)).event
+        await self._link_numbers.remove(event.organizer, event.id)
+        return HttpResponse(204)
 
-    @html_page("GET", "/preview/{preview}", "previewPage", Who.COLLEAGUE, "not_found")
-    async def draft(self, call: Call) -> Answer:
-        """The page of a draft. Once the event is open, its own page."""
+    @html_page("GET", "/preview/{preview}", "previewPage", Audience.COLLEAGUE, "not_found")
+    async def draft(self, call: HttpRequest) -> HttpResponse:
+        """Show the page of a draft, or redirect to the public page once the event is no longer a draft."""
         preview = self._links.signer.read_preview(call.params["preview"])
         view = None if preview is None else await self._ports.queries.event(preview.event)
         if preview is None or view is None:
             raise Problem("not_found")
         event = view.event
-        number = await self._numbers.get(event.organizer, event.id)
+        number = await self._link_numbers.get(event.organizer, event.id)
         if number is None or not self._links.signer.preview_holds(preview, number.value):
             raise Problem("not_found")
         if event.status is not EventStatus.DRAFT:
             return self._pages.redirect(call, f"/e/{event.id}")
-        return await self._page(call, view)
+        return await self._render(call, view)
 
-    async def _page(self, call: Call, view: EventView) -> Answer:
-        """The page as it will be when registration is open. Nobody can register on it."""
-        await self._pages.brand(call, view.event.organizer, view.event.id)
-        opened = replace(view, event=replace(view.event, status=EventStatus.OPEN))
-        return self._events.preview(call, opened)
+    async def _render(self, call: HttpRequest, view: EventView) -> HttpResponse:
+        """Render the page as it will look when the event is open, with registration disabled."""
+        await self._pages.load_branding(call, view.event.organizer, view.event.id)
+        as_open = replace(view, event=replace(view.event, status=EventStatus.OPEN))
+        return self._event_pages.preview(call, as_open)
 
-    def _out(self, event: Event, number: int | None) -> Answer:
-        """The address of the page: a public event needs no link."""
+    def _url_response(self, event: Event, number: int | None) -> HttpResponse:
+        """Respond with the preview URL; for an event that is no longer a draft, with its public URL."""
         if event.status is not EventStatus.DRAFT:
-            return json_answer(PreviewOut(self._links.event_page(event.id)))
+            return json_response(PreviewOut(self._links.event_page(event.id)))
         if number is None:
-            return json_answer(PreviewOut(None))
-        return json_answer(PreviewOut(self._links.preview_page(self._links.signer.preview(event.id, number))))
+            return json_response(PreviewOut(None))
+        return json_response(
+            PreviewOut(self._links.preview_page(self._links.signer.preview(event.id, number)))
+        )

@@ -1,4 +1,5 @@
-"""What leads people to an event's page from elsewhere: QR codes, posters, and the picture in messengers."""
+"""Promotional material that links to an event's page: QR codes and PDF posters for the organizer, and the
+Open Graph image that messengers show with a link."""
 
 from __future__ import annotations
 
@@ -11,51 +12,49 @@ import msgspec
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.identifiers import EVENT, is_id
-from veltrix.events.operations import owned
+from veltrix.events.operations import load_own_event
 from veltrix.formatting.formats import language_of
 from veltrix.formatting.qr_codes import poster_qr_file
-from veltrix.formatting.sanitizing import prose
-from veltrix.organizers.images import Images
-from veltrix.organizers.short_links import ShortAddresses
+from veltrix.formatting.sanitizing import sanitize_multiline
+from veltrix.organizers.images import ImageOperations
+from veltrix.organizers.short_links import ShortLinkOperations
 from veltrix.ports.access import Scope
 from veltrix.ports.branding import Branding
 from veltrix.ports.isolation import Isolation
 from veltrix.ports.registration import Ports
-from veltrix.printing.typesetting import PDF, pdf_answer, picture, typeset
+from veltrix.printing.typesetting import PDF, pdf_response, render_pdf, render_png
 from veltrix.records.brandings import BrandingStore
-from veltrix.records.store import Records
-from veltrix.site.common.cover_images import cover
-from veltrix.site.common.event_summary import event_facts
-from veltrix.site.common.pages import asked_language
-from veltrix.web.authorization import Who
-from veltrix.web.disconnects import unless_gone
+from veltrix.records.store import RecordStore
+from veltrix.site.common.cover_images import cover_svg
+from veltrix.site.common.event_summary import event_time_and_venue
+from veltrix.site.common.pages import url_language
+from veltrix.web.authorization import Audience
+from veltrix.web.disconnects import cancel_on_disconnect
 from veltrix.web.links import Links
-from veltrix.web.operations import WEBSITE, Operation, Param, Shape, html_page
+from veltrix.web.operations import WEBSITE, BodySchema, Operation, QueryParam, html_page
 from veltrix.web.problems import Problem, invalid_query
-from veltrix.web.requests import Answer, Call
+from veltrix.web.requests import HttpRequest, HttpResponse
 
-_TYPES: Final = {"svg": "image/svg+xml", "png": "image/png", "pdf": PDF}
+_MEDIA_TYPES: Final = {"svg": "image/svg+xml", "png": "image/png", "pdf": PDF}
 _RETRY_S: Final = 5
 _DPI: Final = 72  # a pixel for each point
-_PIXELS: Final = 24
-"""For each module of the code: enough to print it large."""
-_FORMAT: Final = Param(
+_PIXELS_PER_MODULE: Final = 24
+"""Pixels per module of the QR code: enough to print it large."""
+_FORMAT: Final = QueryParam(
     "format",
     "`svg` and `png` are the code alone, `pdf` is a poster with it.",
-    {"type": "string", "enum": [*_TYPES], "default": "svg"},
+    {"type": "string", "enum": [*_MEDIA_TYPES], "default": "svg"},
 )
 
 
-class Drawn(msgspec.Struct, frozen=True):
-    """A picture for messengers, and a hash of what it shows."""
+class StoredPreviewImage(msgspec.Struct, frozen=True):
+    """A rendered link preview image. `shows` is a hash of its content, to detect that it is outdated."""
 
     shows: str
     png: bytes
 
 
-class Posters:
-    """Handlers of codes and posters."""
-
+class PosterOperations:
     def __init__(
         self,
         ports: Ports,
@@ -63,8 +62,8 @@ class Posters:
         event_cache: EventCache,
         brandings: BrandingStore,
         isolation: Isolation,
-        addresses: ShortAddresses,
-        images: Images,
+        addresses: ShortLinkOperations,
+        images: ImageOperations,
     ) -> None:
         self._ports = ports
         self._links = links
@@ -73,8 +72,10 @@ class Posters:
         self._images = images
         self._isolation = isolation
         self._addresses = addresses
-        self._drawn = Records(ports.documents, links.signer, ports.entropy, "preview", Drawn)
-        self._drawing = asyncio.Lock()
+        self._preview_images = RecordStore(
+            ports.documents, links.signer, ports.entropy, "preview", StoredPreviewImage
+        )
+        self._render_lock = asyncio.Lock()
 
     @Operation(
         "GET",
@@ -85,70 +86,80 @@ class Posters:
         "It leads to the event's page, by its short address if it has one.",
         scope=Scope.READ,
         query=(_FORMAT,),
-        answers={200: Shape(None, _TYPES["svg"], "The code", also=(_TYPES["png"], _TYPES["pdf"]))},
+        answers={
+            200: BodySchema(
+                None, _MEDIA_TYPES["svg"], "The code", also=(_MEDIA_TYPES["png"], _MEDIA_TYPES["pdf"])
+            )
+        },
         problems=("unknown_event",),
     )
-    async def code(self, call: Call) -> Answer:
-        """The code in one of its forms."""
-        kind = call.query("format").get("format", "svg")
-        if kind not in _TYPES:
-            raise invalid_query("format", "wrong_value", expected=", ".join(_TYPES))
-        event = (await owned(self._event_cache, call)).event
-        address = (await self._addresses.of(event.id)).url or self._links.named_page(event)
-        if kind == "pdf":
-            return await self._poster(call, event, address)
-        picture = poster_qr_file(address, kind, _PIXELS)
-        name = f'attachment; filename="{event.spec.slug}-qr.{kind}"'.encode()
-        return Answer(200, picture, [(b"content-disposition", name)], _TYPES[kind].encode())
+    async def code(self, call: HttpRequest) -> HttpResponse:
+        """The QR code as SVG or PNG, or a PDF poster that contains it."""
+        file_format = call.query("format").get("format", "svg")
+        if file_format not in _MEDIA_TYPES:
+            raise invalid_query("format", "wrong_value", expected=", ".join(_MEDIA_TYPES))
+        event = (await load_own_event(self._event_cache, call)).event
+        url = (await self._addresses.for_event(event.id)).url or self._links.named_page(event)
+        if file_format == "pdf":
+            return await self._poster(call, event, url)
+        image = poster_qr_file(url, file_format, _PIXELS_PER_MODULE)
+        disposition = f'attachment; filename="{event.spec.slug}-qr.{file_format}"'.encode()
+        return HttpResponse(
+            200, image, [(b"content-disposition", disposition)], _MEDIA_TYPES[file_format].encode()
+        )
 
-    @html_page("GET", "/e/{event}/preview.png", "eventPreview", Who.EVERYBODY)
-    async def preview(self, call: Call) -> Answer:
-        """The picture that messengers show with a link to the event. It is drawn once for each language."""
-        named = call.params["event"]
-        view = await self._ports.queries.event(named) if is_id(EVENT, named) else None
+    @html_page("GET", "/e/{event}/preview.png", "eventPreview", Audience.EVERYBODY)
+    async def preview(self, call: HttpRequest) -> HttpResponse:
+        """The image that messengers show with a link to the event. It is stored per language, and rendered
+        again only when its content changes."""
+        event_id = call.params["event"]
+        view = await self._ports.queries.event(event_id) if is_id(EVENT, event_id) else None
         if view is None or view.event.status is EventStatus.DRAFT:
             raise Problem("unknown_event")
-        event, language = view.event, language_of(asked_language(call), view.event.spec.title.default)
-        data = shown_on_picture(event, await self._brandings.find(event.organizer, event.id), language)
-        shows = hashlib.sha256(msgspec.json.encode(data)).hexdigest()
-        name = f"{event.id}.{language}"
-        known = await self._drawn.get(event.organizer, name)
-        if known is None or known.value.shows != shows:
-            if self._drawing.locked():
+        event, language = view.event, language_of(url_language(call), view.event.spec.title.default)
+        data = poster_data(event, await self._brandings.find(event.organizer, event.id), language)
+        content_hash = hashlib.sha256(msgspec.json.encode(data)).hexdigest()
+        record_id = f"{event.id}.{language}"
+        stored = await self._preview_images.get(event.organizer, record_id)
+        if stored is None or stored.value.shows != content_hash:
+            if self._render_lock.locked():
                 raise Problem("overloaded").retry_after(_RETRY_S)
-            async with self._drawing:
-                made = Drawn(shows, await picture(self._isolation, "preview", data, _DPI))
+            async with self._render_lock:
+                image = StoredPreviewImage(
+                    content_hash, await render_png(self._isolation, "preview", data, _DPI)
+                )
             now_ms = self._ports.clock.now_ms()
-            await self._drawn.put(event.organizer, name, known, made, now_ms, event=event.id)
+            await self._preview_images.put(event.organizer, record_id, stored, image, now_ms, event=event.id)
         else:
-            made = known.value
+            image = stored.value
         headers = [
             (b"cache-control", b"public, max-age=86400"),
             (b"x-content-type-options", b"nosniff"),
             (b"cross-origin-resource-policy", b"cross-origin"),
         ]
-        return Answer(200, made.png, headers, _TYPES["png"].encode(), private=False)
+        return HttpResponse(200, image.png, headers, _MEDIA_TYPES["png"].encode(), private=False)
 
-    async def _poster(self, call: Call, event: Event, address: str) -> Answer:
+    async def _poster(self, call: HttpRequest, event: Event, url: str) -> HttpResponse:
         branding = await self._brandings.find(event.organizer, event.id)
-        data = shown_on_picture(event, branding, language_of(call.language, event.spec.title.default))
-        data |= {"people": [{"code": address}], "address": address.partition("://")[2]}
-        if branding.picture and (own := await self._images.content(branding.picture)):
-            data["picture"] = list(own)
-        return pdf_answer(
-            await unless_gone(call, typeset(self._isolation, "poster", data)), f"{event.spec.slug}-poster"
+        data = poster_data(event, branding, language_of(call.language, event.spec.title.default))
+        data |= {"people": [{"code": url}], "address": url.partition("://")[2]}
+        if branding.picture and (image := await self._images.content(branding.picture)):
+            data["picture"] = list(image)
+        return pdf_response(
+            await cancel_on_disconnect(call, render_pdf(self._isolation, "poster", data)),
+            f"{event.spec.slug}-poster",
         )
 
 
-def shown_on_picture(event: Event, branding: Branding, language: str) -> dict[str, object]:
-    """What a poster and a preview say, as data for their templates."""
-    spec, facts = event.spec, event_facts(event.spec, language)
+def poster_data(event: Event, branding: Branding, language: str) -> dict[str, object]:
+    """The template data of a poster or link preview image."""
+    spec, facts = event.spec, event_time_and_venue(event.spec, language)
     comma = "" if facts.hours.startswith("–") else ","
     return {
         "language": language,
-        "title": prose(spec.title.best(language)),
-        "organizer": prose(branding.name or event.organizer),
+        "title": sanitize_multiline(spec.title.best(language)),
+        "organizer": sanitize_multiline(branding.name or event.organizer),
         "when": f"{facts.date}{comma} {facts.hours}",
-        "venue": prose(", ".join(filter(None, (facts.place, facts.address)))),
-        "picture": cover(event.id, branding.colour),
+        "venue": sanitize_multiline(", ".join(filter(None, (facts.place, facts.address)))),
+        "picture": cover_svg(event.id, branding.colour),
     }

@@ -1,7 +1,8 @@
-"""Registering from an event's page: whoever waits sees where they stand.
+"""The endpoint to which the event page's script submits a registration. It reports the queue position while
+the registration waits for its decision.
 
-The page sends its form here. What is decided within a second is answered as by the API. After that the answer
-becomes a stream, so that nobody asks again while thousands register.
+A registration that is decided within `line_shown_after_s` gets the same response as from the API. After that,
+the response becomes a stream of server-sent events, so that browsers do not poll while thousands register.
 """
 
 from __future__ import annotations
@@ -15,34 +16,35 @@ from msgspec import UNSET, UnsetType
 
 from veltrix.commands.event_cache import REGISTER, EventCache
 from veltrix.commands.gateway import CommandGateway
-from veltrix.commands.intake import Demand, Standing
+from veltrix.commands.intake import DemandEstimator, QueueEntry
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain.identifiers import EVENT, is_id, partition_of
-from veltrix.messaging.deliverability import MailReach
+from veltrix.messaging.deliverability import DeliverabilityChecker
 from veltrix.ports.errors import PortError
 from veltrix.ports.queries import Queries
-from veltrix.registrations.live.queue_position import Line, PlaceStreams
+from veltrix.registrations.live.queue_position import PartitionWatchers, QueuePositionStreams
 from veltrix.registrations.register import RegisterHandler
-from veltrix.schemas.events import Seats, seats_of
+from veltrix.schemas.events import Seats, seats_out
 from veltrix.schemas.registration_requests import RegisterBody
-from veltrix.site.common.ticket_types import would_wait
-from veltrix.web.authorization import Who
-from veltrix.web.event_streams import Client, Hub, Stream, event_of
+from veltrix.site.common.ticket_types import would_be_waitlisted
+from veltrix.web.authorization import Audience
+from veltrix.web.event_streams import EventStreamResponse, StreamClient, StreamHub, event_of
 from veltrix.web.links import Links
 from veltrix.web.operations import Operation
-from veltrix.web.problem_responses import problem_answer
+from veltrix.web.problem_responses import problem_response
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, Call, json_answer
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 _encoder = msgspec.json.Encoder()
 
 
-class WhereYouStand(msgspec.Struct):
-    """How many are before somebody, for how long, and about how many tickets of each category these want.
+class QueueStatus(msgspec.Struct):
+    """A queue position, the estimated wait, and roughly how many tickets of each category those ahead
+    request.
 
     Once the registration is in the log, the page may be closed: its decision will be at `location`.
-    `writes_to` is the address that gets a mail about it, if mail reaches it.
+    `writes_to` is the address that will be notified, if mail can be delivered to it.
     """
 
     place_in_line: int
@@ -52,8 +54,8 @@ class WhereYouStand(msgspec.Struct):
     writes_to: str | UnsetType = UNSET
 
 
-class _Watched:
-    """One registration, as the source of the stream to its page."""
+class _PendingRegistrationSource:
+    """The stream source for one pending registration: its queue position, and finally its decision."""
 
     def __init__(
         self,
@@ -61,47 +63,47 @@ class _Watched:
         links: Links,
         event_cache: EventCache,
         gateway: CommandGateway,
-        demand: Demand,
-        line: Line,
-        reach: MailReach,
-        call: Call,
-        standing: Standing,
-        task: asyncio.Task[Answer],
+        demand: DemandEstimator,
+        queue: PartitionWatchers,
+        deliverability: DeliverabilityChecker,
+        call: HttpRequest,
+        standing: QueueEntry,
+        task: asyncio.Task[HttpResponse],
     ) -> None:
         self._settings = settings
         self._links = links
         self._event_cache = event_cache
         self._gateway = gateway
         self._demand = demand
-        self._line = line
-        self._reach = reach
+        self._queue = queue
+        self._deliverability = deliverability
         self._call = call
         self._standing = standing
         self._task = task
-        self._client: Client | None = None
-        self._reached: asyncio.Task[bool] | None = None
+        self._client: StreamClient | None = None
+        self._deliverability_task: asyncio.Task[bool] | None = None
 
-    def join(self, client: Client) -> None:
-        """Wait for the line to move, and for the decision."""
+    def join(self, client: StreamClient) -> None:
+        """Wake the client whenever the queue moves, and when the decision arrives."""
         self._client = client
-        self._line.join(client)
+        self._queue.join(client)
         self._task.add_done_callback(lambda _: client.wake())
 
-    def leave(self, client: Client) -> None:
+    def leave(self, client: StreamClient) -> None:
         """Stop waiting. The registration is still decided."""
-        self._line.leave(client)
-        if self._reached is not None:
-            self._reached.cancel()
+        self._queue.leave(client)
+        if self._deliverability_task is not None:
+            self._deliverability_task.cancel()
 
     async def news(self, seen: str) -> tuple[bytes, str, bool] | None:
-        """The decision, or where the registration stands if that has changed."""
+        """The next event: the decision, or the queue position if it differs from `seen`."""
         if self._task.done():
-            return self._decided()
-        place = self._place()
-        identity = f"{place.place_in_line}-{bool(place.location)}-{bool(place.writes_to)}"
-        return None if identity == seen else (event_of("place", _encoder.encode(place)), identity, False)
+            return self._decision_event()
+        status = self._queue_status()
+        event_id = f"{status.place_in_line}-{bool(status.location)}-{bool(status.writes_to)}"
+        return None if event_id == seen else (event_of("place", _encoder.encode(status)), event_id, False)
 
-    def _place(self) -> WhereYouStand:
+    def _queue_status(self) -> QueueStatus:
         standing, event = self._standing, self._call.params["event"]
         partition = partition_of(event)
         progress = self._gateway.progress[partition]
@@ -110,38 +112,41 @@ class _Watched:
                 self._gateway.intake.ahead(standing) * self._settings.current.processes + progress.undecided
             )
         else:
-            ahead = progress.place(standing.offset)
-        place = WhereYouStand(ahead, progress.wait_s(ahead), self._demand.before(event, ahead))
+            ahead = progress.queue_position(standing.offset)
+        status = QueueStatus(ahead, progress.wait_s(ahead), self._demand.estimate(event, ahead))
         if standing.offset is not None:
-            place.location = self._links.decision_path(
+            status.location = self._links.decision_path(
                 standing.command, partition, standing.offset, standing.fingerprint
             )
-            if self._mail_reaches(event):
-                place.writes_to = standing.email
-        return place
+            if self._is_mail_deliverable(event):
+                status.writes_to = standing.email
+        return status
 
-    def _mail_reaches(self, event: str) -> bool:
-        """Whether they get mail, as soon as that is known. Nothing else waits for it."""
-        entry, client = self._event_cache.known(event), self._client
-        if self._reached is None and entry is not None and client is not None:
-            asked = self._reach.reaches(entry.event.organizer, self._standing.email)
-            self._reached = asyncio.create_task(asked, name="registration/mail reaches")
-            self._reached.add_done_callback(lambda _: client.wake())
-        return self._reached is not None and self._reached.done() and self._reached.result()
+    def _is_mail_deliverable(self, event: str) -> bool:
+        """Whether mail can be delivered to the contact. Starts the lookup in the background, and is False
+        until it finishes."""
+        entry, client = self._event_cache.get_cached(event), self._client
+        if self._deliverability_task is None and entry is not None and client is not None:
+            lookup = self._deliverability.is_deliverable(entry.event.organizer, self._standing.email)
+            self._deliverability_task = asyncio.create_task(lookup, name="registration/mail reaches")
+            self._deliverability_task.add_done_callback(lambda _: client.wake())
+        return (
+            self._deliverability_task is not None
+            and self._deliverability_task.done()
+            and self._deliverability_task.result()
+        )
 
-    def _decided(self) -> tuple[bytes, str, bool]:
+    def _decision_event(self) -> tuple[bytes, str, bool]:
         try:
-            answer = self._task.result()
+            response = self._task.result()
         except Problem as problem:
-            answer = problem_answer(problem, self._call)
+            response = problem_response(problem, self._call)
         except PortError:
-            answer = problem_answer(Problem("unavailable"), self._call)
-        return event_of("undecided" if answer.status == 202 else "decision", answer.body), "", True
+            response = problem_response(Problem("unavailable"), self._call)
+        return event_of("undecided" if response.status == 202 else "decision", response.body), "", True
 
 
-class RushPages:
-    """The handler of forms that wait for their decision."""
-
+class QueuedRegistrationOperations:
     def __init__(
         self,
         queries: Queries,
@@ -149,11 +154,11 @@ class RushPages:
         links: Links,
         event_cache: EventCache,
         submitter: CommandSubmitter,
-        demand: Demand,
-        mail_reach: MailReach,
+        demand: DemandEstimator,
+        mail_reach: DeliverabilityChecker,
         register: RegisterHandler,
-        places: PlaceStreams,
-        hub: Hub,
+        position_streams: QueuePositionStreams,
+        hub: StreamHub,
     ) -> None:
         self._queries = queries
         self._settings = settings
@@ -162,35 +167,40 @@ class RushPages:
         self._submitter = submitter
         self._demand = demand
         self._register = register
-        self._places = places
+        self._position_streams = position_streams
         self._hub = hub
-        self._reach = mail_reach
-        self._tasks: set[asyncio.Task[Answer]] = set()
-        self._held: Callable[[], object] | None = None  # begins the registration whose seats are looked up
+        self._deliverability = mail_reach
+        self._tasks: set[asyncio.Task[HttpResponse]] = set()
+        # Starts the registration whose seats are being checked.
+        self._held: Callable[[], object] | None = None
 
     @Operation(
         "POST", "/line/{event}", "registerInLine", "Register from the event's page", documented=False,
-        open_to=Who.EVERYBODY, keyed=True, waits=True, if_match=True,
+        open_to=Audience.EVERYBODY, keyed=True, waits=True, if_match=True,
     )  # fmt: skip
-    async def register(self, call: Call) -> Answer | Stream:
-        """Register. Closing the page ends nothing but the stream.
+    async def register(self, call: HttpRequest) -> HttpResponse | EventStreamResponse:
+        """Register. Closing the page only ends the stream; the registration is still decided.
 
-        `gets=seat`: the button promised a seat. If it would be the waitlist, the answer is the free seats.
-        Nobody is asked while there is a line: it would cost them their place, and the line tells them.
+        `gets=seat` means that the button promised a seat: if the registration would be waitlisted, the
+        response is the free seats instead. That check is skipped while there is a queue, because it would
+        cost the visitor their position, and the queue shows the demand anyway.
         """
         if not is_id(EVENT, call.params["event"]):
             raise Problem("unknown_event")
-        body, standing = await self._register.read(call), Standing()  # a stream drops what is not read yet
-        begin = cache(partial(self._begin, call, body, standing))
-        if self._held is not None:  # whoever came before is not overtaken, and no longer asked
+        body, standing = (
+            await self._register.parse_body(call),
+            QueueEntry(),
+        )  # a stream discards an unread body
+        begin = cache(partial(self._start_registration, call, body, standing))
+        if self._held is not None:  # start the earlier registration first, and ignore its seat check
             self._held()
             self._held = None
-        elif call.query("gets").get("gets") == "seat" and not self._has_line(call.params["event"]):
+        elif call.query("gets").get("gets") == "seat" and not self._has_queue(call.params["event"]):
             self._held = begin
             try:
-                seats = await self._too_few(call, body)
+                seats = await self._free_seats_if_waitlisted(call, body)
                 if seats is not None and self._held is begin:
-                    return json_answer(seats)
+                    return json_response(seats)
             finally:
                 if self._held is begin:
                     self._held = None
@@ -198,44 +208,46 @@ class RushPages:
         await asyncio.wait({task}, timeout=self._settings.current.line_shown_after_s)
         if task.done():
             return task.result()
-        line = self._places.line(partition_of(call.params["event"]))
-        watched = _Watched(
+        queue = self._position_streams.watchers(partition_of(call.params["event"]))
+        source = _PendingRegistrationSource(
             self._settings,
             self._links,
             self._event_cache,
             self._submitter.gateway,
             self._demand,
-            line,
-            self._reach,
+            queue,
+            self._deliverability,
             call,
             standing,
             task,
         )
-        return self._hub.admit(watched, "")
+        return self._hub.admit(source, "")
 
-    def _begin(self, call: Call, body: RegisterBody, standing: Standing) -> asyncio.Task[Answer]:
-        deciding = self._register.decided(call, body, standing)
+    def _start_registration(
+        self, call: HttpRequest, body: RegisterBody, standing: QueueEntry
+    ) -> asyncio.Task[HttpResponse]:
+        deciding = self._register.submit_registration(call, body, standing)
         task = asyncio.create_task(deciding, name="registration/from a page")
         self._tasks.add(task)
-        task.add_done_callback(self._forget)
+        task.add_done_callback(self._discard_task)
         return task
 
-    def _has_line(self, event: str) -> bool:
+    def _has_queue(self, event: str) -> bool:
         gateway = self._submitter.gateway
         return gateway.intake.waiting or gateway.progress[partition_of(event)].undecided > 0
 
-    async def _too_few(self, call: Call, body: RegisterBody) -> Seats | None:
+    async def _free_seats_if_waitlisted(self, call: HttpRequest, body: RegisterBody) -> Seats | None:
         """The free seats, if this registration is new and would join the waitlist."""
         event = call.params["event"]
         view = await self._queries.event(event)
-        if view is None or not would_wait(view, [seat.category for seat in body.seats]):
+        if view is None or not would_be_waitlisted(view, [seat.category for seat in body.seats]):
             return None
         command = self._submitter.command_id(
             self._submitter.request(call, REGISTER), await self._event_cache.find(event)
         )
-        return seats_of(view) if await self._queries.decision(command) is None else None
+        return seats_out(view) if await self._queries.decision(command) is None else None
 
-    def _forget(self, task: asyncio.Task[Answer]) -> None:
+    def _discard_task(self, task: asyncio.Task[HttpResponse]) -> None:
         self._tasks.discard(task)
         if not task.cancelled():
-            task.exception()  # told to the page, if it is still there
+            task.exception()  # mark as retrieved; the page got it if it is still open

@@ -1,8 +1,8 @@
-"""Remembers in the browser that an address was registered shortly before, so that nobody does it twice by
-mistake.
+"""A cookie that remembers recent registrations, so that the event page can warn before the same address is
+registered twice by mistake.
 
-The cookie has the time and a keyed hash of event, address and time. It says nothing without the address, and
-is only read by the event's page.
+It holds the time and a keyed hash of event, address and time, so it reveals nothing without the address. The
+registration page sets it, and only the event page reads it.
 """
 
 from __future__ import annotations
@@ -20,27 +20,32 @@ _TAG_CHARS: Final = 24
 _ENTRY: Final = re.compile(rf"([0-9]{{1,12}})\.([0-9a-f]{{{_TAG_CHARS}}})")
 
 
-class RecentRegistrations:
-    """Writes and reads this cookie, one for each event."""
+class RecentRegistrationCookie:
+    """Writes and reads the cookie; there is one for each event."""
 
     def __init__(self, signer: Signer) -> None:
         self._key = hmac.digest(signer.secret, b"recent registrations", "sha256")
 
-    def remember(
+    def set_cookie_header(
         self, headers: Mapping[bytes, bytes], event: str, person: str, at_ms: int, *, secure: bool
     ) -> tuple[bytes, bytes]:
         """The header that sets the cookie. `person` is the keyed hash of the address."""
         at_s = at_ms // 1000
         entry = f"{at_s}.{self._tag(event, person, at_s)}"
-        others = [f"{each}.{tag}" for each, tag in _entries(headers, event) if f"{each}.{tag}" != entry]
+        others = [
+            f"{timestamp}.{tag}"
+            for timestamp, tag in _entries(headers, event)
+            if f"{timestamp}.{tag}" != entry
+        ]
         value = "_".join([entry, *others][: limits.RECENT_REGISTRATIONS_MAX])
         cookie = f"{cookie_name(event)}={value}; Path=/e/; Max-Age={limits.RECENT_REGISTRATION_S}"
         return b"set-cookie", f"{cookie}; SameSite=Lax{'; Secure' if secure else ''}".encode()
 
     def find(self, headers: Mapping[bytes, bytes], event: str, person: str, now_ms: int) -> int | None:
-        """When this browser registered the address for the event, in ms; None if it did not lately."""
-        for text, tag in _entries(headers, event):
-            at_s = int(text)
+        """When this browser registered the address for the event, in ms; None if it has not done so
+        recently."""
+        for timestamp, tag in _entries(headers, event):
+            at_s = int(timestamp)
             fresh = 0 <= now_ms // 1000 - at_s < limits.RECENT_REGISTRATION_S
             if fresh and hmac.compare_digest(tag, self._tag(event, person, at_s)):
                 return at_s * 1000

@@ -1,4 +1,8 @@
-"""The public page of a series: its next free dates, a month as a calendar, and the dates of its feed."""
+"""The public page of a series (a recurring event): its next available occurrences, a month calendar, and its
+passes for several visits. A course is a series that is sold only as a whole.
+
+The event list, the calendar feeds and the booking page also look up occurrences here.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +11,7 @@ from calendar import monthrange
 from collections import OrderedDict
 from collections.abc import Sequence
 from datetime import UTC, date, datetime, timedelta
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from markupsafe import Markup
 
@@ -15,36 +19,36 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.codes import locked_categories
 from veltrix.domain.event import Event, EventSpec, EventStatus
-from veltrix.formatting.formats import amount, day_and_time, local_day, month_name
+from veltrix.formatting.formats import amount, format_local_datetime, format_month, local_day
 from veltrix.ports.queries import EventView, Queries
 from veltrix.ports.system import Clock
-from veltrix.series.occupancy import places_of
-from veltrix.series.occurrence_generator import coming, going_on, public_dates
-from veltrix.series.records import Series, SeriesDate, SeriesStore
-from veltrix.series.recurrence import ends
-from veltrix.series.recurrence_text import as_moved, calendar_text
-from veltrix.site.common.cover_images import cover
+from veltrix.series.occupancy import occupancy_of
+from veltrix.series.occurrence_generator import active_occurrences, public_occurrences, upcoming_occurrences
+from veltrix.series.records import Occurrence, Series, SeriesStore
+from veltrix.series.recurrence import is_finite
+from veltrix.series.recurrence_text import describe_recurrence, shift_recurrence
+from veltrix.site.common.cover_images import cover_svg
 from veltrix.site.common.event_view import EventPageView, event_view
 from veltrix.site.common.pages import Pages
 from veltrix.site.common.ticket_types import CategoryView
 from veltrix.texts import texts
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, Call
-from veltrix.web.url_repair import parameters
+from veltrix.web.requests import HttpRequest, HttpResponse
+from veltrix.web.url_repair import lenient_query
 
-_PUBLIC: Final = frozenset({EventStatus.OPEN, EventStatus.CLOSED})
-_TAKE_PLACE: Final = _PUBLIC | {EventStatus.ENDED}
+_PUBLIC_STATUSES: Final = frozenset({EventStatus.OPEN, EventStatus.CLOSED})
+_PUBLIC_OR_ENDED: Final = _PUBLIC_STATUSES | {EventStatus.ENDED}
 _MONTH: Final = re.compile(r"[12]\d{3}-(?:0[1-9]|1[0-2])", re.ASCII)
-_SHOWN: Final = 5
-_LOOKED_AT: Final = 40
-"""Dates among which the next free ones are searched."""
-_FRESH_S: Final = 1.0
-_KEPT: Final = 200
+_NEXT_SHOWN_MAX: Final = 5
+_SEARCHED_MAX: Final = 40
+"""How many upcoming occurrences are searched for available ones."""
+_CACHE_TTL_S: Final = 1.0
+_CACHE_SIZE: Final = 200
 
 
-class DateView(NamedTuple):
-    """A date in the reader's language. `note` says what is left, and `free` whether people can book it.
-    `venue` may be empty."""
+class OccurrenceView(NamedTuple):
+    """An occurrence in the reader's language. `note` describes its availability, and `free` says whether it
+    can be booked. `venue` may be empty."""
 
     event: str
     day: int
@@ -56,14 +60,14 @@ class DateView(NamedTuple):
 
 
 class CourseView(NamedTuple):
-    """How many dates a course has, and the name of each ticket with its price for all of them."""
+    """The number of occurrences in a course, and each ticket's title with its price for the whole course."""
 
     dates: int
     prices: list[tuple[str, str]]
 
 
 class SeriesPages:
-    """Makes the page, and finds the events of the feed."""
+    """Renders the series page, and looks up the occurrences of a series for other pages."""
 
     def __init__(
         self, queries: Queries, clock: Clock, settings: LiveSettings, pages: Pages, store: SeriesStore
@@ -73,264 +77,332 @@ class SeriesPages:
         self._settings = settings
         self._pages = pages
         self.store = store
-        self._views: OrderedDict[str, tuple[float, EventView | None]] = OrderedDict()
+        self._event_cache: OrderedDict[str, tuple[float, EventView | None]] = OrderedDict()
 
-    async def page(self, call: Call, organizer: str, series_id: str) -> Answer:
-        """The page. Raises `Problem` unknown_event."""
+    async def page(self, call: HttpRequest, organizer: str, series_id: str) -> HttpResponse:
+        """Raises `Problem` unknown_event."""
         series = await self.find(organizer, series_id)
         now_ms = self._clock.now_ms()
-        left = public_dates(series, now_ms)
-        next_free = await self._next(left, only_free=not series.only_together)
-        known = next_free or [
-            view
-            for each in series.dates[-1:]
-            if (view := await self._view(each)) and view.event.status is not EventStatus.DRAFT
+        upcoming = public_occurrences(series, now_ms)
+        next_free = await self._next_occurrences(upcoming, only_free=not series.only_together)
+        candidates = next_free or [await self._last_occurrence(series)]
+        await self._pages.load_branding(call, organizer, candidates[0].event.id)
+        event, language = self._pages.translated(call, candidates[0].event), self._pages.language(call)
+        pass_sale = await self._pass_sale_event(series)
+        few_remaining = (
+            None if pass_sale is None else _remaining_if_too_few(pass_sale.event.spec, series, now_ms)
+        )
+        course = (
+            await self.course_occurrences(await self.bookable_occurrences(organizer, series_id))
+            if series.only_together
+            else None
+        )
+        feed_url = f"{self._settings.current.base_url}/e/{organizer}/{series_id}/calendar.ics"
+        course_state = await self._course_state(series, course)
+        next_rows = [
+            self._occurrence_view(call, event_state, course_state)
+            for event_state in candidates[:_NEXT_SHOWN_MAX]
         ]
-        if not known:
-            raise Problem("unknown_event")
-        await self._pages.brand(call, organizer, known[0].event.id)
-        event, language = self._pages.translated(call, known[0].event), self._pages.language(call)
-        months = [each.starts[:7] for each in left]
-        usual = min(months, default=f"{local_day(now_ms, series.zone):%Y-%m}")
-        usual = next_free[0].event.spec.starts_local[:7] if next_free else usual
-        month = month_of(parameters(call.scope).get("month", ""), usual)
-        first = datetime.strptime(month, "%Y-%m").replace(tzinfo=UTC).date()
-        sale = await self._sale(series)
-        few = None if sale is None else _few(sale.event.spec, series, now_ms)
-        course = await self.whole(await self.free(organizer, series_id)) if series.only_together else None
-        address = f"{self._settings.current.base_url}/e/{organizer}/{series_id}/calendar.ics"
-        whole = await self._whole_state(series, course)
-        following = [self._shown(call, each, whole) for each in known[:_SHOWN]]
-        answer = self._pages.page(
+        response = self._pages.page(
             call,
             "series.html",
             event=event_view(event, language, now_ms),
-            rule=calendar_text(
-                as_moved(series.calendar, ((each.at, each.starts) for each in left)), language
+            rule=describe_recurrence(
+                shift_recurrence(
+                    series.calendar, ((occurrence.at, occurrence.starts) for occurrence in upcoming)
+                ),
+                language,
             ),
-            time=shared([each.time for each in following]),
-            venue=shared([each.venue for each in following]),
-            next=following if next_free else [],
-            several=len(next_free) > 1 and takes_several(known[0].event.spec, now_ms, whole=False),
-            whole=whole,
+            time=common_value([row.time for row in next_rows]),
+            venue=common_value([row.venue for row in next_rows]),
+            next=next_rows if next_free else [],
+            several=len(next_free) > 1 and allows_booking(candidates[0].event.spec, now_ms, whole=False),
+            whole=course_state,
             over=not next_free and await self._is_over(series),
-            course=self._course(call, course) if course else None,
-            sale="" if sale is None else sale.event.id,
+            course=self._course_view(call, course) if course else None,
+            sale="" if pass_sale is None else pass_sale.event.id,
             cards=[]
-            if sale is None or few == 0
-            else event_view(self._pages.translated(call, sale.event), language, now_ms, sale.pools).on_sale,
-            few=few,
-            month=month_name(first, language),
-            weeks=weeks_of(first),
-            by_day=await self._by_day(call, [each for each in left if each.starts.startswith(month)], whole),
-            weekdays=texts(language, "formats")["weekdays"],
-            before=f"{first - timedelta(days=1):%Y-%m}" if min(months, default=month) < month else "",
-            after=f"{first + timedelta(days=31):%Y-%m}" if max(months, default=month) > month else "",
+            if pass_sale is None or few_remaining == 0
+            else event_view(
+                self._pages.translated(call, pass_sale.event), language, now_ms, pass_sale.pools
+            ).on_sale,
+            few=few_remaining,
+            **await self._calendar_context(call, series, upcoming, next_free, course_state, now_ms),
             here=f"/e/{organizer}/{series_id}",
-            cover=Markup(cover(series_id, call.branding.colour)),  # noqa: S704 - it has no text of people
-            feed=address,
-            subscribe=f"webcal://{address.partition('://')[2]}",
+            cover=Markup(cover_svg(series_id, call.branding.colour)),  # noqa: S704 - contains no user input
+            feed=feed_url,
+            subscribe=f"webcal://{feed_url.partition('://')[2]}",
         )
-        answer.private = False
-        answer.headers.append((b"cache-control", b"no-cache"))
-        return answer
+        response.private = False
+        response.headers.append((b"cache-control", b"no-cache"))
+        return response
 
-    async def few_dates(self, sale: Event) -> int | None:
-        """How many dates are left, if this event sells cards with more visits than that."""
+    async def _calendar_context(
+        self,
+        call: HttpRequest,
+        series: Series,
+        upcoming: Sequence[Occurrence],
+        next_free: Sequence[EventView],
+        course_state: str,
+        now_ms: int,
+    ) -> dict[str, Any]:
+        """Template variables for the calendar of the requested month, by default that of the next free
+        occurrence."""
+        language = self._pages.language(call)
+        months = [occurrence.starts[:7] for occurrence in upcoming]
+        default_month = min(months, default=f"{local_day(now_ms, series.zone):%Y-%m}")
+        default_month = next_free[0].event.spec.starts_local[:7] if next_free else default_month
+        month = month_or_default(lenient_query(call.scope).get("month", ""), default_month)
+        first_day = datetime.strptime(month, "%Y-%m").replace(tzinfo=UTC).date()
+        return {
+            "month": format_month(first_day, language),
+            "weeks": weeks_of(first_day),
+            "by_day": await self._by_day(
+                call,
+                [occurrence for occurrence in upcoming if occurrence.starts.startswith(month)],
+                course_state,
+            ),
+            "weekdays": texts(language, "formats")["weekdays"],
+            "before": f"{first_day - timedelta(days=1):%Y-%m}" if min(months, default=month) < month else "",
+            "after": f"{first_day + timedelta(days=31):%Y-%m}" if max(months, default=month) > month else "",
+        }
+
+    async def _last_occurrence(self, series: Series) -> EventView:
+        """Raises `Problem` unknown_event if the series has no occurrence, or its last one is a draft."""
+        view = await self._load_event(series.dates[-1]) if series.dates else None
+        if not view or view.event.status is EventStatus.DRAFT:
+            raise Problem("unknown_event")
+        return view
+
+    async def remaining_if_too_few(self, sale: Event) -> int | None:
+        """The number of remaining occurrences, if this event sells passes with more visits than that;
+        otherwise None."""
         spec = sale.spec
         if spec.series is None or not spec.sells_cards:
             return None
-        series = await self.store.recent(sale.organizer, spec.series.id)
-        return None if series is None else _few(spec, series, self._clock.now_ms())
+        series = await self.store.get_cached(sale.organizer, spec.series.id)
+        return None if series is None else _remaining_if_too_few(spec, series, self._clock.now_ms())
 
-    async def find(self, organizer: str, series: str) -> Series:
-        """A series. Raises `Problem` unknown_event."""
-        found = await self.store.recent(organizer, series)
-        if found is None:
+    async def find(self, organizer: str, series_id: str) -> Series:
+        """Raises `Problem` unknown_event."""
+        stored_series = await self.store.get_cached(organizer, series_id)
+        if stored_series is None:
             raise Problem("unknown_event")
-        return found
+        return stored_series
 
-    async def events(self, organizer: str, series_id: str) -> Sequence[EventView]:
-        """The public events of a series for calendars: the next ones, and those of the last months."""
+    async def feed_occurrences(self, organizer: str, series_id: str) -> Sequence[EventView]:
+        """The public occurrences for calendar feeds: upcoming ones, and those of recent months."""
         series = await self.find(organizer, series_id)
         oldest_ms = self._clock.now_ms() - limits.LISTED_PAST_DAYS * limits.DAY_MS
         oldest = f"{datetime.fromtimestamp(oldest_ms / 1000, UTC):%Y-%m-%d}"
         now_ms = self._clock.now_ms()
-        left = [each for each in series.dates if each.event and not each.left_out and each.starts >= oldest]
-        over = len(left) - len(public_dates(series, now_ms))
-        first = max(0, over - limits.SERIES_IN_FEED_MAX)
-        found = [await self._view(each) for each in left[first : max(0, over) + limits.SERIES_IN_FEED_MAX]]
-        return [each for each in found if each is not None and each.event.status in _TAKE_PLACE]
+        occurrences = [
+            occurrence
+            for occurrence in series.dates
+            if occurrence.event and not occurrence.left_out and occurrence.starts >= oldest
+        ]
+        past_count = len(occurrences) - len(public_occurrences(series, now_ms))
+        first = max(0, past_count - limits.SERIES_IN_FEED_MAX)
+        views = [
+            await self._load_event(occurrence)
+            for occurrence in occurrences[first : max(0, past_count) + limits.SERIES_IN_FEED_MAX]
+        ]
+        return [view for view in views if view is not None and view.event.status in _PUBLIC_OR_ENDED]
 
-    async def free(self, organizer: str, series_id: str) -> list[EventView]:
-        """The dates that can be booked now. Raises `Problem` unknown_event."""
+    async def bookable_occurrences(self, organizer: str, series_id: str) -> list[EventView]:
+        """The occurrences that can be booked now. Raises `Problem` unknown_event."""
         series, now_ms = await self.find(organizer, series_id), self._clock.now_ms()
-        left = public_dates(series, now_ms)[: limits.BOOKED_DATES_MAX]
-        found = [await self._view(each) for each in left]
+        upcoming = public_occurrences(series, now_ms)[: limits.BOOKED_DATES_MAX]
+        views = [await self._load_event(occurrence) for occurrence in upcoming]
         return [
-            each
-            for each in found
-            if each is not None and each.event.status is EventStatus.OPEN and places_of(each).free
+            view
+            for view in views
+            if view is not None and view.event.status is EventStatus.OPEN and occupancy_of(view).free
         ]
 
-    async def whole(self, free: Sequence[EventView]) -> list[EventView] | None:
-        """The dates that are sold only together; none if one of them cannot be booked any more. None if each
-        is sold alone."""
-        wanted = set(await self.store.sold_together(free[0].event)) if free else set()
-        if not wanted:
+    async def course_occurrences(self, bookable: Sequence[EventView]) -> list[EventView] | None:
+        """The occurrences of a course; an empty list if one of them can no longer be booked. None if
+        occurrences are sold individually."""
+        course_ids = set(await self.store.course_events(bookable[0].event)) if bookable else set()
+        if not course_ids:
             return None
-        found = [each for each in free if each.event.id in wanted]
-        return found if len(found) == len(wanted) else []
+        course = [view for view in bookable if view.event.id in course_ids]
+        return course if len(course) == len(course_ids) else []
 
-    async def _whole_state(self, series: Series, course: Sequence[EventView] | None) -> str:
-        """Whether a course that is sold only as a whole is `free`, or can be booked `soon`, once all dates to
-        come are open, or if people `ask` the organizer; or else has `begun`, is `full`, or is `gone` for
-        another reason. Empty if each date is sold alone."""
+    async def _course_state(self, series: Series, course: Sequence[EventView] | None) -> str:
+        """The state of a course: `free` (bookable), `ask` (only through the organizer), `soon` (not all
+        occurrences are open yet), `begun`, `full`, or `gone` (unavailable for another reason). Empty if
+        occurrences are sold individually."""
         if not series.only_together:
             return ""
         now_ms = self._clock.now_ms()
         if course:
-            return "free" if takes_several(course[0].event.spec, now_ms, whole=True) else "ask"
-        to_come = coming(series, now_ms)
-        numbers = {each.number for each in to_come}
-        for each in series.dates:
-            view = None if each.left_out or each.number in numbers else await self._view(each)
-            if view is not None and view.event.status in _TAKE_PLACE:
+            return "free" if allows_booking(course[0].event.spec, now_ms, whole=True) else "ask"
+        upcoming = upcoming_occurrences(series, now_ms)
+        upcoming_numbers = {occurrence.number for occurrence in upcoming}
+        for occurrence in series.dates:
+            view = (
+                None
+                if occurrence.left_out or occurrence.number in upcoming_numbers
+                else await self._load_event(occurrence)
+            )
+            if view is not None and view.event.status in _PUBLIC_OR_ENDED:
                 return "begun"
         state = "gone"
-        for each in to_come:
-            view = await self._view(each)
-            if not each.event or (view is not None and view.event.status is EventStatus.DRAFT):
+        for occurrence in upcoming:
+            view = await self._load_event(occurrence)
+            if not occurrence.event or (view is not None and view.event.status is EventStatus.DRAFT):
                 return "soon"
-            if view and view.event.status in _PUBLIC and not each.left_out and not places_of(view).free:
+            if (
+                view
+                and view.event.status in _PUBLIC_STATUSES
+                and not occurrence.left_out
+                and not occupancy_of(view).free
+            ):
                 state = "full"
         return state
 
     async def _is_over(self, series: Series) -> bool:
-        """Whether the last date that was not cancelled has ended, and the series gets no more."""
-        dates = [each for each in series.dates if not each.cancelled and not each.left_out]
-        if not dates or not ends(series.calendar, series.zone):
+        """Whether the recurrence is finite and its last occurrence that was not cancelled has ended."""
+        occurrences = [
+            occurrence for occurrence in series.dates if not occurrence.cancelled and not occurrence.left_out
+        ]
+        if not occurrences or not is_finite(series.calendar, series.zone):
             return False
-        last = await self._view(max(dates, key=lambda each: each.starts))
+        last = await self._load_event(max(occurrences, key=lambda occurrence: occurrence.starts))
         return last is not None and last.event.spec.ends_ms() <= self._clock.now_ms()
 
-    async def _by_day(self, call: Call, dates: Sequence[SeriesDate], whole: str) -> dict[int, list[DateView]]:
-        """The dates of a month that are no drafts, by their days."""
-        by_day: dict[int, list[DateView]] = {}
-        for each in dates:
-            view = await self._view(each)
+    async def _by_day(
+        self, call: HttpRequest, occurrences: Sequence[Occurrence], course_state: str
+    ) -> dict[int, list[OccurrenceView]]:
+        """Group a month's occurrences by day of the month, leaving out drafts."""
+        by_day: dict[int, list[OccurrenceView]] = {}
+        for occurrence in occurrences:
+            view = await self._load_event(occurrence)
             if view is not None and view.event.status is not EventStatus.DRAFT:
-                shown = self._shown(call, view, whole)
-                by_day.setdefault(shown.day, []).append(shown)
+                row = self._occurrence_view(call, view, course_state)
+                by_day.setdefault(row.day, []).append(row)
         return by_day
 
-    def _course(self, call: Call, dates: Sequence[EventView]) -> CourseView:
-        """What a course with these dates costs."""
+    def _course_view(self, call: HttpRequest, occurrences: Sequence[EventView]) -> CourseView:
         language, now_ms = self._pages.language(call), self._clock.now_ms()
-        event = event_view(self._pages.translated(call, dates[0].event), language, now_ms, dates[0].pools)
-        prices = prices_together(event, dates, language)
-        return CourseView(len(dates), [(each.title, prices[each.key]) for each in event.on_sale])
+        event = event_view(
+            self._pages.translated(call, occurrences[0].event), language, now_ms, occurrences[0].pools
+        )
+        prices = booking_prices(event, occurrences, language)
+        return CourseView(len(occurrences), [(ticket.title, prices[ticket.key]) for ticket in event.on_sale])
 
-    async def _next(self, dates: Sequence[SeriesDate], *, only_free: bool) -> list[EventView]:
-        """The next dates. With `only_free`, those that are full only if there are no others."""
-        found = list[EventView]()
-        others = list[EventView]()
-        for each in dates[:_LOOKED_AT]:
-            view = await self._view(each)
-            if view is not None and view.event.status in _PUBLIC:
-                (found if places_of(view).free or not only_free else others).append(view)
-            if len(found) == _SHOWN:
+    async def _next_occurrences(
+        self, occurrences: Sequence[Occurrence], *, only_free: bool
+    ) -> list[EventView]:
+        """The next public occurrences. With `only_free`, full ones are returned only if all are full."""
+        available = list[EventView]()
+        full = list[EventView]()
+        for occurrence in occurrences[:_SEARCHED_MAX]:
+            view = await self._load_event(occurrence)
+            if view is not None and view.event.status in _PUBLIC_STATUSES:
+                (available if occupancy_of(view).free or not only_free else full).append(view)
+            if len(available) == _NEXT_SHOWN_MAX:
                 break
-        return found or others
+        return available or full
 
-    async def _sale(self, series: Series) -> EventView | None:
-        """The event that sells cards now."""
-        view = await self._view(SeriesDate(0, "", series.card)) if series.card else None
+    async def _pass_sale_event(self, series: Series) -> EventView | None:
+        """The event that sells the series' passes, if it is open."""
+        view = await self._load_event(Occurrence(0, "", series.card)) if series.card else None
         return view if view is not None and view.event.status is EventStatus.OPEN else None
 
-    async def _view(self, date: SeriesDate) -> EventView | None:
-        """The event of a date, a second old at most: many people open the page at the same time."""
+    async def _load_event(self, occurrence: Occurrence) -> EventView | None:
+        """The event of an occurrence, cached for a second because many visitors open the page
+        concurrently."""
         now_s = self._clock.monotonic_s()
-        known = self._views.get(date.event)
-        if known is None or known[0] <= now_s:
-            view = await self._queries.event(date.event) if date.event else None
-            known = now_s + _FRESH_S, view
-            self._views[date.event] = known
-            self._views.move_to_end(date.event)
-            if len(self._views) > _KEPT:
-                self._views.popitem(last=False)
-        return known[1]
+        cached = self._event_cache.get(occurrence.event)
+        if cached is None or cached[0] <= now_s:
+            view = await self._queries.event(occurrence.event) if occurrence.event else None
+            cached = now_s + _CACHE_TTL_S, view
+            self._event_cache[occurrence.event] = cached
+            self._event_cache.move_to_end(occurrence.event)
+            if len(self._event_cache) > _CACHE_SIZE:
+                self._event_cache.popitem(last=False)
+        return cached[1]
 
-    def _shown(self, call: Call, view: EventView, whole: str) -> DateView:
-        """A date. `whole` is the state of its course, which has no waitlist, and all places or none."""
+    def _occurrence_view(self, call: HttpRequest, view: EventView, course_state: str) -> OccurrenceView:
+        """Build the view of an occurrence. A course (see `course_state`) has no waitlist, and is available
+        entirely or not at all."""
         language, now_ms = self._pages.language(call), self._clock.now_ms()
         words, spec = texts(language, "pages"), view.event.spec
-        it = event_view(view.event, language, now_ms, view.pools, view.waiting)
-        free = not it.closed and not it.waits
-        note = it.closed or it.opens or words["offer_waitlist"]
-        if free and not it.opens:
-            note = words["offer_free"].format(free=places_of(view).free)
-        if whole not in ("", "free", "ask") and not it.opens:
-            note, free = "", False
-        if it.full or (whole and it.waits):
+        page_view = event_view(view.event, language, now_ms, view.pools, view.waiting)
+        bookable = not page_view.closed and not page_view.waits
+        note = page_view.closed or page_view.opens or words["offer_waitlist"]
+        if bookable and not page_view.opens:
+            note = words["offer_free"].format(free=occupancy_of(view).free)
+        if course_state not in ("", "free", "ask") and not page_view.opens:
+            note, bookable = "", False
+        if page_view.full or (course_state and page_view.waits):
             note = words["offer_full"]
         if view.event.status is EventStatus.CANCELLED:
             note = words["several_called_off"]
         starts = datetime.fromisoformat(spec.starts_local)
-        when = day_and_time(spec.starts_local, language)
+        when = format_local_datetime(spec.starts_local, language)
         venue = spec.read_by(self._pages.preferred_languages(call)).venue
-        place = "" if venue is None else venue.best(language)
-        return DateView(view.event.id, starts.day, f"{starts:%H:%M}", when, note, free, place)
+        venue_name = "" if venue is None else venue.best(language)
+        return OccurrenceView(view.event.id, starts.day, f"{starts:%H:%M}", when, note, bookable, venue_name)
 
 
-def _few(sale: EventSpec, series: Series, now_ms: int) -> int | None:
-    """How many dates there are until the series ends, if a card has more visits than that."""
-    dates = sum(not each.left_out for each in going_on(series, now_ms))
-    most = max((each.card.visits for each in sale.categories if each.card is not None), default=0)
-    return dates if dates < most and ends(series.calendar, series.zone) else None
+def _remaining_if_too_few(sale: EventSpec, series: Series, now_ms: int) -> int | None:
+    """The number of occurrences until the series ends, if a pass has more visits than that; otherwise
+    None."""
+    remaining = sum(not occurrence.left_out for occurrence in active_occurrences(series, now_ms))
+    max_visits = max(
+        (category.card.visits for category in sale.categories if category.card is not None), default=0
+    )
+    return remaining if remaining < max_visits and is_finite(series.calendar, series.zone) else None
 
 
-def shared(values: Sequence[str]) -> str:
-    """What all dates have in common; empty if they differ."""
+def common_value(values: Sequence[str]) -> str:
+    """The value if all are equal; otherwise empty."""
     return values[0] if len(set(values)) == 1 else ""
 
 
-def month_of(wanted: str, usual: str) -> str:
-    """The month that is asked for, or the usual one if calendars do not have it."""
-    return wanted if _MONTH.fullmatch(wanted) else usual
+def month_or_default(requested: str, default: str) -> str:
+    """The requested month (YYYY-MM) if it is valid; otherwise the default."""
+    return requested if _MONTH.fullmatch(requested) else default
 
 
 def weeks_of(month: date) -> Sequence[Sequence[int]]:
-    """The days of a month by weeks from Monday on; 0 is another month's."""
-    first, days = monthrange(month.year, month.month)
-    cells = [0] * first + list(range(1, days + 1))
+    """The days of a month in weeks starting on Monday; 0 stands for a day of another month."""
+    first_weekday, days = monthrange(month.year, month.month)
+    cells = [0] * first_weekday + list(range(1, days + 1))
     cells += [0] * (-len(cells) % 7)
-    return [cells[at : at + 7] for at in range(0, len(cells), 7)]
+    return [cells[start : start + 7] for start in range(0, len(cells), 7)]
 
 
-def ticket_price_minor(date: EventView, ticket: CategoryView) -> int:
-    """What a ticket costs on a date. Dates may differ."""
-    found = date.event.spec.category(ticket.key)
-    return ticket.price_minor if found is None else found.price_minor
+def ticket_price_minor(occurrence: EventView, ticket: CategoryView) -> int:
+    """The price of a ticket for one occurrence; prices may differ between occurrences."""
+    category = occurrence.event.spec.category(ticket.key)
+    return ticket.price_minor if category is None else category.price_minor
 
 
-def prices_together(event: EventPageView, dates: Sequence[EventView], language: str) -> dict[str, str]:
-    """What each ticket costs for these dates together."""
-    sums = {each.key: sum(ticket_price_minor(date, each) for date in dates) for each in event.on_sale}
+def booking_prices(event: EventPageView, occurrences: Sequence[EventView], language: str) -> dict[str, str]:
+    """The formatted total price of each ticket category for all these occurrences."""
+    sums = {
+        ticket.key: sum(ticket_price_minor(occurrence, ticket) for occurrence in occurrences)
+        for ticket in event.on_sale
+    }
     return {
-        each.key: amount(sums[each.key], each.currency, language)
-        if sums[each.key] and len(dates) > 1
-        else each.price
-        for each in event.on_sale
+        ticket.key: amount(sums[ticket.key], ticket.currency, language)
+        if sums[ticket.key] and len(occurrences) > 1
+        else ticket.price
+        for ticket in event.on_sale
     }
 
 
-def takes_several(spec: EventSpec, now_ms: int, *, whole: bool) -> bool:
-    """Whether people can book several dates at once: they need no code, and what costs money can be paid
-    online or at the door; a `whole` course also by transfer, while there is time for that."""
-    terms, costs = spec.payment, any(each.price_minor for each in spec.categories)
+def allows_booking(spec: EventSpec, now_ms: int, *, whole: bool) -> bool:
+    """Whether several occurrences can be booked at once: no access code is required, and paid tickets can be
+    paid online or at the door. A `whole` course can also be paid by bank transfer, while there is time for
+    that."""
+    terms, has_price = spec.payment, any(category.price_minor for category in spec.categories)
     if "" in locked_categories(spec):
         return False
-    if not costs or terms is None or terms.at_door or terms.online is not None:
+    if not has_price or terms is None or terms.at_door or terms.online is not None:
         return True
     return whole and terms.transfer is not None and terms.transfer.offered(now_ms, spec.starts_ms())

@@ -1,1 +1,2 @@
-"""The page of a registration and its actions: pay, edit, transfer, refund, get an invoice."""
+"""The page behind a registration's secret link, and its actions: pay, edit, transfer a ticket, refund, get an
+invoice."""

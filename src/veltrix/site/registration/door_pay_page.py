@@ -1,5 +1,5 @@
-"""The page behind the QR code with which a helper at the door lets somebody pay by phone. Whoever scans it
-can pay, and sees no more than what is owed."""
+"""The page behind the QR code that a helper at the door shows, so that an attendee can pay by phone. Anyone
+who scans the code can pay, but sees no personal data or tickets."""
 
 from __future__ import annotations
 
@@ -7,22 +7,20 @@ from veltrix.commands.consistent_reads import ConsistentReads
 from veltrix.commands.feature_interfaces import OnlineSales
 from veltrix.domain.credentials import Signer
 from veltrix.domain.registration import RegistrationStatus
-from veltrix.door.cash_payments import due_minor
+from veltrix.door.cash_payments import amount_due_minor
 from veltrix.formatting.formats import amount
 from veltrix.payments.online.lifecycle import OnlinePayments
 from veltrix.ports.queries import Queries
-from veltrix.registrations.actions import Registrations, Subject
+from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.site.common.pages import Pages
 from veltrix.site.registration.pay_page import PayPages
-from veltrix.web.authorization import Who
+from veltrix.web.authorization import Audience
 from veltrix.web.operations import html_page
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, Call
+from veltrix.web.requests import HttpRequest, HttpResponse
 
 
 class DoorPayPages:
-    """Handlers of this page, and of the way to the provider and back."""
-
     def __init__(
         self,
         queries: Queries,
@@ -30,8 +28,8 @@ class DoorPayPages:
         reads: ConsistentReads,
         online_sales: OnlineSales,
         pages: Pages,
-        single: Registrations,
-        own: PayPages,
+        registrations: RegistrationOperations,
+        pay_pages: PayPages,
         payments: OnlinePayments,
     ) -> None:
         self._queries = queries
@@ -39,80 +37,86 @@ class DoorPayPages:
         self._reads = reads
         self._online_sales = online_sales
         self._pages = pages
-        self._single = single
-        self._own = own
+        self._registrations = registrations
+        self._pay_pages = pay_pages
         self._payments = payments
 
-    @html_page("GET", "/pay/{payer}", "doorPayPage", Who.PAYER)
-    async def show(self, call: Call) -> Answer:
-        """What is owed, or that it is paid."""
-        return await self._page(call, await self._subject(call))
+    @html_page("GET", "/pay/{payer}", "doorPayPage", Audience.PAYER)
+    async def show(self, call: HttpRequest) -> HttpResponse:
+        """Show the amount due, or that the registration is paid."""
+        return await self._render(call, await self._subject(call))
 
-    @html_page("POST", "/pay/{payer}", "doorPayForm", Who.PAYER)
-    async def pay(self, call: Call) -> Answer:
-        """Begin a payment, and lead to the provider's page."""
+    @html_page("POST", "/pay/{payer}", "doorPayForm", Audience.PAYER)
+    async def pay(self, call: HttpRequest) -> HttpResponse:
+        """Start an online payment, and forward to the provider's checkout."""
         subject = await self._subject(call)
         values = await self._pages.fields(call)
         request = self._pages.request(subject, "pay", values)
         try:
-            record = await self._own.begin(call, subject, request, at_door=True)
+            record = await self._pay_pages.begin(call, subject, request, at_door=True)
         except Problem as problem:
-            return await self._page(call, subject, problem)
-        return self._own.way_out(call, record, _here(call))
+            return await self._render(call, subject, problem)
+        return self._pay_pages.forward_to_provider(call, record, _page_path(call))
 
-    @html_page("GET", "/pay/{payer}/pay", "doorPayWait", Who.PAYER)
-    async def wait(self, call: Call) -> Answer:
+    @html_page("GET", "/pay/{payer}/pay", "doorPayWait", Audience.PAYER)
+    async def wait(self, call: HttpRequest) -> HttpResponse:
         """Wait until the provider has opened the payment."""
         subject = await self._subject(call)
         record = await self._payments.opened(subject.entry.event.organizer, subject.registration)
-        return self._own.way_out(call, record, _here(call))
+        return self._pay_pages.forward_to_provider(call, record, _page_path(call))
 
-    @html_page("GET", "/pay/{payer}/paid", "doorPayBack", Who.PAYER)
-    async def back(self, call: Call) -> Answer:
-        """Somebody comes back from the provider: see whether they have paid."""
+    @html_page("GET", "/pay/{payer}/paid", "doorPayBack", Audience.PAYER)
+    async def return_from_provider(self, call: HttpRequest) -> HttpResponse:
+        """The payer returns from the provider: check the payment's status."""
         subject = await self._subject(call)
         record = await self._payments.opened(subject.entry.event.organizer, subject.registration)
         if record is not None:
             await self._payments.advance(record)
-        return self._pages.redirect(call, _here(call))
+        return self._pages.redirect(call, _page_path(call))
 
-    async def _subject(self, call: Call) -> Subject:
-        """The registration that the code is about. Raises `Problem`."""
-        text = call.params["payer"]
-        link = self._signer.read_payer(text)
-        found = None
+    async def _subject(self, call: HttpRequest) -> RegistrationAccess:
+        """The registration that the QR code's token refers to. Raises `Problem`."""
+        token = call.params["payer"]
+        link = self._signer.read_payer(token)
+        registration = None
         if link is not None:
-            found = await self._reads.find(lambda: self._queries.registration(link.registration))
-        if link is None or found is None or not self._signer.payer_holds(link, found.holder):
+            registration = await self._reads.find(lambda: self._queries.registration(link.registration))
+        if link is None or registration is None or not self._signer.payer_holds(link, registration.holder):
             raise Problem("unknown_registration")
-        subject = await self._single.by_link(self._signer.link(found.id, found.holder))
-        await self._pages.brand(call, subject.entry.event.organizer, subject.entry.event.id)
+        subject = await self._registrations.resolve_link(
+            self._signer.link(registration.id, registration.holder)
+        )
+        await self._pages.load_branding(call, subject.entry.event.organizer, subject.entry.event.id)
         return subject
 
-    async def _page(self, call: Call, subject: Subject, problem: Problem | None = None) -> Answer:
+    async def _render(
+        self, call: HttpRequest, subject: RegistrationAccess, problem: Problem | None = None
+    ) -> HttpResponse:
         event, registration = self._pages.translated(call, subject.entry.event), subject.registration
-        language, due = self._pages.language(call), due_minor(subject.registration)
-        online, opened = (
-            await self._online_sales.takes_money(event),
+        language, due = self._pages.language(call), amount_due_minor(subject.registration)
+        online, open_payment = (
+            await self._online_sales.accepts_real_payments(event),
             await self._payments.opened(event.organizer, registration),
         )
-        if online and opened is not None and opened.value.one_mail:  # the button leads to this one
-            due = opened.value.amount_minor or due
-        answer = self._pages.page(
+        if (
+            online and open_payment is not None and open_payment.value.one_mail
+        ):  # the button continues this payment
+            due = open_payment.value.amount_minor or due
+        response = self._pages.page(
             call,
             "door_pay.html",
             title=event.spec.title.best(language),
-            here=_here(call),
-            key=self._pages.new_key(),
+            here=_page_path(call),
+            key=self._pages.new_idempotency_key(),
             due=amount(due, registration.seats[0].currency, language) if due else "",
             valid=registration.status is RegistrationStatus.CONFIRMED,
             online=online,
             problem=None if problem is None else problem.body(language, call.trace_id),
         )
         if problem is not None:
-            answer.status = problem.status
-        return answer
+            response.status = problem.status
+        return response
 
 
-def _here(call: Call) -> str:
+def _page_path(call: HttpRequest) -> str:
     return f"/pay/{call.params['payer']}"

@@ -1,4 +1,8 @@
-"""The page to change names and answers of a registration, or of the single ticket that a link is for."""
+"""The page to edit the names and answers of a registration, or of the single ticket that a link is for. An
+attendee also claims an unclaimed ticket here, by entering a name and an address.
+
+The form records which values it showed, so that saving does not overwrite concurrent changes to other fields.
+"""
 
 from __future__ import annotations
 
@@ -9,137 +13,159 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from veltrix.commands.submitter import canonical
+from veltrix.commands.submitter import canonical_json
 from veltrix.domain.event import Event, Question, QuestionScope
 from veltrix.formatting.email_addresses import same_email
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
-from veltrix.registrations.actions import Registrations, Subject
-from veltrix.registrations.corrections import ChangeBody, Corrections, SeatChange
+from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.registrations.corrections import ChangeBody, CorrectionOperations, SeatChange
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.site.common.event_view import event_view
-from veltrix.site.common.forms import answer_of, can_show, faults_by_field, fields_of, seat_questions
-from veltrix.site.common.pages import REDRAW, Pages
+from veltrix.site.common.forms import (
+    answers_to_fields,
+    can_display_answer,
+    faults_by_field,
+    parse_form_answer,
+    seat_questions,
+)
+from veltrix.site.common.pages import RERENDER_FIELD, Pages
 from veltrix.site.common.registration_view import can_change
-from veltrix.site.registration.registration_page import seat_in
-from veltrix.web.authorization import Who
-from veltrix.web.form_merging import SEEN, marks_of, merged, with_unticked
+from veltrix.site.registration.registration_page import parse_seat_number
+from veltrix.web.authorization import Audience
+from veltrix.web.form_merging import SEEN, field_hashes, merge_form, with_unchecked_boxes
 from veltrix.web.operations import html_page
-from veltrix.web.problems import Problem, explain, invalid_body
-from veltrix.web.requests import Answer, Call, fault_of
+from veltrix.web.problems import Problem, invalid_body, translate_faults
+from veltrix.web.requests import HttpRequest, HttpResponse, parse_msgspec_error
 
 
 class SeatFields(NamedTuple):
-    """A ticket in the form: its number, which of the registration's tickets it is, and the questions that its
-    attendee is asked, by their keys."""
+    """A ticket in the form: its seat number, its position within the registration, and the keys of its
+    questions."""
 
     number: int
     place: int
     asked: Collection[str]
 
 
-class EditPage:
-    """Handlers for the page and its form."""
-
+class EditRegistrationPages:
     def __init__(
-        self, vault: Vault, clock: Clock, pages: Pages, single: Registrations, corrections: Corrections
+        self,
+        vault: Vault,
+        clock: Clock,
+        pages: Pages,
+        registrations: RegistrationOperations,
+        corrections: CorrectionOperations,
     ) -> None:
         self._vault = vault
         self._clock = clock
         self._pages = pages
-        self._single = single
+        self._registrations = registrations
         self._corrections = corrections
 
-    @html_page("GET", "/r/{link}/change", "changePage", Who.HOLDER)
-    async def page(self, call: Call) -> Answer:
-        """Show the form with the present values."""
-        subject = await self._single.of_page(call)
+    @html_page("GET", "/r/{link}/change", "changePage", Audience.HOLDER)
+    async def page(self, call: HttpRequest) -> HttpResponse:
+        subject = await self._registrations.resolve_for_page(call)
         if not can_change(subject.registration, subject.entry.event):
             return self._pages.redirect(call, f"/r/{subject.link}")
-        await self._pages.brand(call, subject.entry.event.organizer, subject.entry.event.id)
-        fields = await self._fields(subject)
-        return self._page(call, subject, fields | {SEEN: marks_of(fields)})
+        await self._pages.load_branding(call, subject.entry.event.organizer, subject.entry.event.id)
+        fields = await self._stored_fields(subject)
+        return self._render(call, subject, fields | {SEEN: field_hashes(fields)})
 
-    @html_page("POST", "/r/{link}/change", "changeForm", Who.HOLDER)
-    async def save(self, call: Call) -> Answer:
-        """Save the fields that this person changed. What others changed since the page was opened stays."""
+    @html_page("POST", "/r/{link}/change", "changeForm", Audience.HOLDER)
+    async def save(self, call: HttpRequest) -> HttpResponse:
+        """Save the fields that the user changed. Changes that others made since the page was opened are
+        kept."""
         pages = self._pages
-        values, subject = await pages.submitted(call)
-        if "email" in values and await self._is_taken(subject, values["email"]):
-            answer = pages.page(call, "taken.html")
-            answer.status = HTTPStatus.CONFLICT
-            return answer
-        before = await self._fields(subject)
-        made = merged(with_unticked(values), before).fields if SEEN in values else values
-        made = made | {SEEN: marks_of(before)}
-        if REDRAW in values:
-            return self._page(call, subject, made)
+        values, subject = await pages.read_registration_form(call)
+        if "email" in values and await self._is_claimed_by_other(subject, values["email"]):
+            response = pages.page(call, "taken.html")
+            response.status = HTTPStatus.CONFLICT
+            return response
+        stored_fields = await self._stored_fields(subject)
+        merged_fields = (
+            merge_form(with_unchecked_boxes(values), stored_fields).fields if SEEN in values else values
+        )
+        merged_fields = merged_fields | {SEEN: field_hashes(stored_fields)}
+        if RERENDER_FIELD in values:
+            return self._render(call, subject, merged_fields)
         try:
-            body = _changes(before, made, subject)
-            if _is_same(body, before):  # nobody needs a mail about that
+            body = _build_change_body(stored_fields, merged_fields, subject)
+            if _changes_nothing(body, stored_fields):  # skip the command, which would send a mail
                 return pages.redirect(call, f"/r/{subject.link}", "&done=change")
-            if subject.is_unclaimed and body.contact is not None:  # their mails speak their language
+            if subject.is_unclaimed and body.contact is not None:  # mail the attendee in their own language
                 body.contact.locale = pages.mail_locale(call, subject.entry.event)
             request = pages.request(subject, "change", values)
-            command = await self._corrections.command(body, subject, request)
-            return await pages.decide(call, subject, request, command, canonical(values).decode())
+            command = await self._corrections.build_command(body, subject, request)
+            return await pages.submit_and_redirect(
+                call, subject, request, command, canonical_json(values).decode()
+            )
         except Problem as problem:
-            return self._page(call, subject, made, problem)
+            return self._render(call, subject, merged_fields, problem)
 
-    @html_page("POST", "/r/{link}/permissions", "permissionForm", Who.HOLDER)
-    async def permit(self, call: Call) -> Answer:
-        """Give a permission, or take it back. That is possible as long as the registration exists."""
-        values, subject = await self._pages.submitted(call)
+    @html_page("POST", "/r/{link}/permissions", "permissionForm", Audience.HOLDER)
+    async def set_consent(self, call: HttpRequest) -> HttpResponse:
+        """Give or withdraw a consent. That is possible as long as the registration exists."""
+        values, subject = await self._pages.read_registration_form(call)
         answers: dict[str, Any] = {values.get("question", "")[:64]: bool(values.get("allow"))}
-        number = seat_in(values)
+        number = parse_seat_number(values)
         body = ChangeBody(answers=answers)
         if number is not None and subject.seat is None:
             body = ChangeBody(seats=[SeatChange(number, answers=answers)])
         request = self._pages.request(subject, "permissions", values)
-        command = await self._corrections.command(body, subject, request)
-        return await self._pages.decide(call, subject, request, command, canonical(values).decode())
+        command = await self._corrections.build_command(body, subject, request)
+        return await self._pages.submit_and_redirect(
+            call, subject, request, command, canonical_json(values).decode()
+        )
 
-    async def _is_taken(self, subject: Subject, email: str) -> bool:
-        """Whether the ticket that somebody claims with this address has another attendee by now."""
+    async def _is_claimed_by_other(self, subject: RegistrationAccess, email: str) -> bool:
+        """Whether the ticket being claimed with this address has been claimed by another attendee
+        meanwhile."""
         if subject.seat is None:
             return False
-        (opened,) = await decrypt_registrations(self._vault, [subject.registration])
-        attendee = opened.seats.get(subject.seat)
+        (personal_data,) = await decrypt_registrations(self._vault, [subject.registration])
+        attendee = personal_data.seats.get(subject.seat)
         return attendee is not None and not same_email(email, attendee.email)
 
-    async def _fields(self, subject: Subject) -> dict[str, str]:
-        """The present values of the form's fields. Raises `Problem` person_erased."""
-        (opened,) = await decrypt_registrations(self._vault, [subject.registration])
-        person = opened.person if subject.seat is None else opened.seats.get(subject.seat)
+    async def _stored_fields(self, subject: RegistrationAccess) -> dict[str, str]:
+        """The stored values, as form fields. Raises `Problem` person_erased."""
+        (personal_data,) = await decrypt_registrations(self._vault, [subject.registration])
+        person = personal_data.person if subject.seat is None else personal_data.seats.get(subject.seat)
         if subject.is_unclaimed:
             return {"name": "", "email": ""}
         if person is None:
             raise Problem("person_erased")
         if subject.seat is not None:
-            return {"name": person.name, **fields_of("s0.q.", person.answers)}
-        fields = {"name": person.name, **fields_of("q.", person.answers)}
+            return {"name": person.name, **answers_to_fields("s0.q.", person.answers)}
+        fields = {"name": person.name, **answers_to_fields("q.", person.answers)}
         numbers = [seat.number for seat in subject.registration.seats]
-        for index, seat in enumerate(_seats(subject)):
-            at = numbers.index(seat.number)
-            attendee = person.attendees[at] if at < len(person.attendees) else None
-            answers = person.seat_answers[at] if at < len(person.seat_answers) else None
+        for index, seat in enumerate(_editable_seats(subject)):
+            seat_index = numbers.index(seat.number)
+            attendee = person.attendees[seat_index] if seat_index < len(person.attendees) else None
+            answers = person.seat_answers[seat_index] if seat_index < len(person.seat_answers) else None
             fields[f"s{index}.key"] = str(seat.number)
             fields[f"s{index}.attendee"] = attendee.name if attendee else ""
-            fields |= fields_of(f"s{index}.q.", answers or {})
+            fields |= answers_to_fields(f"s{index}.q.", answers or {})
         return fields
 
-    def _page(
-        self, call: Call, subject: Subject, values: dict[str, str], problem: Problem | None = None
-    ) -> Answer:
+    def _render(
+        self,
+        call: HttpRequest,
+        subject: RegistrationAccess,
+        values: dict[str, str],
+        problem: Problem | None = None,
+    ) -> HttpResponse:
         pages = self._pages
-        event = _with_made(pages.translated(call, subject.entry.event), values)
+        event = _with_selected_choices(pages.translated(call, subject.entry.event), values)
         language = pages.language(call)
-        errors = {} if problem is None else faults_by_field(explain(problem.errors, language), language)
+        errors = (
+            {} if problem is None else faults_by_field(translate_faults(problem.errors, language), language)
+        )
         if subject.seat is not None:  # the API has these answers for the ticket alone
             errors = {
                 f"s0.{field}" if field.startswith("q.") else field: text for field, text in errors.items()
             }
-        answer = pages.page(
+        response = pages.page(
             call,
             "edit.html",
             event=event_view(event, language, self._clock.now_ms()),
@@ -147,82 +173,89 @@ class EditPage:
             single=subject.seat,
             claims=subject.is_unclaimed,
             redraws=f"/r/{subject.link}/change",
-            key=pages.new_key(),
-            seats=_seats(subject),
+            key=pages.new_idempotency_key(),
+            seats=_editable_seats(subject),
             values=values,
             errors=errors,
             problem=None if problem is None else problem.body(language, call.trace_id),
         )
         if problem is not None:
-            answer.status = problem.status
-        return answer
+            response.status = problem.status
+        return response
 
 
-def _seats(subject: Subject) -> list[SeatFields]:
-    """The tickets whose attendees can be changed: those with their own data change it themselves."""
+def _editable_seats(subject: RegistrationAccess) -> list[SeatFields]:
+    """The tickets that this link may edit. Attendees with their own personal data edit it through their own
+    link."""
     registration, form = subject.registration, subject.entry.event.spec.form
     return [
         SeatFields(
             seat.number,
             registration.place_of(seat.number),
-            {each.key for each in seat_questions(form, registration.categories_of(seat.number))},
+            {question.key for question in seat_questions(form, registration.categories_of(seat.number))},
         )
         for seat in registration.tickets()
         if (seat.box is None if subject.seat is None else seat.number == subject.seat)
     ]
 
 
-def _with_made(event: Event, fields: Mapping[str, str]) -> Event:
-    """The event with the choices in these fields, also if they are not offered any more."""
-    made = {*fields.values(), *(name.rpartition(".")[2] for name in fields)}
-    return replace(event, spec=replace(event.spec, form=event.spec.form.with_choices(made)))
+def _with_selected_choices(event: Event, fields: Mapping[str, str]) -> Event:
+    """The event with the choices selected in these fields, even if its form no longer offers them."""
+    selected = {*fields.values(), *(name.rpartition(".")[2] for name in fields)}
+    return replace(event, spec=replace(event.spec, form=event.spec.form.with_choices(selected)))
 
 
-def _is_same(body: ChangeBody, before: dict[str, str]) -> bool:
+def _changes_nothing(body: ChangeBody, stored_fields: dict[str, str]) -> bool:
     """Whether the form changes nothing."""
     contact = body.contact
-    if contact is None or contact.email is not None or contact.name != before["name"] or body.answers:
+    if contact is None or contact.email is not None or contact.name != stored_fields["name"] or body.answers:
         return False
     return all(seat.attendee is msgspec.UNSET and not seat.answers for seat in body.seats)
 
 
-def _changes(before: dict[str, str], values: dict[str, str], subject: Subject) -> ChangeBody:
-    """The changes in the form. An attendee whose name stays keeps the address. Raises `Problem`."""
-    spec = _with_made(subject.entry.event, before).spec
+def _build_change_body(
+    stored_fields: dict[str, str], values: dict[str, str], subject: RegistrationAccess
+) -> ChangeBody:
+    """Build the API request body from the changed fields. An attendee whose name is unchanged keeps their
+    address. Raises `Problem`."""
+    spec = _with_selected_choices(subject.entry.event, stored_fields).spec
 
-    def answers(prefix: str, asked: Collection[Question]) -> dict[str, Any]:
-        given = {each.key: answer_of(values, prefix, each) for each in asked}
-        known = {each.key: answer_of(before, prefix, each) for each in asked}
+    def changed_answers(prefix: str, questions: Collection[Question]) -> dict[str, Any]:
+        submitted = {question.key: parse_form_answer(values, prefix, question) for question in questions}
+        stored = {question.key: parse_form_answer(stored_fields, prefix, question) for question in questions}
         return {
-            each.key: given[each.key]
-            for each in asked
-            if given[each.key] != known[each.key] and (given[each.key] or can_show(each, known[each.key]))
+            question.key: submitted[question.key]
+            for question in questions
+            if submitted[question.key] != stored[question.key]
+            and (submitted[question.key] or can_display_answer(question, stored[question.key]))
         }
 
     body: dict[str, Any] = {"contact": {"name": values.get("name", "")}, "seats": []}
     if subject.is_unclaimed:
         body["contact"]["email"] = values.get("email", "")
-    for index, seat in enumerate(_seats(subject)):
-        theirs = [
-            each
-            for each in spec.form.questions
-            if each.scope is QuestionScope.SEAT and each.key in seat.asked
+    for index, seat in enumerate(_editable_seats(subject)):
+        ticket_questions = [
+            question
+            for question in spec.form.questions
+            if question.scope is QuestionScope.SEAT and question.key in seat.asked
         ]
-        changed = answers(f"s{index}.q.", theirs)
+        changed = changed_answers(f"s{index}.q.", ticket_questions)
         if subject.seat is not None:
             body["answers"] = changed
             continue
         change: dict[str, Any] = {"number": seat.number, "answers": changed}
         name = values.get(f"s{index}.attendee", "").strip()
-        if name != before.get(f"s{index}.attendee", ""):
+        if name != stored_fields.get(f"s{index}.attendee", ""):
             change["attendee"] = {"name": name} if name else None
         body["seats"].append(change)
     if subject.seat is None:
-        whole = [each for each in spec.form.questions if each.scope is QuestionScope.REGISTRATION]
-        body["answers"] = answers("q.", whole)
+        registration_questions = [
+            question for question in spec.form.questions if question.scope is QuestionScope.REGISTRATION
+        ]
+        body["answers"] = changed_answers("q.", registration_questions)
     if body.get("answers") or any(change["answers"] for change in body["seats"]):
         body["form_version"] = spec.form.version
     try:
         return msgspec.convert(body, ChangeBody)
     except msgspec.ValidationError as error:
-        raise invalid_body(fault_of(str(error))) from None
+        raise invalid_body(parse_msgspec_error(str(error))) from None

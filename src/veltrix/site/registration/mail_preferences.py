@@ -1,10 +1,10 @@
 """Mail preferences: the pages behind the unsubscribe link and on a registration, and the API.
 
-GET changes nothing, because mail scanners open all links. A POST takes effect immediately, without a login.
-Mail programs send one for their own unsubscribe button (RFC 8058).
+GET changes nothing, because mail scanners open all links. A POST takes effect immediately, without a login;
+mail clients send one for their own unsubscribe button (RFC 8058).
 
-Only a link in a mail changes what its address receives, because anybody can register with the address of
-somebody else, and so get a registration's link. The page behind it shows the choices, and sends that mail.
+A registration's link cannot change preferences, because anybody can register with another person's address.
+Its page only shows them, and can send a mail that contains the unsubscribe link.
 """
 
 from __future__ import annotations
@@ -19,24 +19,24 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.domain.credentials import Signer
 from veltrix.domain.notices import CATEGORIES
 from veltrix.encoding.encryption import AddressHashes
-from veltrix.formatting.email_addresses import spellings
+from veltrix.formatting.email_addresses import stored_email_forms
 from veltrix.messaging.suppressions import address_hashes, suppressions_of
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.settings import EVERY_CATEGORY, Reason, Suppression
 from veltrix.ports.registration import NotificationPorts, Ports
-from veltrix.registrations.actions import Registrations, Subject
+from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.site.common.forms import read_form
 from veltrix.site.common.pages import Pages
-from veltrix.site.tickets.resend_tickets import TicketsAgain
+from veltrix.site.tickets.resend_tickets import ResendTicketsOperations
 from veltrix.texts import texts
-from veltrix.web.authorization import Who
-from veltrix.web.operations import BY_LINK, BY_REF, PUBLIC, Operation, Shape, html_page
-from veltrix.web.problems import FaultAt, Problem, invalid_body
-from veltrix.web.requests import Answer, Call, json_answer, media_type, require_type
-from veltrix.web.url_repair import parameters
+from veltrix.web.authorization import Audience
+from veltrix.web.operations import BY_LINK, BY_REF, PUBLIC, BodySchema, Operation, html_page
+from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response, media_type, require_media_type
+from veltrix.web.url_repair import lenient_query
 
-_FORMS: Final = ("application/x-www-form-urlencoded", "multipart/form-data")
+_FORM_MEDIA_TYPES: Final = ("application/x-www-form-urlencoded", "multipart/form-data")
 _ONE_CLICK: Final = b"One-Click"
 _ONE_CLICK_FIELD: Final = b"List-Unsubscribe"
 STOP, RECEIVE = "stop", "receive"
@@ -51,18 +51,16 @@ class Preferences(msgspec.Struct, forbid_unknown_fields=True):
 
 
 _decoder = msgspec.json.Decoder(Preferences)
-_UNSUBSCRIBE: Final = "/u/{organizer}/{category}/{token}"
+_UNSUBSCRIBE_ROUTE: Final = "/u/{organizer}/{category}/{token}"
 _EXAMPLE: Final = {"categories": {"reminder": False}}
-_PREFERENCES: Final = {200: Shape(Preferences, meaning="The preferences")}
+_RESPONSES: Final = {200: BodySchema(Preferences, meaning="The preferences")}
 
 
-def _choice_page(method: str, path: str, name: str, open_to: Who) -> Operation:
+def _preferences_page(method: str, path: str, name: str, open_to: Audience) -> Operation:
     return html_page(method, path, name, open_to, *BY_LINK, "unknown_choice", "person_erased")
 
 
-class PreferencePages:
-    """Handlers for the preference pages and the API."""
-
+class MailPreferencePages:
     def __init__(
         self,
         ports: Ports,
@@ -71,8 +69,8 @@ class PreferencePages:
         notification_ports: NotificationPorts,
         hashes: AddressHashes,
         pages: Pages,
-        single: Registrations,
-        tickets: TicketsAgain,
+        registrations: RegistrationOperations,
+        tickets: ResendTicketsOperations,
     ) -> None:
         self._ports = ports
         self._settings = settings
@@ -80,44 +78,44 @@ class PreferencePages:
         self._notification_ports = notification_ports
         self._hashes = hashes
         self._pages = pages
-        self._single = single
+        self._registrations = registrations
         self._tickets = tickets
 
-    @_choice_page("GET", _UNSUBSCRIBE, "unsubscribePage", Who.SUBSCRIBER)
-    async def by_token(self, call: Call) -> Answer:
+    @_preferences_page("GET", _UNSUBSCRIBE_ROUTE, "unsubscribePage", Audience.SUBSCRIBER)
+    async def show_by_token(self, call: HttpRequest) -> HttpResponse:
         """The page behind the unsubscribe link of a mail."""
-        organizer, addresses = self._holder(call)
-        return await self._page(call, organizer, addresses, _own_path(call))
+        organizer, addresses = self._recipient_from_token(call)
+        return await self._render(call, organizer, addresses, _unsubscribe_path(call))
 
-    @_choice_page("POST", _UNSUBSCRIBE, "unsubscribe", Who.SUBSCRIBER)
-    async def unsubscribe(self, call: Call) -> Answer:
-        """Save a choice from the page, or from a mail program's unsubscribe button."""
-        organizer, addresses = self._holder(call)
-        kind = media_type(call.headers.get(b"content-type"))
-        if kind:
-            require_type(call.headers.get(b"content-type"), _FORMS)
+    @_preferences_page("POST", _UNSUBSCRIBE_ROUTE, "unsubscribe", Audience.SUBSCRIBER)
+    async def unsubscribe(self, call: HttpRequest) -> HttpResponse:
+        """Save a choice from the page, or from a mail client's one-click unsubscribe button."""
+        organizer, addresses = self._recipient_from_token(call)
+        content_type = media_type(call.headers.get(b"content-type"))
+        if content_type:
+            require_media_type(call.headers.get(b"content-type"), _FORM_MEDIA_TYPES)
         raw = await call.body(self._settings.current.body_max_bytes)
         if _ONE_CLICK_FIELD in raw and _ONE_CLICK in raw:
-            await self._choose(organizer, addresses, call.params["category"], wanted=False)
-            return await self._page(call, organizer, addresses, _own_path(call), done=STOP)
-        return await self._pressed(call, raw, organizer, addresses, _own_path(call))
+            await self._set_subscription(organizer, addresses, call.params["category"], subscribed=False)
+            return await self._render(call, organizer, addresses, _unsubscribe_path(call), done=STOP)
+        return await self._save_form(call, raw, organizer, addresses, _unsubscribe_path(call))
 
-    @_choice_page("GET", "/r/{link}/mail", "mailChoicesPage", Who.HOLDER)
-    async def by_link(self, call: Call) -> Answer:
-        """The same page, by the link of a registration."""
-        subject = await self._single.of_page(call)
-        organizer, addresses = await self._contact(subject)
-        return await self._page(
+    @_preferences_page("GET", "/r/{link}/mail", "mailChoicesPage", Audience.HOLDER)
+    async def show_by_link(self, call: HttpRequest) -> HttpResponse:
+        """Show the preferences behind a registration's link, read-only."""
+        subject = await self._registrations.resolve_for_page(call)
+        organizer, addresses = await self._recipient_from_link(subject)
+        return await self._render(
             call, organizer, addresses, f"/r/{subject.link}/mail", back=f"/r/{subject.link}"
         )
 
-    @_choice_page("POST", "/r/{link}/mail", "mailChoicesForm", Who.HOLDER)
-    async def choose_by_link(self, call: Call) -> Answer:
-        """Send a mail with a link that changes the choices."""
-        require_type(call.headers.get(b"content-type"), _FORMS[:1])
+    @_preferences_page("POST", "/r/{link}/mail", "mailChoicesForm", Audience.HOLDER)
+    async def send_preferences_link(self, call: HttpRequest) -> HttpResponse:
+        """Send the ticket mail again, because it contains the link that changes the preferences."""
+        require_media_type(call.headers.get(b"content-type"), _FORM_MEDIA_TYPES[:1])
         await call.body(self._settings.current.body_max_bytes)
-        subject = await self._single.of_page(call)
-        await self._contact(subject)
+        subject = await self._registrations.resolve_for_page(call)
+        await self._recipient_from_link(subject)
         await self._tickets.send_to(subject.entry, subject.person)
         return self._pages.redirect(call, f"/r/{subject.link}/mail", "&done=sent")
 
@@ -129,15 +127,14 @@ class PreferencePages:
         PUBLIC,
         "Necessary mail is always sent.",
         scope=Scope.READ,
-        open_to=Who.HOLDER,
-        answers=_PREFERENCES,
+        open_to=Audience.HOLDER,
+        answers=_RESPONSES,
         problems=(*BY_REF, "person_erased"),
     )
-    async def read(self, call: Call) -> Answer:
-        """A person's preferences."""
+    async def read(self, call: HttpRequest) -> HttpResponse:
         call.query()
-        organizer, addresses = await self._contact(await self._single.subject(call))
-        return json_answer(Preferences(await self._state(organizer, addresses)))
+        organizer, addresses = await self._recipient_from_link(await self._registrations.resolve(call))
+        return json_response(Preferences(await self._subscriptions(organizer, addresses)))
 
     @Operation(
         "PATCH",
@@ -148,28 +145,27 @@ class PreferencePages:
         "They apply to all mail from this organizer. Only the organizer changes them here; people use the "
         "link in their mail.",
         scope=Scope.WRITE,
-        open_to=Who.NOBODY,
+        open_to=Audience.NOBODY,
         body=(
-            Shape(Preferences, example=_EXAMPLE),
-            Shape(Preferences, "application/merge-patch+json", example=_EXAMPLE),
+            BodySchema(Preferences, example=_EXAMPLE),
+            BodySchema(Preferences, "application/merge-patch+json", example=_EXAMPLE),
         ),
-        answers=_PREFERENCES,
+        answers=_RESPONSES,
         problems=(*BY_REF, "person_erased", "organizers_only"),
     )
-    async def change(self, call: Call) -> Answer:
-        """Change a person's preferences."""
+    async def change(self, call: HttpRequest) -> HttpResponse:
         body = await call.json(_decoder, self._settings.current.body_max_bytes)
         unknown = [name for name in body.categories if name not in CATEGORIES]
         if unknown:
             expected = {"expected": ", ".join(CATEGORIES)}
-            raise invalid_body(*(FaultAt("/categories", "wrong_value", expected) for _ in unknown[:1]))
-        subject = await self._single.subject(call)
-        organizer, addresses = await self._contact(subject)
-        for category, wanted in body.categories.items():
-            await self._choose(organizer, addresses, category, wanted=wanted)
-        return json_answer(Preferences(await self._state(organizer, addresses)))
+            raise invalid_body(*(FieldFault("/categories", "wrong_value", expected) for _ in unknown[:1]))
+        subject = await self._registrations.resolve(call)
+        organizer, addresses = await self._recipient_from_link(subject)
+        for category, subscribed in body.categories.items():
+            await self._set_subscription(organizer, addresses, category, subscribed=subscribed)
+        return json_response(Preferences(await self._subscriptions(organizer, addresses)))
 
-    def _holder(self, call: Call) -> tuple[str, list[str]]:
+    def _recipient_from_token(self, call: HttpRequest) -> tuple[str, list[str]]:
         """The organizer and address hash of an unsubscribe link. Raises `Problem` unknown_choice."""
         organizer, category = call.params["organizer"], call.params["category"]
         address = self._signer.read_choice(call.params["token"], organizer, category)
@@ -177,80 +173,88 @@ class PreferencePages:
             raise Problem("unknown_choice")
         return organizer, [address]
 
-    async def _contact(self, subject: Subject) -> tuple[str, list[str]]:
+    async def _recipient_from_link(self, subject: RegistrationAccess) -> tuple[str, list[str]]:
         """The organizer, and the hashes of the address of the link's holder, older spellings last."""
-        (opened,) = await decrypt_registrations(self._ports.vault, [subject.registration])
-        person = opened.person if subject.seat is None else opened.seats.get(subject.seat)
+        (personal_data,) = await decrypt_registrations(self._ports.vault, [subject.registration])
+        person = personal_data.person if subject.seat is None else personal_data.seats.get(subject.seat)
         if person is None:
             raise Problem("person_erased")
         organizer = subject.entry.event.organizer
-        return organizer, address_hashes(self._hashes, organizer, spellings(person.email))
+        return organizer, address_hashes(self._hashes, organizer, stored_email_forms(person.email))
 
-    async def _pressed(
-        self, call: Call, raw: bytes, organizer: str, addresses: Sequence[str], path: str
-    ) -> Answer:
+    async def _save_form(
+        self, call: HttpRequest, raw: bytes, organizer: str, addresses: Sequence[str], path: str
+    ) -> HttpResponse:
         values = read_form(raw)
         category, choice = values.get("category", ""), values.get("choice", "")
         if category not in CATEGORIES or choice not in (STOP, RECEIVE):
             raise invalid_body()
-        await self._choose(organizer, addresses, category, wanted=choice == RECEIVE)
+        await self._set_subscription(organizer, addresses, category, subscribed=choice == RECEIVE)
         return self._pages.redirect(call, path, f"&done={choice}")
 
-    async def _choose(self, organizer: str, addresses: Sequence[str], category: str, *, wanted: bool) -> None:
-        """Save a choice. People cannot remove suppressions by the organizer or after a bounce."""
+    async def _set_subscription(
+        self, organizer: str, addresses: Sequence[str], category: str, *, subscribed: bool
+    ) -> None:
+        """Subscribe to or unsubscribe from a category. Suppressions by the organizer or after a bounce are
+        not removed."""
         notification_settings = self._notification_ports.notification_settings
-        if not wanted:
+        if not subscribed:
             now_ms = self._ports.clock.now_ms()
             await notification_settings.suppress(
                 [Suppression(organizer, addresses[0], category, Reason.UNSUBSCRIBE, now_ms)]
             )
             return
-        for each in await suppressions_of(self._notification_ports, organizer, addresses):
-            if each.category == category and each.reason is Reason.UNSUBSCRIBE:
-                await notification_settings.unsuppress(organizer, each.address, category)
+        for suppression in await suppressions_of(self._notification_ports, organizer, addresses):
+            if suppression.category == category and suppression.reason is Reason.UNSUBSCRIBE:
+                await notification_settings.unsuppress(organizer, suppression.address, category)
 
-    async def _state(self, organizer: str, addresses: Sequence[str]) -> dict[str, bool]:
-        stopped = {
-            each.category for each in await suppressions_of(self._notification_ports, organizer, addresses)
+    async def _subscriptions(self, organizer: str, addresses: Sequence[str]) -> dict[str, bool]:
+        """Whether the address receives each category."""
+        suppressed = {
+            suppression.category
+            for suppression in await suppressions_of(self._notification_ports, organizer, addresses)
         }
-        return {category: category not in stopped for category in CATEGORIES}
+        return {category: category not in suppressed for category in CATEGORIES}
 
-    async def _page(
+    async def _render(
         self,
-        call: Call,
+        call: HttpRequest,
         organizer: str,
         addresses: Sequence[str],
         path: str,
         *,
         back: str = "",
         done: str = "",
-    ) -> Answer:
+    ) -> HttpResponse:
         language = self._pages.language(call)
-        await self._pages.brand(call, organizer)
+        await self._pages.load_branding(call, organizer)
         if not done:
-            done = parameters(call.scope).get("done", "")
-        asked = (organizer, addresses[0])
-        kept = await suppressions_of(self._notification_ports, organizer, addresses)
-        nothing = any(each.category == EVERY_CATEGORY for each in kept)
-        if not nothing:
-            nothing = asked in await self._notification_ports.deliveries.bounced([asked])
-        fixed = {each.category for each in kept if each.reason is not Reason.UNSUBSCRIBE}
-        stopped = {each.category for each in kept}
+            done = lenient_query(call.scope).get("done", "")
+        recipient = (organizer, addresses[0])
+        suppressions = await suppressions_of(self._notification_ports, organizer, addresses)
+        receives_nothing = any(suppression.category == EVERY_CATEGORY for suppression in suppressions)
+        if not receives_nothing:
+            receives_nothing = recipient in await self._notification_ports.deliveries.bounced([recipient])
+        locked = {
+            suppression.category
+            for suppression in suppressions
+            if suppression.reason is not Reason.UNSUBSCRIBE
+        }
+        suppressed = {suppression.category for suppression in suppressions}
         return self._pages.page(
             call,
             "mail_preferences.html",
             organizer=call.branding.name or organizer,
             path=f"{path}?lang={language}",
             back=f"{back}?lang={language}" if back else "",
-            nothing=nothing,
+            nothing=receives_nothing,
             said=texts(language, "pages").get(f"mail_done_{done}", ""),
             categories=[
-                {"key": category, "on": category not in stopped, "fixed": category in fixed}
+                {"key": category, "on": category not in suppressed, "fixed": category in locked}
                 for category in CATEGORIES
             ],
         )
 
 
-def _own_path(call: Call) -> str:
-    """The path of this page."""
+def _unsubscribe_path(call: HttpRequest) -> str:
     return "/u/{organizer}/{category}/{token}".format_map(call.params)

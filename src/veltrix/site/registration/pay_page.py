@@ -1,92 +1,97 @@
-"""The way from a registration to the payment provider's page, and back."""
+"""The pages of an online payment: start it from a registration's page, forward to the provider's checkout,
+and handle the return. Also the simulated checkout of practice mode, in which no real money moves."""
 
 from __future__ import annotations
 
-from veltrix.commands.submitter import Request
+from veltrix.commands.submitter import RequestIdentity
 from veltrix.domain import limits
 from veltrix.domain.commands import OpenPayment
 from veltrix.formatting.formats import amount
 from veltrix.payments.online.lifecycle import OnlinePayments, ask_again_s
-from veltrix.payments.online.practice_provider import Practice, PracticePayment
+from veltrix.payments.online.practice_provider import PracticePayment, PracticeProvider
 from veltrix.payments.online.records import PaymentRecord, Stage
 from veltrix.ports.errors import Rejected
 from veltrix.ports.payment_provider import ProviderPaymentState
 from veltrix.ports.system import Clock
 from veltrix.records.store import Record
-from veltrix.registrations.actions import Registrations, Subject
+from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.site.common.forms import is_decided, read_form
-from veltrix.site.common.pages import FORM, SECURITY, Pages
+from veltrix.site.common.pages import FORM_MEDIA_TYPES, SECURITY_HEADERS, Pages
 from veltrix.site.registration.registration_page import RegistrationRenderer
-from veltrix.web.authorization import Who
+from veltrix.web.authorization import Audience
 from veltrix.web.operations import html_page
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, Call, require_type
-from veltrix.web.url_repair import parameters
+from veltrix.web.requests import HttpRequest, HttpResponse, require_media_type
+from veltrix.web.url_repair import lenient_query
 
 
 class PayPages:
-    """Handlers of paying online."""
-
     def __init__(
         self,
         clock: Clock,
         pages: Pages,
-        single: Registrations,
-        own_page: RegistrationRenderer,
+        registrations: RegistrationOperations,
+        registration_pages: RegistrationRenderer,
         payments: OnlinePayments,
     ) -> None:
         self._pages = pages
-        self._single = single
-        self._own_page = own_page
+        self._registrations = registrations
+        self._registration_pages = registration_pages
         self._payments = payments
         self._clock = clock
 
-    @html_page("POST", "/r/{link}/pay", "payForm", Who.CONTACT)
-    async def pay(self, call: Call) -> Answer:
-        """Begin a payment, and lead to the provider's page."""
-        values, subject = await self._pages.submitted(call)
+    @html_page("POST", "/r/{link}/pay", "payForm", Audience.CONTACT)
+    async def pay(self, call: HttpRequest) -> HttpResponse:
+        """Start a payment, and forward to the provider's checkout."""
+        values, subject = await self._pages.read_registration_form(call)
         request = self._pages.request(subject, "pay", values)
         try:
             record = await self.begin(call, subject, request)
         except Problem as problem:
             if is_decided(problem):
-                subject = await self._single.of_page(call)
-            return await self._own_page.page(call, subject, problem=problem)
-        return self.way_out(call, record, f"/r/{subject.link}")
+                subject = await self._registrations.resolve_for_page(call)
+            return await self._registration_pages.page(call, subject, problem=problem)
+        return self.forward_to_provider(call, record, f"/r/{subject.link}")
 
-    async def _opened(self, subject: Subject) -> Record[PaymentRecord] | None:
-        """The payment that the button on this page has begun. It may be only for other dates."""
+    async def _open_payment(self, subject: RegistrationAccess) -> Record[PaymentRecord] | None:
+        """The open payment that this page's button started. It may cover only other occurrences of the
+        booking."""
         organizer, payments = subject.entry.event.organizer, self._payments
-        if own := await payments.opened(organizer, subject.registration):
-            return own
-        owed = await payments.purchases.owed_with(organizer, subject.registration, all_dates=True)
-        return await payments.opened(organizer, owed[0])
+        if record := await payments.opened(organizer, subject.registration):
+            return record
+        unpaid = await payments.purchases.owed_with(organizer, subject.registration, all_dates=True)
+        return await payments.opened(organizer, unpaid[0])
 
     async def begin(
-        self, call: Call, subject: Subject, request: Request, *, at_door: bool = False
+        self,
+        call: HttpRequest,
+        subject: RegistrationAccess,
+        request: RequestIdentity,
+        *,
+        at_door: bool = False,
     ) -> Record[PaymentRecord]:
-        """The payment of what a registration owes. Raises `Problem`."""
+        """Start the payment of a registration's amount due. Raises `Problem`."""
 
-        async def submit(command: OpenPayment) -> Answer:
-            return await self._pages.decide(call, subject, request, command, command.payment)
+        async def submit(command: OpenPayment) -> HttpResponse:
+            return await self._pages.submit_and_redirect(call, subject, request, command, command.payment)
 
         organizer, language = subject.entry.event.organizer, self._pages.language(call)
         return await self._payments.begin(
             organizer, subject.registration, language, submit, at_door=at_door, on_page=True
         )
 
-    @html_page("GET", "/r/{link}/pay", "payPage", Who.CONTACT)
-    async def wait(self, call: Call) -> Answer:
+    @html_page("GET", "/r/{link}/pay", "payPage", Audience.CONTACT)
+    async def wait(self, call: HttpRequest) -> HttpResponse:
         """Wait until the provider has opened the payment."""
-        subject = await self._single.of_page(call)
-        await self._pages.brand(call, subject.entry.event.organizer, subject.entry.event.id)
-        return self.way_out(call, await self._opened(subject), f"/r/{subject.link}")
+        subject = await self._registrations.resolve_for_page(call)
+        await self._pages.load_branding(call, subject.entry.event.organizer, subject.entry.event.id)
+        return self.forward_to_provider(call, await self._open_payment(subject), f"/r/{subject.link}")
 
-    @html_page("GET", "/r/{link}/paid", "paidPage", Who.CONTACT)
-    async def back(self, call: Call) -> Answer:
-        """Somebody comes back from the provider: see whether they have paid. If the provider does not say so
-        now, nobody is told to pay, because they may have."""
-        subject, now_ms = await self._single.of_page(call), self._clock.now_ms()
+    @html_page("GET", "/r/{link}/paid", "paidPage", Audience.CONTACT)
+    async def return_from_provider(self, call: HttpRequest) -> HttpResponse:
+        """The payer returns from the provider: check the payment's status. If the provider does not report it
+        now, the page does not ask for payment, because the payer may have paid."""
+        subject, now_ms = await self._registrations.resolve_for_page(call), self._clock.now_ms()
         record = await self._payments.opened(subject.entry.event.organizer, subject.registration)
         if record is not None:
             record = await self._payments.advance(record)
@@ -96,63 +101,65 @@ class PayPages:
             done = "paying" if unsure else "unpaid"
         return self._pages.redirect(call, f"/r/{subject.link}", f"&done={done}")
 
-    def way_out(self, call: Call, record: Record[PaymentRecord] | None, here: str) -> Answer:
-        """The page that leads to the provider, from the page at the path `here`. It is no redirect, because
-        browsers follow a form only to our own site (`form-action`)."""
+    def forward_to_provider(
+        self, call: HttpRequest, record: Record[PaymentRecord] | None, return_path: str
+    ) -> HttpResponse:
+        """Render the page that forwards to the provider, or redirect to `return_path` if no payment is open.
+        Forwarding cannot be a redirect, because the CSP (`form-action`) lets a form lead only to this
+        site."""
         if record is None or record.value.stage not in (Stage.WAITING, Stage.OPEN):
             unopened = record is None or record.value.problem
-            return self._pages.redirect(call, here, "&done=unopened" if unopened else "")
+            return self._pages.redirect(call, return_path, "&done=unopened" if unopened else "")
         wait_s = self._payments.wait_s(record)
         return self._pages.page(
             call,
             "pay.html",
-            here=here,
+            here=return_path,
             url=record.value.url,
             wait_s=round(wait_s),
             again_s=ask_again_s(wait_s),
         )
 
 
-class PracticePages:
-    """Handlers of the payment page for practice."""
+class PracticeCheckoutPages:
+    """The simulated checkout page of practice mode."""
 
-    def __init__(self, pages: Pages, practice: Practice) -> None:
+    def __init__(self, pages: Pages, practice: PracticeProvider) -> None:
         self._pages = pages
         self._practice = practice
 
-    @html_page("GET", "/practice-payments/{payment}", "practicePaymentPage", Who.EVERYBODY)
-    async def show(self, call: Call) -> Answer:
-        """The page to pay, or not."""
-        return self._shown(call, await self._found(call))
+    @html_page("GET", "/practice-payments/{payment}", "practicePaymentPage", Audience.EVERYBODY)
+    async def show(self, call: HttpRequest) -> HttpResponse:
+        return self._render(call, await self._load_payment(call))
 
-    @html_page("POST", "/practice-payments/{payment}", "practicePaymentForm", Who.EVERYBODY)
-    async def pay(self, call: Call) -> Answer:
-        """Pay, have the card declined, or go back without paying."""
-        require_type(call.headers.get(b"content-type"), FORM)
-        chosen = read_form(await call.body(limits.PROVIDER_NOTICE_MAX_BYTES)).get("do", "")
-        record = await self._found(call)
-        if chosen == "decline":
+    @html_page("POST", "/practice-payments/{payment}", "practicePaymentForm", Audience.EVERYBODY)
+    async def pay(self, call: HttpRequest) -> HttpResponse:
+        """Simulate a payment or a declined card, or return without paying."""
+        require_media_type(call.headers.get(b"content-type"), FORM_MEDIA_TYPES)
+        action = read_form(await call.body(limits.PROVIDER_NOTICE_MAX_BYTES)).get("do", "")
+        record = await self._load_payment(call)
+        if action == "decline":
             return self._pages.redirect(call, f"/practice-payments/{record.id}", "&declined=1")
-        if chosen == "pay":
+        if action == "pay":
             record = await self._practice.end(record.id, ProviderPaymentState.PAID)
-        return Answer(303, b"", [(b"location", record.value.back_url.encode()), *SECURITY])
+        return HttpResponse(303, b"", [(b"location", record.value.back_url.encode()), *SECURITY_HEADERS])
 
-    async def _found(self, call: Call) -> Record[PracticePayment]:
+    async def _load_payment(self, call: HttpRequest) -> Record[PracticePayment]:
         try:
             return await self._practice.found(call.params["payment"])
         except Rejected:
             raise Problem("not_found") from None
 
-    def _shown(self, call: Call, record: Record[PracticePayment]) -> Answer:
-        value = record.value
-        price = amount(value.amount_minor, value.currency, self._pages.language(call))
-        over = value.state is not ProviderPaymentState.OPEN
+    def _render(self, call: HttpRequest, record: Record[PracticePayment]) -> HttpResponse:
+        payment = record.value
+        price = amount(payment.amount_minor, payment.currency, self._pages.language(call))
+        finished = payment.state is not ProviderPaymentState.OPEN
         return self._pages.page(
             call,
             "practice_payment.html",
-            title=value.title,
+            title=payment.title,
             price=price,
-            declined=not over and "declined" in parameters(call.scope),
-            over=over,
-            back_url=value.back_url,
+            declined=not finished and "declined" in lenient_query(call.scope),
+            over=finished,
+            back_url=payment.back_url,
         )

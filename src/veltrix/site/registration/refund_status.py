@@ -4,41 +4,41 @@ from __future__ import annotations
 
 from msgspec import UNSET
 
-from veltrix.commands.booked_occurrences import DatesTogether
+from veltrix.commands.booked_occurrences import BookingLookup
 from veltrix.domain.registration import MoneySource, PaymentState, Registration
 from veltrix.payments.online.records import PaymentRecord
-from veltrix.records.store import Records
-from veltrix.registrations.actions import Subject
-from veltrix.web.requests import Call
+from veltrix.records.store import RecordStore
+from veltrix.registrations.actions import RegistrationAccess
+from veltrix.web.requests import HttpRequest
 
 
 class RefundStatus:
     """Reads the registration's online payments."""
 
-    def __init__(self, records: Records[PaymentRecord], dates: DatesTogether) -> None:
+    def __init__(self, records: RecordStore[PaymentRecord], booked_occurrences: BookingLookup) -> None:
         self._records = records
-        self._dates = dates
+        self._booked_occurrences = booked_occurrences
 
-    async def refund_failed(self, _: Call, subject: Subject) -> str:
-        """The name of the text that says why the provider has not returned money; empty if it has."""
-        for found, event in await self._dates.given_back_with(subject.registration):
-            if found.payment_state() is PaymentState.REFUND_OWED:
-                for each in await self._paid_with(event.organizer, found):
-                    if each.has_failed(found.id):
-                        return "owed_disputed" if each.disputed else "owed_otherwise"
+    async def refund_failed(self, _: HttpRequest, subject: RegistrationAccess) -> str:
+        """The key of the text that explains why an online refund failed; empty if none did."""
+        for registration, event in await self._booked_occurrences.cancelled_with(subject.registration):
+            if registration.payment_state() is PaymentState.REFUND_OWED:
+                for payment in await self._online_payments(event.organizer, registration):
+                    if payment.has_failed(registration.id):
+                        return "owed_disputed" if payment.disputed else "owed_otherwise"
         return ""
 
-    async def left_by_bank(self, subject: Subject) -> int | None:
-        """How much can still go back online after a bank has taken money back; None if none has."""
-        paid = await self._paid_with(subject.entry.event.organizer, subject.registration)
-        if not any(each.withdrawn_minor for each in paid):
+    async def refundable_after_chargeback_minor(self, subject: RegistrationAccess) -> int | None:
+        """The amount still refundable online after a chargeback; None if there was no chargeback."""
+        payments = await self._online_payments(subject.entry.event.organizer, subject.registration)
+        if not any(payment.withdrawn_minor for payment in payments):
             return None
-        return sum(each.returnable_minor for each in paid)
+        return sum(payment.returnable_minor for payment in payments)
 
-    async def _paid_with(self, organizer: str, registration: Registration) -> list[PaymentRecord]:
-        """The online payments of which a registration has money."""
+    async def _online_payments(self, organizer: str, registration: Registration) -> list[PaymentRecord]:
+        """The online payments that paid for a registration."""
         payment = registration.payment
         money = () if payment is UNSET else payment.money or ()
-        ids = dict.fromkeys(each.reference for each in money if each.source is MoneySource.PROVIDER)
-        found = [await self._records.get(organizer, each) for each in ids]
-        return [each.value for each in found if each is not None]
+        ids = dict.fromkeys(entry.reference for entry in money if entry.source is MoneySource.PROVIDER)
+        records = [await self._records.get(organizer, payment_id) for payment_id in ids]
+        return [record.value for record in records if record is not None]

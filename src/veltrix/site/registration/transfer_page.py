@@ -1,4 +1,5 @@
-"""Passing a ticket on in the browser: its holder gets a link to share, and whoever opens it may accept."""
+"""The pages of a ticket transfer: the holder gets an offer link to share, and whoever opens the link may
+accept the ticket. The link is signed and not stored; nothing changes until the offer is accepted."""
 
 from __future__ import annotations
 
@@ -9,9 +10,9 @@ import msgspec
 from msgspec import UNSET
 
 from veltrix.commands.event_cache import EventCache
-from veltrix.commands.gateway import Settled
+from veltrix.commands.gateway import DecidedCommand
 from veltrix.commands.settings import LiveSettings
-from veltrix.commands.submitter import CommandSubmitter, Request, canonical, content_of
+from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, canonical_json, fingerprint_content
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.credentials import Signer
@@ -20,26 +21,24 @@ from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import PaymentMethod, Registration, RegistrationStatus, Seat
 from veltrix.formatting.formats import amount
 from veltrix.ports.registration import Ports
-from veltrix.registrations.actions import Registrations, Subject, TransferBody
-from veltrix.registrations.transfer_offers import Offers
+from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations, TransferBody
+from veltrix.registrations.transfer_offers import TransferOfferOperations
 from veltrix.schemas.registration_requests import check_answers, check_contact
 from veltrix.site.common.event_view import event_view
-from veltrix.site.common.forms import answers_of, faults_by_field, read_form, seat_questions
-from veltrix.site.common.pages import FORM, REDRAW, Pages
-from veltrix.site.registration.registration_page import RegistrationRenderer, seat_in
+from veltrix.site.common.forms import faults_by_field, parse_form_answers, read_form, seat_questions
+from veltrix.site.common.pages import FORM_MEDIA_TYPES, RERENDER_FIELD, Pages
+from veltrix.site.registration.registration_page import RegistrationRenderer, parse_seat_number
 from veltrix.texts import texts
-from veltrix.web.authorization import Who
-from veltrix.web.headers import is_strong
+from veltrix.web.authorization import Audience
+from veltrix.web.headers import is_strong_key
 from veltrix.web.operations import BY_LINK, html_page
-from veltrix.web.problems import Problem, explain, invalid_body
-from veltrix.web.requests import Answer, Call, fault_of, require_type
+from veltrix.web.problems import Problem, invalid_body, translate_faults
+from veltrix.web.requests import HttpRequest, HttpResponse, parse_msgspec_error, require_media_type
 
 _ROUTE: Final = "POST /o/{offer}"
 
 
-class OfferPages:
-    """Handlers for offering a ticket, and for accepting one."""
-
+class TicketTransferPages:
     def __init__(
         self,
         ports: Ports,
@@ -48,9 +47,9 @@ class OfferPages:
         event_cache: EventCache,
         submitter: CommandSubmitter,
         pages: Pages,
-        registrations: Registrations,
-        own_page: RegistrationRenderer,
-        offers: Offers,
+        registrations: RegistrationOperations,
+        registration_pages: RegistrationRenderer,
+        offers: TransferOfferOperations,
     ) -> None:
         self._ports = ports
         self._settings = settings
@@ -59,31 +58,31 @@ class OfferPages:
         self._submitter = submitter
         self._pages = pages
         self._registrations = registrations
-        self._own_page = own_page
+        self._registration_pages = registration_pages
         self._offers = offers
 
-    @html_page("GET", "/r/{link}/offer", "offerMadePage", Who.EVERYBODY, *BY_LINK)
-    async def back(self, call: Call) -> Answer:
+    @html_page("GET", "/r/{link}/offer", "offerMadePage", Audience.EVERYBODY, *BY_LINK)
+    async def redirect_to_registration(self, call: HttpRequest) -> HttpResponse:
         """The URL of the button was opened with GET: redirect to the registration."""
         return self._pages.redirect(call, f"/r/{quote(call.params['link'])}")
 
-    @html_page("POST", "/r/{link}/offer", "offerForm", Who.HOLDER, *BY_LINK)
-    async def make(self, call: Call) -> Answer:
-        """Show a link for somebody else. Nothing is stored or changed, so this can be repeated."""
-        values, subject = await self._pages.submitted(call)
-        number = seat_in(values) or 0
+    @html_page("POST", "/r/{link}/offer", "offerForm", Audience.HOLDER, *BY_LINK)
+    async def create_offer(self, call: HttpRequest) -> HttpResponse:
+        """Show an offer link to share. Nothing is stored or changed, so this can be repeated."""
+        values, subject = await self._pages.read_registration_form(call)
+        number = parse_seat_number(values) or 0
         try:
-            made = await self._offers.offer(subject, number)
+            offer = await self._offers.build_offer(subject, number)
         except Problem as problem:
-            return await self._own_page.page(call, subject, problem=problem)
-        await self._pages.brand(call, subject.entry.event.organizer, subject.entry.event.id)
+            return await self._registration_pages.page(call, subject, problem=problem)
+        await self._pages.load_branding(call, subject.entry.event.organizer, subject.entry.event.id)
         event, language = self._pages.translated(call, subject.entry.event), self._pages.language(call)
         text, view = texts(language, "pages"), event_view(event, language, self._ports.clock.now_ms())
-        waits = subject.registration.status is RegistrationStatus.WAITLISTED
-        message = text["offer_message_waits" if waits else "offer_message"].format(
-            title=view.title, url=made.url
+        waitlisted = subject.registration.status is RegistrationStatus.WAITLISTED
+        message = text["offer_message_waits" if waitlisted else "offer_message"].format(
+            title=view.title, url=offer.url
         )
-        subject_line = text["offer_subject_waits" if waits else "offer_subject"].format(title=view.title)
+        subject_line = text["offer_subject_waits" if waitlisted else "offer_subject"].format(title=view.title)
         return self._pages.page(
             call,
             "offer_made.html",
@@ -92,143 +91,169 @@ class OfferPages:
             title=text["pass_on_title"].format(number=subject.registration.place_of(number))
             if len(subject.registration.tickets()) > 1 and subject.seat is None
             else text["pass_on_one"],
-            url=made.url,
+            url=offer.url,
             message=message,
             mail=f"mailto:?subject={quote(subject_line)}&body={quote(message)}",
             days=limits.OFFER_DAYS,
-            waits=waits,
+            waits=waitlisted,
         )
 
-    @html_page("GET", "/o/{offer}", "offerPage", Who.RECEIVER, "offer_over")
-    async def show(self, call: Call) -> Answer:
-        """What is offered, and a form to accept it."""
-        return await self._page(call, {"key": self._pages.new_key()})
+    @html_page("GET", "/o/{offer}", "offerPage", Audience.RECEIVER, "offer_over")
+    async def show(self, call: HttpRequest) -> HttpResponse:
+        """Show the offered ticket, and the form to accept it."""
+        return await self._render_offer(call, {"key": self._pages.new_idempotency_key()})
 
-    @html_page("POST", "/o/{offer}", "acceptForm", Who.RECEIVER, "offer_over")
-    async def accept(self, call: Call) -> Answer:
-        """Accept the ticket, and lead to the new holder's page."""
-        require_type(call.headers.get(b"content-type"), FORM)
+    @html_page("POST", "/o/{offer}", "acceptForm", Audience.RECEIVER, "offer_over")
+    async def accept(self, call: HttpRequest) -> HttpResponse:
+        """Accept the ticket, and redirect to the new holder's page."""
+        require_media_type(call.headers.get(b"content-type"), FORM_MEDIA_TYPES)
         values = read_form(await call.body(self._settings.current.body_max_bytes))
-        if REDRAW in values:
-            return await self._page(call, values)
-        if not is_strong(values.get("key", "")):
+        if RERENDER_FIELD in values:
+            return await self._render_offer(call, values)
+        if not is_strong_key(values.get("key", "")):
             raise Problem("weak_key")
-        request = Request(_ROUTE, call.params["offer"].lower(), values["key"][:256], False, Actor.REGISTRANT)
+        request = RequestIdentity(
+            _ROUTE, call.params["offer"].lower(), values["key"][:256], False, Actor.REGISTRANT
+        )
         try:
-            subject, seat = await self._offers.subject(call.params["offer"])
+            subject, seat = await self._offers.resolve_offer(call.params["offer"])
         except Problem:
-            earlier = await self._accepted_before(call.params["offer"], request)
-            if earlier is None:
+            earlier_path = await self._accepted_before(call.params["offer"], request)
+            if earlier_path is None:
                 raise
-            return self._pages.redirect(call, earlier)
+            return self._pages.redirect(call, earlier_path)
         try:
-            return self._pages.redirect(call, await self._take(call, values, request, subject, seat))
+            return self._pages.redirect(
+                call, await self._transfer_ticket(call, values, request, subject, seat)
+            )
         except Problem as problem:
-            values["key"] = self._pages.new_key()
-            return await self._page(call, values, problem)
+            values["key"] = self._pages.new_idempotency_key()
+            return await self._render_offer(call, values, problem)
 
-    async def _take(
-        self, call: Call, values: dict[str, str], request: Request, subject: Subject, seat: Seat
+    async def _transfer_ticket(
+        self,
+        call: HttpRequest,
+        values: dict[str, str],
+        request: RequestIdentity,
+        subject: RegistrationAccess,
+        seat: Seat,
     ) -> str:
         """Transfer the ticket. Returns the path of the new holder's page. Raises `Problem`."""
         event = subject.entry.event
-        body = _body_of(values, subject, seat, self._settings.current.private_domains)
+        body = _build_transfer_body(values, subject, seat, self._settings.current.private_domains)
         locale = self._pages.mail_locale(call, event)
         command = await self._registrations.transfer_command(subject, body, request, locale)
-        content = content_of((request.route, subject.registration.id), canonical(body).decode())
+        content = fingerprint_content((request.route, subject.registration.id), canonical_json(body).decode())
         envelope = self._submitter.envelope(request, subject.entry, command, content)
-        subject.prove(envelope)
+        subject.add_preconditions(envelope)
         outcome = await self._submitter.gateway.append_and_wait(
             envelope, subject.entry.partition, self._submitter.gateway.wait_default_s, call.trace
         )
-        after: Registration | None = None
-        if isinstance(outcome, Settled):
+        updated_registration: Registration | None = None
+        if isinstance(outcome, DecidedCommand):
             if outcome.decision.outcome is not Outcome.ACCEPTED:
                 raise self._submitter.refused(call, outcome)
-            after = None if outcome.own is None else outcome.own.fact.registration
-        if after is None:  # not decided yet
-            split = await self._registrations.splits(subject.registration, subject.entry.partition)
-            return f"/r/{self._offers.new_link(subject.registration, seat, split=split)}"
-        return f"/r/{self._new_link(after, seat)}"
+            updated_registration = None if outcome.own is None else outcome.own.fact.registration
+        if updated_registration is None:  # not decided yet
+            split = await self._registrations.transfer_splits_off(
+                subject.registration, subject.entry.partition
+            )
+            return f"/r/{self._offers.new_holder_link(subject.registration, seat, split=split)}"
+        return f"/r/{self._new_link(updated_registration, seat)}"
 
-    def _new_link(self, after: Registration, seat: Seat) -> str:
-        """The new holder's link. `after` is the giver's registration after the transfer."""
-        given = next(each for each in after.seats if each.number == seat.number)
-        return self._offers.new_link(after, seat, split=given.passed_on is not UNSET)
-
-    async def _accepted_before(self, text: str, request: Request) -> str | None:
-        """The path of the new holder's page, if this very form accepted the offer: it may be sent twice."""
-        offer = self._signer.read_offer(text)
-        found = None if offer is None else await self._ports.queries.registration(offer.registration)
-        if offer is None or found is None:
-            return None
-        known = await self._ports.queries.decision(
-            self._submitter.command_id(request, await self._event_cache.find(found.event))
+    def _new_link(self, updated_registration: Registration, seat: Seat) -> str:
+        """The new holder's link. `updated_registration` is the previous holder's registration after the
+        transfer."""
+        transferred_seat = next(
+            candidate for candidate in updated_registration.seats if candidate.number == seat.number
         )
-        if known is None or known[0].outcome is not Outcome.ACCEPTED or known[1] is None:
+        return self._offers.new_holder_link(
+            updated_registration, seat, split=transferred_seat.passed_on is not UNSET
+        )
+
+    async def _accepted_before(self, token: str, request: RequestIdentity) -> str | None:
+        """The path of the new holder's page, if this same form already accepted the offer and was submitted
+        again."""
+        offer = self._signer.read_offer(token)
+        registration = None if offer is None else await self._ports.queries.registration(offer.registration)
+        if offer is None or registration is None:
             return None
-        before = known[1].fact.previous
-        seat = next((each for each in found.seats if each.number == offer.seat), None)
+        prior_decision = await self._ports.queries.decision(
+            self._submitter.command_id(request, await self._event_cache.find(registration.event))
+        )
+        if (
+            prior_decision is None
+            or prior_decision[0].outcome is not Outcome.ACCEPTED
+            or prior_decision[1] is None
+        ):
+            return None
+        previous_state = prior_decision[1].fact.previous
+        seat = next((candidate for candidate in registration.seats if candidate.number == offer.seat), None)
         if seat is None:
             return None
-        if before is not None:
-            seat = next(each for each in before.seats if each.number == offer.seat)
-        return f"/r/{self._new_link(known[1].fact.registration or found, seat)}"
+        if previous_state is not None:
+            seat = next(candidate for candidate in previous_state.seats if candidate.number == offer.seat)
+        return f"/r/{self._new_link(prior_decision[1].fact.registration or registration, seat)}"
 
-    async def _page(self, call: Call, values: dict[str, str], problem: Problem | None = None) -> Answer:
-        pages, text = self._pages, call.params["offer"]
-        subject, seat = await self._offers.subject(text)
-        await pages.brand(call, subject.entry.event.organizer, subject.entry.event.id)
+    async def _render_offer(
+        self, call: HttpRequest, values: dict[str, str], problem: Problem | None = None
+    ) -> HttpResponse:
+        pages, token = self._pages, call.params["offer"]
+        subject, seat = await self._offers.resolve_offer(token)
+        await pages.load_branding(call, subject.entry.event.organizer, subject.entry.event.id)
         event, language = pages.translated(call, subject.entry.event), pages.language(call)
-        shown = event_view(event, language, self._ports.clock.now_ms())
-        offer = await self._offers.view(text, language)
+        page_view = event_view(event, language, self._ports.clock.now_ms())
+        offer = await self._offers.describe_offer(token, language)
         registration = subject.registration
         categories = registration.categories_of(seat.number)
-        asked = {each.key for each in seat_questions(event.spec.form, categories)}
+        question_keys = {question.key for question in seat_questions(event.spec.form, categories)}
         due_minor = _due_minor(registration, seat)
         at_door = registration.payment is not UNSET and registration.payment.method is PaymentMethod.AT_DOOR
-        errors = {} if problem is None else faults_by_field(explain(problem.errors, language), language)
-        answer = pages.page(
+        errors = (
+            {} if problem is None else faults_by_field(translate_faults(problem.errors, language), language)
+        )
+        response = pages.page(
             call,
             "offer.html",
-            event=shown,
+            event=page_view,
             giver=offer.giver or texts(language, "pages")["somebody"],
-            going=[each.title for each in offer.seats],
+            going=[offered_seat.title for offered_seat in offer.seats],
             due=amount(due_minor, seat.currency, language) if due_minor > 0 else "",
             at_door=at_door,
             waits=registration.status is RegistrationStatus.WAITLISTED,
             practice=registration.is_practice,
-            questions=[each for each in shown.seat_questions if each.key in asked],
-            event_questions=shown.questions,
-            path=f"/o/{text}?lang={language}",
-            redraws=f"/o/{text}",
-            key=values.get("key") or pages.new_key(),
+            questions=[question for question in page_view.seat_questions if question.key in question_keys],
+            event_questions=page_view.questions,
+            path=f"/o/{token}?lang={language}",
+            redraws=f"/o/{token}",
+            key=values.get("key") or pages.new_idempotency_key(),
             values=values,
             errors=errors,
             problem=None if problem is None else problem.body(language, call.trace_id),
         )
         if problem is not None:
-            answer.status = problem.status
-        return answer
+            response.status = problem.status
+        return response
 
 
-def _body_of(
-    values: dict[str, str], subject: Subject, seat: Seat, private_domains: tuple[str, ...]
+def _build_transfer_body(
+    values: dict[str, str], subject: RegistrationAccess, seat: Seat, private_domains: tuple[str, ...]
 ) -> TransferBody:
     """The API request body for these fields. Raises `Problem` invalid_body."""
     form, categories = subject.entry.event.spec.form, subject.registration.categories_of(seat.number)
-    asked = seat_questions(form, categories)
-    answers = answers_of(values, "s0.q.", asked, QuestionScope.SEAT)
-    of_event = answers_of(values, "q.", form.questions, QuestionScope.REGISTRATION)
+    questions = seat_questions(form, categories)
+    seat_answers = parse_form_answers(values, "s0.q.", questions, QuestionScope.SEAT)
+    registration_answers = parse_form_answers(values, "q.", form.questions, QuestionScope.REGISTRATION)
     contact = {"name": values.get("name", ""), "email": values.get("email", "")}
     try:
         body = msgspec.convert(
-            {"contact": contact, "seat": seat.number, "answers": of_event | answers}, TransferBody
+            {"contact": contact, "seat": seat.number, "answers": registration_answers | seat_answers},
+            TransferBody,
         )
     except msgspec.ValidationError as error:
-        raise invalid_body(fault_of(str(error))) from None
+        raise invalid_body(parse_msgspec_error(str(error))) from None
     faults = [*check_contact("/contact", body.contact, private_domains)]
-    faults += check_answers(form, of_event, [answers], [categories])
+    faults += check_answers(form, registration_answers, [seat_answers], [categories])
     if faults:
         raise invalid_body(*faults)
     return body
@@ -238,11 +263,11 @@ def _due_minor(registration: Registration, ticket: Seat) -> int:
     """What the new holder has to pay: the price less what was paid for this ticket."""
     if registration.payment is UNSET:
         return 0
-    going = [
+    transferred_seats = [
         seat
         for seat in registration.seats
         if seat.has_place and (seat is ticket or (seat.addon and seat.addon.ticket == ticket.number))
     ]
-    price_minor = sum(seat.price_minor for seat in going)
+    price_minor = sum(seat.price_minor for seat in transferred_seats)
     others_minor = registration.total_minor() - price_minor
     return price_minor - max(0, min(price_minor, registration.payment.paid_minor - others_minor))

@@ -1,4 +1,6 @@
-"""What became of the money for tickets that somebody paid and passed on, for their page. It names nobody."""
+"""The section of a registration's page about tickets that the contact paid for and then transferred. If the
+new holder cancels, the refund goes to the original payer; this section reports its status without naming the
+new holder."""
 
 from __future__ import annotations
 
@@ -6,118 +8,130 @@ from collections.abc import Iterator, Sequence
 
 from msgspec import UNSET
 
-from veltrix.commands.booked_occurrences import DatesTogether
+from veltrix.commands.booked_occurrences import BookingLookup
 from veltrix.domain.money.payers import going_back, sum_minor
 from veltrix.domain.money.refunds import undecided_minor
 from veltrix.domain.registration import ACTIVE, Money, MoneySource, Payment, Registration
-from veltrix.formatting.formats import amount, minute
+from veltrix.formatting.formats import amount, format_instant
 from veltrix.payments.online.records import PaymentRecord
 from veltrix.ports.queries import Queries
-from veltrix.records.store import Records
-from veltrix.registrations.actions import Subject
-from veltrix.registrations.transfers import received_from, received_ids
+from veltrix.records.store import RecordStore
+from veltrix.registrations.actions import RegistrationAccess
+from veltrix.registrations.transfers import follow_transfers, transferred_registration_ids
 from veltrix.site.common.pages import Pages
 from veltrix.texts import texts
-from veltrix.web.requests import Call
+from veltrix.web.requests import HttpRequest
 
 
-class GivenMoney:
-    """Makes this part of the page."""
-
+class TransferredTicketRefundSection:
     def __init__(
         self,
         queries: Queries,
-        booked_occurrences: DatesTogether,
+        booked_occurrences: BookingLookup,
         pages: Pages,
-        records: Records[PaymentRecord],
+        records: RecordStore[PaymentRecord],
     ) -> None:
         self._queries = queries
         self._pages = pages
         self._records = records
-        self._together = booked_occurrences
+        self._booked_occurrences = booked_occurrences
 
-    async def said(self, call: Call, subject: Subject) -> list[str]:
-        """What somebody who paid should know, if a ticket was cancelled or money went back."""
-        giver = subject.registration
-        if subject.seat is not None or not received_ids(giver):
+    async def messages(self, call: HttpRequest, subject: RegistrationAccess) -> list[str]:
+        """The messages for the previous holder about transferred tickets that were cancelled or refunded."""
+        previous = subject.registration
+        if subject.seat is not None or not transferred_registration_ids(previous):
             return []
-        said: list[str] = []
-        for given in await received_from(self._queries, giver):
-            taker = await self._together.present(subject.entry.event.organizer, given.id) or given
-            payment = taker.payment
+        messages: list[str] = []
+        for transferred in await follow_transfers(self._queries, previous):
+            current = (
+                await self._booked_occurrences.current_registration(
+                    subject.entry.event.organizer, transferred.id
+                )
+                or transferred
+            )
+            payment = current.payment
             if payment is UNSET:
                 continue
-            returned = [(each, await self._theirs(subject, given, each.taken or ()))
-                        for each in payment.returned or ()]  # fmt: skip
-            left = await self._theirs(subject, given, payment.money or ())
-            failed = any([await self._has_failed(subject, taker, each) for each in left])
-            said += self._about(call, subject, taker, payment, returned, left, failed=failed)
-        return said
+            refunds = [(refund, await self._paid_by_previous_holder(subject, transferred, refund.taken or ()))
+                        for refund in payment.returned or ()]  # fmt: skip
+            remaining = await self._paid_by_previous_holder(subject, transferred, payment.money or ())
+            failed = any([await self._refund_failed(subject, current, money) for money in remaining])
+            messages += self._ticket_messages(
+                call, subject, current, payment, refunds, remaining, failed=failed
+            )
+        return messages
 
-    def _about(
+    def _ticket_messages(
         self,
-        call: Call,
-        subject: Subject,
-        taker: Registration,
+        call: HttpRequest,
+        subject: RegistrationAccess,
+        new_registration: Registration,
         payment: Payment,
-        returned: Sequence[tuple[Money, Sequence[Money]]],
-        left: Sequence[Money],
+        refunds: Sequence[tuple[Money, Sequence[Money]]],
+        remaining: Sequence[Money],
         *,
         failed: bool,
     ) -> Iterator[str]:
-        """The sentences about one ticket. `returned` and `left` are the giver's money."""
+        """The messages about one transferred ticket. `refunds` and `remaining` cover only what the previous
+        holder paid."""
         language, zone = self._pages.language(call), subject.entry.event.spec.time_zone
-        text, currency = texts(language, "pages"), taker.seats[0].currency
+        text, currency = texts(language, "pages"), new_registration.seats[0].currency
 
-        def shown(minor: int) -> str:
+        def format_amount(minor: int) -> str:
             return amount(minor, currency, language)
 
-        sent = [(each, sum_minor(parts)) for each, parts in returned if parts]
-        if not sent and (taker.status in ACTIVE or not left):
+        sent_refunds = [(refund, sum_minor(parts)) for refund, parts in refunds if parts]
+        if not sent_refunds and (new_registration.status in ACTIVE or not remaining):
             return
-        if taker.status not in ACTIVE:
+        if new_registration.status not in ACTIVE:
             yield text["given_cancelled"]
-        for each, minor in sent:
-            if each.at_ms is not UNSET:
-                way = "online" if each.source is MoneySource.PROVIDER else "otherwise"
-                yield text[f"given_sent_{way}"].format(
-                    amount=shown(minor), time=minute(each.at_ms, zone, language)
+        for refund, minor in sent_refunds:
+            if refund.at_ms is not UNSET:
+                method = "online" if refund.source is MoneySource.PROVIDER else "otherwise"
+                yield text[f"given_sent_{method}"].format(
+                    amount=format_amount(minor), time=format_instant(refund.at_ms, zone, language)
                 )
-        theirs = {(each.source, each.reference) for each in left}
-        owed = [
-            each for each in going_back(taker) if each.of_giver and (each.source, each.reference) in theirs
+        payment_keys = {(money.source, money.reference) for money in remaining}
+        refunds_due = [
+            money
+            for money in going_back(new_registration)
+            if money.of_giver and (money.source, money.reference) in payment_keys
         ]
-        owed_minor = sum_minor(owed)
-        if owed_minor > 0 and undecided_minor(taker):
-            yield text["given_undecided"].format(amount=shown(owed_minor))
-        elif owed_minor > 0:
-            way = "online" if owed[0].source is MoneySource.PROVIDER else "by_hand"
-            if payment.returns_by_transfer(owed[0].source):
-                way = "transfer"
-            way = "by_hand" if failed else way
-            yield text[f"given_owed_{way}"].format(amount=shown(owed_minor))
-        elif not sent:
+        refund_due_minor = sum_minor(refunds_due)
+        if refund_due_minor > 0 and undecided_minor(new_registration):
+            yield text["given_undecided"].format(amount=format_amount(refund_due_minor))
+        elif refund_due_minor > 0:
+            method = "online" if refunds_due[0].source is MoneySource.PROVIDER else "by_hand"
+            if payment.returns_by_transfer(refunds_due[0].source):
+                method = "transfer"
+            method = "by_hand" if failed else method
+            yield text[f"given_owed_{method}"].format(amount=format_amount(refund_due_minor))
+        elif not sent_refunds:
             yield text["given_nothing"]
 
-    async def _theirs(self, subject: Subject, taker: Registration, money: Sequence[Money]) -> list[Money]:
-        """The money that the giver paid. Of a ticket that was passed on again, only what was paid online is
-        known to be theirs."""
-        giver, found = subject.registration, []
-        direct = taker.id in received_ids(giver)
-        for each in money:
-            if not each.of_giver:
+    async def _paid_by_previous_holder(
+        self, subject: RegistrationAccess, new_registration: Registration, money: Sequence[Money]
+    ) -> list[Money]:
+        """The parts of `money` that the previous holder paid. If the ticket was transferred again, only
+        online payments can be attributed."""
+        previous, paid_parts = subject.registration, []
+        transferred_directly = new_registration.id in transferred_registration_ids(previous)
+        for part in money:
+            if not part.of_giver:
                 continue
-            if each.source is MoneySource.PROVIDER:
-                record = await self._records.get(subject.entry.event.organizer, each.reference)
-                if record is not None and giver.id in (record.value.registration, *record.value.dates):
-                    found.append(each)
-            elif direct:
-                found.append(each)
-        return found
+            if part.source is MoneySource.PROVIDER:
+                record = await self._records.get(subject.entry.event.organizer, part.reference)
+                if record is not None and previous.id in (record.value.registration, *record.value.dates):
+                    paid_parts.append(part)
+            elif transferred_directly:
+                paid_parts.append(part)
+        return paid_parts
 
-    async def _has_failed(self, subject: Subject, taker: Registration, money: Money) -> bool:
-        """Whether the provider could not return it."""
+    async def _refund_failed(
+        self, subject: RegistrationAccess, new_registration: Registration, money: Money
+    ) -> bool:
+        """Whether the refund of this money failed at the payment provider."""
         if money.source is not MoneySource.PROVIDER:
             return False
         record = await self._records.get(subject.entry.event.organizer, money.reference)
-        return record is not None and record.value.has_failed(taker.id)
+        return record is not None and record.value.has_failed(new_registration.id)

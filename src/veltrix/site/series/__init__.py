@@ -1,1 +1,1 @@
-"""Pages for bookings of several occurrences, for passes, and for rebooking."""
+"""Pages for booking several occurrences of a series at once, for passes, and for rebooking."""

@@ -1,6 +1,8 @@
-"""Several dates of a series at once: the page where people choose them, and the one that says what they cost.
+"""The pages for a booking: several occurrences of a series that are ordered and paid together. The visitor
+first chooses occurrences and tickets, then sees the total and orders. A course is a series that is sold only
+as a whole.
 
-On the page of a registration, the dates that were booked with it are listed.
+Also provides the section of a registration's page that lists the other occurrences of its booking.
 """
 
 from __future__ import annotations
@@ -14,17 +16,17 @@ from urllib.parse import quote
 from msgspec import UNSET
 
 from veltrix.commands.booked_occurrences import (
-    DatesTogether,
-    DateTogether,
-    back_together,
-    may_give_back,
-    owed_together,
-    refund_together,
+    BookedOccurrence,
+    BookingLookup,
+    may_cancel_occurrence,
+    refund_and_fee_if_cancelled,
+    total_amount_due,
+    total_refund_due,
     was_paid,
 )
 from veltrix.commands.event_cache import PUBLIC, EventCache
 from veltrix.commands.feature_interfaces import SeriesReader
-from veltrix.commands.submitter import Request
+from veltrix.commands.submitter import RequestIdentity
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.credentials import Signer
@@ -33,56 +35,56 @@ from veltrix.domain.identifiers import SERIES
 from veltrix.domain.money.refunds import Course, may_return_moved, undecided_minor
 from veltrix.domain.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus
 from veltrix.domain.rules.bookings import awaits_payment, is_incomplete
-from veltrix.formatting.formats import amount, day_and_time, money
-from veltrix.invoices.issuer import DetailsOperations
+from veltrix.formatting.formats import amount, format_local_datetime, format_price
+from veltrix.invoices.issuer import InvoiceDetailsOperations
 from veltrix.payments.online.accounts import AccountStore
 from veltrix.payments.online.purchases import Purchases
 from veltrix.ports.queries import EventView
 from veltrix.ports.registration import Ports
 from veltrix.ports.system import Clock
 from veltrix.records.bookings import BookingStage
-from veltrix.registrations.actions import Subject
-from veltrix.series.bookings.bank_transfer import TransferView, day_of, transfer_view
-from veltrix.series.bookings.booking_actions import AllDates
+from veltrix.registrations.actions import RegistrationAccess
+from veltrix.series.bookings.bank_transfer import BankTransferView, bank_transfer_view, format_event_day
+from veltrix.series.bookings.booking_actions import BookingActions
 from veltrix.series.bookings.operations import ROUTE, BookingBody, BookingOperations, DateIn
-from veltrix.series.bookings.refund_terms import BookedSpec, date_terms
-from veltrix.series.occupancy import places_of
-from veltrix.site.common.event_view import EventPageView, WayToPay, event_view, returning_terms
+from veltrix.series.bookings.refund_terms import BookedSpec, occurrence_refund_terms
+from veltrix.series.occupancy import occupancy_of
+from veltrix.site.common.event_view import EventPageView, PaymentOption, cancellation_policy_text, event_view
 from veltrix.site.common.forms import (
-    COUNT,
-    body_of,
-    copy_first,
+    QUANTITY_PREFIX,
+    apply_quantities,
+    copy_first_seat,
     faults_by_field,
-    seats_asked,
-    take_counts,
+    register_body_from_form,
+    requested_seat_count,
 )
-from veltrix.site.common.pages import REDRAW, Pages
+from veltrix.site.common.pages import RERENDER_FIELD, Pages
 from veltrix.site.common.ticket_types import CategoryView
-from veltrix.site.event.event_page import next_key, seat_form
+from veltrix.site.event.event_page import SeatForm, next_idempotency_key, seat_form
 from veltrix.site.event.series_page import (
     SeriesPages,
-    prices_together,
-    takes_several,
+    allows_booking,
+    booking_prices,
     ticket_price_minor,
 )
 from veltrix.site.registration.registration_page import RegistrationRenderer
 from veltrix.texts import texts
-from veltrix.web.authorization import Who
-from veltrix.web.headers import is_strong
+from veltrix.web.authorization import Audience
+from veltrix.web.headers import is_strong_key
 from veltrix.web.operations import html_page
-from veltrix.web.problems import Problem, explain
-from veltrix.web.requests import Answer, Call
-from veltrix.web.url_repair import parameters
+from veltrix.web.problems import Problem, translate_faults
+from veltrix.web.requests import HttpRequest, HttpResponse
+from veltrix.web.url_repair import lenient_query
 
-_DATE: Final = "d."
-"""What the names of the fields for dates begin with."""
-_WAITS: Final = 10
-_WAIT_S: Final = 1.0
+_OCCURRENCE_PREFIX: Final = "d."
+"""The name prefix of the form fields that select occurrences."""
+_POLLS_MAX: Final = 10
+_POLL_INTERVAL_S: Final = 1.0
 
 
-class DateChoice(NamedTuple):
-    """A date that can be booked. `note` is how many places are left, `price` what a ticket costs if that is
-    not what others cost, and `returning` says what comes back for it. The form sends back what was `seen`."""
+class OccurrenceChoice(NamedTuple):
+    """A bookable occurrence. `note` is the number of free seats, `price` the ticket prices that differ from
+    the usual ones, and `returning` the cancellation policy. The form sends `seen` back, to detect changes."""
 
     event: str
     when: str
@@ -93,32 +95,36 @@ class DateChoice(NamedTuple):
     seen: str
 
 
-class OtherDate(NamedTuple):
-    """Another date of the same booking, with the link to its registration."""
+class OccurrenceLink(NamedTuple):
+    """Another occurrence of the same booking, with the link to its registration."""
 
     when: str
     link: str
     called_off: bool
 
 
-class GoneView(NamedTuple):
-    """Dates of the same booking that were cancelled or given back, and the sums of their money, each with the
-    key of its text."""
+class CancelledOccurrencesView(NamedTuple):
+    """The cancelled registrations of a booking, and their fee and refund totals, each with the key of its
+    label."""
 
-    dates: list[OtherDate]
+    dates: list[OccurrenceLink]
     sums: list[tuple[str, str]]
 
 
-class TogetherView(NamedTuple):
-    """The other dates of the same booking, and what all cost together. `due` is still to be paid, and
-    `online` is the button for one payment, if there is one. `returns` are the dates that can be given back
-    together, `back` is what comes back for them, and `kept` what does not. `whole`: none can be given back
-    alone, and `terms` say until when all can be. `transfer` says where one transfer for all goes, if that is
-    how they are paid. `others_stay`: no other date has ended. `pays_by` is the link with which the payment
-    begins, and `expired` are the dates whose hold ran out with this one. `gone` is shown beside a date that
-    stays."""
+class BookingSectionView(NamedTuple):
+    """The other occurrences of a booking, and the total price.
 
-    dates: list[OtherDate]
+    `due` is the amount due. `online` labels the button for one online payment, if there is one, and `pays_by`
+    is the link that starts it. `transfer` has the details for one bank transfer, if the booking is paid that
+    way.
+
+    `returns` are the occurrences that can be cancelled together, `back` is their refund and `kept` the fee.
+    `whole`: none can be cancelled alone, and `terms` says until when all can be. `others_stay`: all other
+    registrations are still valid. `expired` are the occurrences whose hold expired with this one. `gone` is
+    shown only on an active registration.
+    """
+
+    dates: list[OccurrenceLink]
     total: str
     due: str
     online: str
@@ -127,133 +133,165 @@ class TogetherView(NamedTuple):
     kept: str
     whole: bool
     terms: str
-    transfer: TransferView | None
+    transfer: BankTransferView | None
     others_stay: bool
     pays_by: str
     expired: list[str]
-    gone: GoneView | None
+    gone: CancelledOccurrencesView | None
 
 
-def _ways(
-    event: EventPageView, first: EventSpec, language: str, now_ms: int, *, whole: bool
-) -> list[WayToPay]:
-    """How the dates can be paid together, as the event's page names it. Only a course is paid by transfer,
-    and is not just reserved until then."""
-    account = None if first.payment is None or not whole else first.payment.transfer
-    if account is None:
-        return [each for each in event.ways_to_pay if each.value != PaymentMethod.TRANSFER]
-    words, day = texts(language, "pages"), day_of(account.due_ms(now_ms, first.starts_ms()), first, language)
+def _payment_options(
+    event: EventPageView, first_spec: EventSpec, language: str, now_ms: int, *, whole: bool
+) -> list[PaymentOption]:
+    """The payment options for a booking. Only a course can be paid by bank transfer; its hint then names the
+    due date instead of a hold."""
+    bank_transfer = None if first_spec.payment is None or not whole else first_spec.payment.transfer
+    if bank_transfer is None:
+        return [option for option in event.ways_to_pay if option.value != PaymentMethod.TRANSFER]
+    words, day = (
+        texts(language, "pages"),
+        format_event_day(bank_transfer.due_ms(now_ms, first_spec.starts_ms()), first_spec, language),
+    )
     hint = words["several_transfer"].format(day=day)
     return [
-        each._replace(hint=hint, only=hint) if each.value == PaymentMethod.TRANSFER else each
-        for each in event.ways_to_pay
+        option._replace(hint=hint, only=hint) if option.value == PaymentMethod.TRANSFER else option
+        for option in event.ways_to_pay
     ]
 
 
-def _expired(own: Registration, dates: Sequence[DateTogether], language: str) -> list[str]:
-    """When the dates are whose hold ran out, if that of `own` and of others did."""
-    found = [each for each in dates if each.registration.status is own.status is RegistrationStatus.EXPIRED]
-    return [day_and_time(each.event.spec.starts_local, language) for each in found if len(found) > 1]
+def _expired_occurrences(
+    current: Registration, occurrences: Sequence[BookedOccurrence], language: str
+) -> list[str]:
+    """The start times of the occurrences whose hold expired, if that includes `current` and at least one
+    other."""
+    expired = [
+        occurrence
+        for occurrence in occurrences
+        if occurrence.registration.status is current.status is RegistrationStatus.EXPIRED
+    ]
+    return [
+        format_local_datetime(occurrence.event.spec.starts_local, language)
+        for occurrence in expired
+        if len(expired) > 1
+    ]
 
 
-def _starts_ms(date: EventView) -> int:
-    return date.event.spec.starts_ms()
+def _starts_ms(occurrence: EventView) -> int:
+    return occurrence.event.spec.starts_ms()
 
 
-def _other_prices(date: EventView, tickets: Sequence[CategoryView], language: str) -> str:
-    """What these tickets cost on a date, as far as that differs from what the page says."""
-    found = [(each, ticket_price_minor(date, each)) for each in tickets]
+def _differing_prices(occurrence: EventView, tickets: Sequence[CategoryView], language: str) -> str:
+    """The prices of these tickets for an occurrence, where they differ from those that the page shows."""
+    prices = [(ticket, ticket_price_minor(occurrence, ticket)) for ticket in tickets]
     return ", ".join(
-        (f"{each.title} " if len(tickets) > 1 else "") + money(price_minor, each.currency, language)
-        for each, price_minor in found
-        if price_minor != each.price_minor
+        (f"{ticket.title} " if len(tickets) > 1 else "")
+        + format_price(price_minor, ticket.currency, language)
+        for ticket, price_minor in prices
+        if price_minor != ticket.price_minor
     )
 
 
-def _choices(
-    free: Sequence[EventView],
+def _occurrence_choices(
+    bookable: Sequence[EventView],
     chosen: Sequence[EventView],
     tickets: Sequence[CategoryView],
     language: str,
     now_ms: int,
     course: Course | None,
-) -> list[DateChoice]:
-    """The dates as the page shows them, with these tickets."""
+) -> list[OccurrenceChoice]:
     return [
-        DateChoice(
-            each.event.id,
-            day_and_time(each.event.spec.starts_local, language),
-            str(places_of(each).free),
-            each in chosen,
-            _other_prices(each, tickets, language),
-            returning_terms(each.event.spec, language, now_ms, course),
-            _seen(each),
+        OccurrenceChoice(
+            occurrence.event.id,
+            format_local_datetime(occurrence.event.spec.starts_local, language),
+            str(occupancy_of(occurrence).free),
+            occurrence in chosen,
+            _differing_prices(occurrence, tickets, language),
+            cancellation_policy_text(occurrence.event.spec, language, now_ms, course),
+            _terms_snapshot(occurrence),
         )
-        for each in free
+        for occurrence in bookable
     ]
 
 
-def _lines(dates: Sequence[EventView], tickets: Sequence[CategoryView], language: str) -> list[str]:
-    """What is ordered, as on a receipt: a line for each kind of ticket and price."""
+def _order_lines(
+    occurrences: Sequence[EventView], tickets: Sequence[CategoryView], language: str
+) -> list[str]:
+    """The order summary: one line for each ticket category and price."""
     prices = Counter(
-        (ticket.title, ticket_price_minor(each, ticket), ticket.currency)
+        (ticket.title, ticket_price_minor(occurrence, ticket), ticket.currency)
         for ticket in tickets
-        for each in dates
+        for occurrence in occurrences
     )
     return [
-        f"{number} × {title}, {money(price_minor, currency, language)}"
-        for (title, price_minor, currency), number in prices.items()
+        f"{count} × {title}, {format_price(price_minor, currency, language)}"
+        for (title, price_minor, currency), count in prices.items()
     ]
 
 
-def _take_tickets(values: dict[str, str], spec: EventSpec) -> list[str]:
-    """Give the form its seats, and return the kind of each. Where people have one ticket at most, they choose
-    a `ticket`, and otherwise how many of each kind."""
-    most = limits.SEATS_PER_REGISTRATION_MAX
+def _apply_ticket_choice(values: dict[str, str], spec: EventSpec) -> list[str]:
+    """Create the seat fields in `values`, and return each seat's category. If only one ticket per person is
+    allowed, the form has the field `ticket`; otherwise it has a quantity for each category."""
+    max_seats = limits.SEATS_PER_REGISTRATION_MAX
     if "ticket" in values:
-        values[COUNT + values["ticket"][:64]] = str(seats_asked(values, most))
-    take_counts(values, spec)
-    return [key for index in range(seats_asked(values, most)) if (key := values.get(f"s{index}.category"))]
+        values[QUANTITY_PREFIX + values["ticket"][:64]] = str(requested_seat_count(values, max_seats))
+    apply_quantities(values, spec)
+    return [
+        key
+        for index in range(requested_seat_count(values, max_seats))
+        if (key := values.get(f"s{index}.category"))
+    ]
 
 
-def _offer(date: EventView, event: Event, language: str, now_ms: int, room: EventView) -> EventPageView:
-    """A date as the model for all, with as many tickets at most as another one has `room` for."""
-    shown = event_view(event, language, now_ms, date.pools, 0)
-    return shown._replace(
+def _booking_event_view(
+    occurrence: EventView, event: Event, language: str, now_ms: int, limiting_occurrence: EventView
+) -> EventPageView:
+    """The event view that stands for all occurrences, without add-ons or chosen prices. `limiting_occurrence`
+    determines the maximum number of tickets."""
+    page_view = event_view(event, language, now_ms, occurrence.pools, 0)
+    return page_view._replace(
         addons=[],
-        on_sale=[each._replace(choice=None) for each in shown.on_sale],
-        seats_most=event_view(room.event, language, now_ms, room.pools, 0).seats_most,
+        on_sale=[category._replace(choice=None) for category in page_view.on_sale],
+        seats_most=event_view(
+            limiting_occurrence.event, language, now_ms, limiting_occurrence.pools, 0
+        ).seats_most,
     )
 
 
-def _missing(
-    dates: Sequence[EventView], tickets: Sequence[CategoryView], most: int, language: str
+def _selection_errors(
+    occurrences: Sequence[EventView], tickets: Sequence[CategoryView], max_seats: int, language: str
 ) -> list[str]:
-    """Why this choice cannot be ordered."""
+    """Error messages that say why this selection cannot be ordered."""
     words = texts(language, "pages")
-    found = [words[name] for name, chosen in (("several_none", dates), ("no_ticket", tickets)) if not chosen]
-    found += [
-        words["several_room"].format(date=day_and_time(each.event.spec.starts_local, language), free=free)
-        for each in dates
-        if (free := places_of(each).free) < len(tickets)
+    errors = [
+        words[name] for name, chosen in (("several_none", occurrences), ("no_ticket", tickets)) if not chosen
     ]
-    return found or ([words["several_most"].format(most=most)] if len(tickets) > most else [])
+    errors += [
+        words["several_room"].format(
+            date=format_local_datetime(occurrence.event.spec.starts_local, language), free=free
+        )
+        for occurrence in occurrences
+        if (free := occupancy_of(occurrence).free) < len(tickets)
+    ]
+    return errors or ([words["several_most"].format(most=max_seats)] if len(tickets) > max_seats else [])
 
 
-def _seen(date: EventView) -> str:
-    """When a date is and what it costs. Whoever orders has seen this."""
-    spec = date.event.spec
-    prices = [f"{each.key}={each.price_minor}" for each in spec.categories if not each.hidden]
+def _terms_snapshot(occurrence: EventView) -> str:
+    """The start time and prices of an occurrence, as a string that the form sends back to detect changes."""
+    spec = occurrence.event.spec
+    prices = [f"{category.key}={category.price_minor}" for category in spec.categories if not category.hidden]
     return " ".join((spec.starts_local, *prices))
 
 
-def _is_as_seen(values: dict[str, str], free: Sequence[EventView], *, whole: bool) -> bool:
-    """Whether the form orders what its page showed: these dates at these prices."""
-    present = {_DATE + each.event.id: _seen(each) for each in free}
-    sent = {name: value for name, value in values.items() if name.startswith(_DATE)}
-    if whole and set(sent) != set(present):
+def _terms_unchanged(values: dict[str, str], bookable: Sequence[EventView], *, whole: bool) -> bool:
+    """Whether times and prices, and for a course the set of occurrences, are still as the page showed
+    them."""
+    current = {
+        _OCCURRENCE_PREFIX + occurrence.event.id: _terms_snapshot(occurrence) for occurrence in bookable
+    }
+    submitted = {name: value for name, value in values.items() if name.startswith(_OCCURRENCE_PREFIX)}
+    if whole and set(submitted) != set(current):
         return False
-    return all(value in ("1", present.get(name, value)) for name, value in sent.items())
+    return all(value in ("1", current.get(name, value)) for name, value in submitted.items())
 
 
 class BookingPart:
@@ -264,7 +302,7 @@ class BookingPart:
         clock: Clock,
         signer: Signer,
         series_reader: SeriesReader,
-        booked_occurrences: DatesTogether,
+        booked_occurrences: BookingLookup,
         pages: Pages,
         purchases: Purchases,
     ) -> None:
@@ -273,102 +311,158 @@ class BookingPart:
         self._series_reader = series_reader
         self._pages = pages
         self._purchases = purchases
-        self._dates = booked_occurrences
+        self._booked_occurrences = booked_occurrences
 
-    async def together(self, call: Call, subject: Subject) -> TogetherView | None:
-        """The other dates of a booking that the same person still has, or that were called off."""
+    async def together(self, call: HttpRequest, subject: RegistrationAccess) -> BookingSectionView | None:
+        """The booking's other occurrences that the same person still holds, or that were cancelled."""
         registration, language = subject.registration, self._pages.language(call)
         if subject.seat is not None:
             return None
-        found = await self._dates.of(registration)
-        if len(found) == 1:
+        occurrences = await self._booked_occurrences.occurrences_of(registration)
+        if len(occurrences) == 1:
             return None
-        signer, yours = self._signer, [each for each in found if each.stands]
+        signer, active = self._signer, [occurrence for occurrence in occurrences if occurrence.is_active]
         now_ms = self._clock.now_ms()
-        returned = [each for each in yours if may_give_back(each, now_ms)]
-        dates = [
-            self._other(each, language)
-            for each in found
-            if each.registration.status in ACTIVE and each.registration.id != registration.id
+        cancellable = [occurrence for occurrence in active if may_cancel_occurrence(occurrence, now_ms)]
+        other_links = [
+            self._occurrence_link(occurrence, language)
+            for occurrence in occurrences
+            if occurrence.registration.status in ACTIVE and occurrence.registration.id != registration.id
         ]
-        sums = (
-            sum(each.registration.total_minor() for each in yours),
-            owed_together(found),
-            *back_together(returned, await self._dates.fees(returned, now_ms), now_ms),
+        total, due, refund, fee = await self._format_amounts(
+            occurrences, cancellable, registration.seats[0].currency, language, now_ms
         )
-        currency = registration.seats[0].currency
-        total, due, back, kept = (amount(each, currency, language) if each else "" for each in sums)
-        whole = len(yours) > 1 and not await self._series_reader.is_alone(subject.entry.event)
-        if whole and yours[0] not in returned:  # the course has begun
-            returned, back = [], ""
-        returns = [day_and_time(each.event.spec.starts_local, language) for each in returned]
-        own, terms = DateTogether(registration, subject.entry.event), ""
-        if whole and own.stands:
-            this, first = (BookedSpec(each.registration, each.event.spec) for each in (own, yours[0]))
-            terms = date_terms(this, first, now_ms, language)
-        returns = returns if len(returns) > 1 else []
-        payer = registration if own.stands or not yours else yours[0].registration
-        online = await self._pay_button(payer, found, language)
-        transfer = transfer_view(found, language, now_ms)
-        moved = may_return_moved(own.event.spec, registration, now_ms)  # it can be given back alone
-        stay = all(each.stands for each in found if each.registration.id != registration.id)
-        return TogetherView(
-            dates, total, due, online, returns, back, kept, whole and not moved, terms, transfer, stay,
-            signer.link(payer.id, payer.holder), _expired(registration, found, language),
-            self._gone(found, language) if registration.status in ACTIVE else None,
-        )  # fmt: skip
+        is_course = len(active) > 1 and not await self._series_reader.is_sold_individually(
+            subject.entry.event
+        )
+        if is_course and active[0] not in cancellable:  # the course has begun
+            cancellable, refund = [], ""
+        cancellable_times = [
+            format_local_datetime(occurrence.event.spec.starts_local, language) for occurrence in cancellable
+        ]
+        current, terms = BookedOccurrence(registration, subject.entry.event), ""
+        if is_course and current.is_active:
+            this, first = (
+                BookedSpec(occurrence.registration, occurrence.event.spec)
+                for occurrence in (current, active[0])
+            )
+            terms = occurrence_refund_terms(this, first, now_ms, language)
+        cancellable_times = cancellable_times if len(cancellable_times) > 1 else []
+        payer = registration if current.is_active or not active else active[0].registration
+        online = await self._pay_button(payer, occurrences, language)
+        transfer = bank_transfer_view(occurrences, language, now_ms)
+        moved = may_return_moved(current.event.spec, registration, now_ms)  # it can be cancelled alone
+        others_stay = all(
+            occurrence.is_active
+            for occurrence in occurrences
+            if occurrence.registration.id != registration.id
+        )
+        return BookingSectionView(
+            other_links,
+            total,
+            due,
+            online,
+            cancellable_times,
+            refund,
+            fee,
+            is_course and not moved,
+            terms,
+            transfer,
+            others_stay,
+            signer.link(payer.id, payer.holder),
+            _expired_occurrences(registration, occurrences, language),
+            self._cancelled_view(occurrences, language) if registration.status in ACTIVE else None,
+        )
 
-    def _other(self, date: DateTogether, language: str) -> OtherDate:
-        link = self._signer.link(date.registration.id, date.registration.holder)
-        return OtherDate(day_and_time(date.event.spec.starts_local, language), link, date.is_called_off)
+    async def _format_amounts(
+        self,
+        occurrences: Sequence[BookedOccurrence],
+        cancellable: Sequence[BookedOccurrence],
+        currency: str,
+        language: str,
+        now_ms: int,
+    ) -> list[str]:
+        """The total, the amount due, and the refund and fee for `cancellable`; each is empty if zero."""
+        sums = (
+            sum(occurrence.registration.total_minor() for occurrence in occurrences if occurrence.is_active),
+            total_amount_due(occurrences),
+            *refund_and_fee_if_cancelled(
+                cancellable, await self._booked_occurrences.cancellation_fees(cancellable, now_ms), now_ms
+            ),
+        )
+        return [amount(minor, currency, language) if minor else "" for minor in sums]
 
-    def _gone(self, dates: Sequence[DateTogether], language: str) -> GoneView | None:
-        """Those that somebody does not have any more; None unless money came for them."""
-        gone = [each for each in dates if each.registration.status is RegistrationStatus.CANCELLED]
-        paid = [each.registration for each in gone if was_paid(each.registration)]
+    def _occurrence_link(self, occurrence: BookedOccurrence, language: str) -> OccurrenceLink:
+        link = self._signer.link(occurrence.registration.id, occurrence.registration.holder)
+        return OccurrenceLink(
+            format_local_datetime(occurrence.event.spec.starts_local, language),
+            link,
+            occurrence.is_event_cancelled,
+        )
+
+    def _cancelled_view(
+        self, occurrences: Sequence[BookedOccurrence], language: str
+    ) -> CancelledOccurrencesView | None:
+        """The cancelled registrations among `occurrences`; None unless one of them was paid."""
+        cancelled = [
+            occurrence
+            for occurrence in occurrences
+            if occurrence.registration.status is RegistrationStatus.CANCELLED
+        ]
+        paid = [occurrence.registration for occurrence in cancelled if was_paid(occurrence.registration)]
         if not paid:
             return None
-        returned = [back for each in paid if each.payment for back in each.payment.returned or ()]
+        refunds = [
+            refund
+            for registration in paid
+            if registration.payment
+            for refund in registration.payment.returned or ()
+        ]
         sums = {
-            "kept": sum(each.kept_minor() for each in paid),
-            "sent_back": sum(each.amount_minor for each in returned),
-            "undecided" if any(map(undecided_minor, paid)) else "refund": refund_together(gone),
+            "kept": sum(registration.kept_minor() for registration in paid),
+            "sent_back": sum(refund.amount_minor for refund in refunds),
+            "undecided" if any(map(undecided_minor, paid)) else "refund": total_refund_due(cancelled),
         }
         currency = paid[0].seats[0].currency
-        return GoneView(
-            [self._other(each, language) for each in gone],
+        return CancelledOccurrencesView(
+            [self._occurrence_link(occurrence, language) for occurrence in cancelled],
             [(name, amount(minor, currency, language)) for name, minor in sums.items() if minor],
         )
 
-    async def _pay_button(self, own: Registration, dates: Sequence[DateTogether], language: str) -> str:
-        """What one online payment pays now, and for how many dates; empty if there is none."""
-        paid = [each for each in dates if each.stands and awaits_payment(each.registration)]
-        if not is_incomplete(own):
-            unpaid = await self._purchases.unpaid(own, dates)
-            paid = [each for each in dates if each.registration in unpaid]
-        if not paid:
+    async def _pay_button(
+        self, payer: Registration, occurrences: Sequence[BookedOccurrence], language: str
+    ) -> str:
+        """The button's label: the amount and number of occurrences that one online payment covers. Empty
+        if nothing can be paid online."""
+        payable = [
+            occurrence
+            for occurrence in occurrences
+            if occurrence.is_active and awaits_payment(occurrence.registration)
+        ]
+        if not is_incomplete(payer):
+            unpaid = await self._purchases.unpaid(payer, occurrences)
+            payable = [occurrence for occurrence in occurrences if occurrence.registration in unpaid]
+        if not payable:
             return ""
-        owed = amount(sum(each.due_minor for each in paid), own.seats[0].currency, language)
+        due = amount(sum(occurrence.due_minor for occurrence in payable), payer.seats[0].currency, language)
         words = texts(language, "pages")
         return str(
-            words["several_pay_now" if len(paid) > 1 else "pay_now"].format(amount=owed, count=len(paid))
+            words["several_pay_now" if len(payable) > 1 else "pay_now"].format(amount=due, count=len(payable))
         )
 
 
 class BookingPages:
-    """Handlers of these pages."""
-
     def __init__(
         self,
         ports: Ports,
         signer: Signer,
         event_cache: EventCache,
         pages: Pages,
-        own_page: RegistrationRenderer,
+        registration_pages: RegistrationRenderer,
         series: SeriesPages,
         operations: BookingOperations,
-        details: DetailsOperations,
-        all_dates: AllDates,
+        details: InvoiceDetailsOperations,
+        booking_actions: BookingActions,
         accounts: AccountStore,
     ) -> None:
         self._accounts = accounts
@@ -376,147 +470,196 @@ class BookingPages:
         self._signer = signer
         self._event_cache = event_cache
         self._pages = pages
-        self._series = series
+        self._series_pages = series
         self._operations = operations
-        self._details = details
-        self._own_page = own_page
-        self._all = all_dates
+        self._issuer_details = details
+        self._registration_pages = registration_pages
+        self._booking_actions = booking_actions
 
-    @html_page("GET", "/e/{organizer}/{slug}/dates", "datesPage", Who.EVERYBODY)
-    async def show(self, call: Call) -> Answer:
-        """Choose dates and tickets; then see what they cost together, and order."""
-        given, organizer, series = parameters(call.scope), call.params["organizer"], call.params["slug"]
-        if series.startswith(SERIES) and not await self._series.free(organizer, series):
-            return self._pages.redirect(call, f"/e/{quote(organizer)}/{quote(series)}")  # it says why
-        return await self._page(
-            call, given, orders=any(name == "ticket" or name.startswith(COUNT) for name in given)
+    @html_page("GET", "/e/{organizer}/{slug}/dates", "datesPage", Audience.EVERYBODY)
+    async def show(self, call: HttpRequest) -> HttpResponse:
+        """Show the selection of occurrences and tickets or, once tickets are chosen, the order form with the
+        total."""
+        query, organizer, series = lenient_query(call.scope), call.params["organizer"], call.params["slug"]
+        if series.startswith(SERIES) and not await self._series_pages.bookable_occurrences(organizer, series):
+            # That page explains why.
+            return self._pages.redirect(call, f"/e/{quote(organizer)}/{quote(series)}")
+        return await self._render(
+            call, query, orders=any(name == "ticket" or name.startswith(QUANTITY_PREFIX) for name in query)
         )
 
-    @html_page("POST", "/e/{organizer}/{slug}/dates", "datesForm", Who.EVERYBODY, "dates_refused")
-    async def book(self, call: Call) -> Answer:
-        """Book them, and lead to the first one."""
+    @html_page("POST", "/e/{organizer}/{slug}/dates", "datesForm", Audience.EVERYBODY, "dates_refused")
+    async def book(self, call: HttpRequest) -> HttpResponse:
+        """Book the chosen occurrences, and redirect to the first registration."""
         values = await self._pages.fields(call)
-        if REDRAW in values:
-            copy_first(values, values[REDRAW], ())
-            return await self._page(call, values, orders=True)
-        free, whole = await self._free(call)
-        if not _is_as_seen(values, free, whole=whole):
-            answer = await self._page(call, values, orders=True, changed=True)
-            answer.status = 409
-            return answer
+        if RERENDER_FIELD in values:
+            copy_first_seat(values, values[RERENDER_FIELD], ())
+            return await self._render(call, values, orders=True)
+        bookable, is_course = await self._bookable_occurrences(call)
+        if not _terms_unchanged(values, bookable, whole=is_course):
+            response = await self._render(call, values, orders=True, changed=True)
+            response.status = 409
+            return response
         key = values.get("key", "")
-        if not is_strong(key):
+        if not is_strong_key(key):
             raise Problem("weak_key")
-        request = Request(ROUTE, PUBLIC, key[:256], False, Actor.REGISTRANT)
+        request = RequestIdentity(ROUTE, PUBLIC, key[:256], False, Actor.REGISTRANT)
         try:
             body = await self._body(call, values)
-            booking = await self._operations.booked(call, body, request)
-            for _ in range(_WAITS):
+            booking = await self._operations.create_booking(call, body, request)
+            for _ in range(_POLLS_MAX):
                 if booking.value.stage is not BookingStage.TAKING:
                     break
-                await asyncio.sleep(_WAIT_S)
-                booking = await self._operations.booked(call, body, request)
+                await asyncio.sleep(_POLL_INTERVAL_S)
+                booking = await self._operations.create_booking(call, body, request)
             else:
                 raise Problem("overloaded").retry_after(1)
         except Problem as problem:
-            if problem.code == "dates_refused":  # perhaps there is room when they press the button again
-                values["key"] = next_key(key)
-            return await self._page(call, values, orders=True, problem=problem)
-        first = await self._ports.queries.registration(booking.value.dates[0].registration)
-        assert first is not None, "its date was taken"
-        return self._pages.redirect(call, f"/r/{self._signer.link(first.id, 1)}", "&done=register")
+            if problem.code == "dates_refused":  # seats may be free on the next attempt
+                values["key"] = next_idempotency_key(key)
+            return await self._render(call, values, orders=True, problem=problem)
+        first_registration = await self._ports.queries.registration(booking.value.dates[0].registration)
+        assert first_registration is not None, "its date was taken"
+        return self._pages.redirect(
+            call, f"/r/{self._signer.link(first_registration.id, 1)}", "&done=register"
+        )
 
-    async def _body(self, call: Call, values: dict[str, str]) -> BookingBody:
-        """What the form asks for: the same tickets and answers for every date. Raises `Problem`."""
-        events = [name.removeprefix(_DATE) for name in values if name.startswith(_DATE)]
+    async def _body(self, call: HttpRequest, values: dict[str, str]) -> BookingBody:
+        """Build the API request body, with the same tickets and answers for every occurrence. Raises
+        `Problem`."""
+        events = [
+            name.removeprefix(_OCCURRENCE_PREFIX) for name in values if name.startswith(_OCCURRENCE_PREFIX)
+        ]
         spec = (await self._event_cache.find(events[0] if events else "")).event.spec
-        _take_tickets(values, spec)
-        each = body_of(values, spec, self._pages.language(call))
-        dates = [DateIn(event, each.seats, each.answers) for event in events]
-        return BookingBody(each.contact, dates, each.payment or UNSET, each.invoice or UNSET)
+        _apply_ticket_choice(values, spec)
+        registration_body = register_body_from_form(values, spec, self._pages.language(call))
+        occurrences = [DateIn(event, registration_body.seats, registration_body.answers) for event in events]
+        return BookingBody(
+            registration_body.contact,
+            occurrences,
+            registration_body.payment or UNSET,
+            registration_body.invoice or UNSET,
+        )
 
-    @html_page("POST", "/r/{link}/dates/cancel", "datesCancelForm", Who.CONTACT)
-    async def give_back(self, call: Call) -> Answer:
-        """Give all dates back that can be given back."""
-        values, subject = await self._pages.submitted(call)
+    @html_page("POST", "/r/{link}/dates/cancel", "datesCancelForm", Audience.CONTACT)
+    async def cancel_booking(self, call: HttpRequest) -> HttpResponse:
+        """Cancel all occurrences of the booking that can still be cancelled."""
+        values, subject = await self._pages.read_registration_form(call)
         request = self._pages.request(subject, "dates/cancel", values)
         try:
-            await self._all.give_back(None, subject.registration, request.key)
+            await self._booking_actions.cancel(None, subject.registration, request.key)
         except Problem as problem:
-            return await self._own_page.page(call, subject, problem=problem)
+            return await self._registration_pages.page(call, subject, problem=problem)
         return self._pages.redirect(call, f"/r/{subject.link}", "&done=dates")
 
-    @html_page("GET", "/r/{link}/dates/cancel", "datesCancelPage", Who.EVERYBODY)
-    async def back(self, call: Call) -> Answer:
-        """The form's address was opened: lead to the registration."""
+    @html_page("GET", "/r/{link}/dates/cancel", "datesCancelPage", Audience.EVERYBODY)
+    async def redirect_to_registration(self, call: HttpRequest) -> HttpResponse:
+        """The form's URL was opened with GET: redirect to the registration."""
         return self._pages.redirect(call, f"/r/{call.params['link']}")
 
-    async def _free(self, call: Call) -> tuple[list[EventView], bool]:
-        """The dates that can be booked, and whether only all of them can. Raises `Problem`."""
+    async def _bookable_occurrences(self, call: HttpRequest) -> tuple[list[EventView], bool]:
+        """The bookable occurrences, and whether they are a course. Raises `Problem`."""
         organizer, series = call.params["organizer"], call.params["slug"]
-        free = await self._series.free(organizer, series) if series.startswith(SERIES) else []
-        whole, now_ms = await self._series.whole(free), self._ports.clock.now_ms()
-        if not free or not takes_several(free[0].event.spec, now_ms, whole=whole is not None):
+        bookable = (
+            await self._series_pages.bookable_occurrences(organizer, series)
+            if series.startswith(SERIES)
+            else []
+        )
+        course, now_ms = await self._series_pages.course_occurrences(bookable), self._ports.clock.now_ms()
+        if not bookable or not allows_booking(bookable[0].event.spec, now_ms, whole=course is not None):
             raise Problem("unknown_event")
-        if whole == []:
+        if course == []:
             raise Problem("only_together")
-        return whole or free, whole is not None
+        return course or bookable, course is not None
 
-    async def _page(
+    async def _render(
         self,
-        call: Call,
+        call: HttpRequest,
         values: dict[str, str],
         *,
         orders: bool,
         problem: Problem | None = None,
         changed: bool = False,
-    ) -> Answer:
-        """The page. `changed`: the dates are not those that somebody has seen."""
+    ) -> HttpResponse:
+        """Render the selection or, with `orders`, the order form. `changed`: the occurrences differ from
+        those that the visitor saw."""
         organizer, series = call.params["organizer"], call.params["slug"]
-        free, whole = await self._free(call)
-        values = values | {"all": "1"} if whole else values
-        await self._pages.brand(call, organizer, free[0].event.id)
-        event, language = self._pages.translated(call, free[0].event), self._pages.language(call)
+        bookable, is_course = await self._bookable_occurrences(call)
+        values = values | {"all": "1"} if is_course else values
+        await self._pages.load_branding(call, organizer, bookable[0].event.id)
+        event, language = self._pages.translated(call, bookable[0].event), self._pages.language(call)
         now_ms, terms = self._ports.clock.now_ms(), event.spec.payment
-        room = (min if whole else max)(free, key=lambda each: places_of(each).free)
-        shown = _offer(free[0], event, language, now_ms, room)
-        on_sale = {each.key: each for each in shown.on_sale}
-        keys = _take_tickets(values, event.spec)
-        tickets = [on_sale[key] for key in keys] if on_sale.keys() >= set(keys) else []
-        ours = [each for each in free if "all" in values or _DATE + each.event.id in values]
-        course = Course.beginning_with(min(free, key=_starts_ms).event.spec) if whole else None
-        missing = _missing(ours, tickets, shown.seats_most, language) if orders else []
-        # Whoever has filled in the form keeps it, and reads there which date was refused.
-        orders = orders and bool(ours and tickets) and (call.method == "POST" or not missing)
-        priced = [each for each in shown.on_sale if not orders or each in tickets]
-        dates = _choices(free, ours, priced, language, now_ms, course)
-        errors = {} if problem is None else faults_by_field(explain(problem.errors, language), language)
-        total = sum(ticket_price_minor(each, ticket) for each in ours for ticket in tickets)
-        details = await self._details.offered(organizer)
-        return self._pages.refilled(
+        limiting_occurrence = _limiting_occurrence(bookable, is_course=is_course)
+        page_view = _booking_event_view(bookable[0], event, language, now_ms, limiting_occurrence)
+        tickets = _selected_tickets(values, event.spec, page_view)
+        selected = _selected_occurrences(values, bookable)
+        course = Course.beginning_with(min(bookable, key=_starts_ms).event.spec) if is_course else None
+        selection_errors = (
+            _selection_errors(selected, tickets, page_view.seats_most, language) if orders else []
+        )
+        # After a POST, keep the filled-in order form; it shows which occurrence was refused.
+        orders = orders and bool(selected and tickets) and (call.method == "POST" or not selection_errors)
+        priced = [category for category in page_view.on_sale if not orders or category in tickets]
+        choices = _occurrence_choices(bookable, selected, priced, language, now_ms, course)
+        total = sum(ticket_price_minor(occurrence, ticket) for occurrence in selected for ticket in tickets)
+        details = await self._issuer_details.offered(organizer)
+        return self._pages.render_form(
             call,
             "dates.html",
             values,
             problem,
-            event=shown,
+            event=page_view,
             here=f"/e/{organizer}/{series}",
-            dates=dates,
-            chosen=[each for each in dates if each.chosen],
-            counts=Counter(each.key for each in tickets or shown.on_sale[:1]),
-            seats=[seat_form(values, index, errors, each.key, shown) for index, each in enumerate(tickets)],
-            missing=missing,
-            whole=whole,
-            prices=prices_together(shown, free if whole else free[:1], language),
+            dates=choices,
+            chosen=[choice for choice in choices if choice.chosen],
+            counts=Counter(ticket.key for ticket in tickets or page_view.on_sale[:1]),
+            seats=_seat_forms(values, tickets, page_view, problem, language),
+            missing=selection_errors,
+            whole=is_course,
+            prices=booking_prices(page_view, bookable if is_course else bookable[:1], language),
             changed=changed,
-            lines=_lines(ours, tickets, language),
+            lines=_order_lines(selected, tickets, language),
             orders=orders,
             total=amount(total, tickets[0].currency, language) if tickets else "",
             owes=total > 0,
-            ways=_ways(shown, event.spec, language, now_ms, whole=whole),
+            ways=_payment_options(page_view, event.spec, language, now_ms, whole=is_course),
             caution=await self._accounts.caution(organizer) if terms and terms.online else "",
-            key=values.get("key") or self._pages.new_key(),
+            key=values.get("key") or self._pages.new_idempotency_key(),
             currency=tickets[0].currency if total else "",
             invoices=None if details is None else (details.country, details.receipts),
             address_above=limits.INVOICE_ADDRESS_ABOVE_MINOR,
             words=texts(language, "invoices")["page"],
         )
+
+
+def _limiting_occurrence(bookable: Sequence[EventView], *, is_course: bool) -> EventView:
+    """The occurrence that limits the number of seats: the fullest of a course, otherwise the emptiest."""
+    return (min if is_course else max)(bookable, key=lambda occurrence: occupancy_of(occurrence).free)
+
+
+def _selected_tickets(
+    values: dict[str, str], spec: EventSpec, page_view: EventPageView
+) -> list[CategoryView]:
+    """The category of each seat; empty if any is not on sale. See `_apply_ticket_choice`."""
+    on_sale = {category.key: category for category in page_view.on_sale}
+    keys = _apply_ticket_choice(values, spec)
+    return [on_sale[key] for key in keys] if on_sale.keys() >= set(keys) else []
+
+
+def _selected_occurrences(values: dict[str, str], bookable: Sequence[EventView]) -> list[EventView]:
+    return [
+        occurrence
+        for occurrence in bookable
+        if "all" in values or _OCCURRENCE_PREFIX + occurrence.event.id in values
+    ]
+
+
+def _seat_forms(
+    values: dict[str, str],
+    tickets: Sequence[CategoryView],
+    page_view: EventPageView,
+    problem: Problem | None,
+    language: str,
+) -> list[SeatForm]:
+    errors = {} if problem is None else faults_by_field(translate_faults(problem.errors, language), language)
+    return [seat_form(values, index, errors, ticket.key, page_view) for index, ticket in enumerate(tickets)]

@@ -1,6 +1,8 @@
-"""The page of a card: what is left, dates to choose from, and the button to withdraw from the contract.
+"""The pages of a pass (a ticket for several visits to a series): remaining visits, booking an occurrence with
+it, and withdrawing from the purchase.
 
-The law prescribes that button, its words and its second step (Directive 2011/83/EU, Article 11a).
+The law prescribes the withdrawal button, its wording and its confirmation step (Directive 2011/83/EU, Article
+11a).
 """
 
 from __future__ import annotations
@@ -28,36 +30,43 @@ from veltrix.domain.passes import (
 )
 from veltrix.domain.registration import PaymentState, Registration, RegistrationStatus
 from veltrix.formatting.email_addresses import canonical_email
-from veltrix.formatting.formats import amount, day_and_time, language_of, local_day, long_day, minute
+from veltrix.formatting.formats import (
+    amount,
+    format_instant,
+    format_local_datetime,
+    format_long_day,
+    language_of,
+    local_day,
+)
 from veltrix.messaging.direct_mail_rendering import DirectMail
-from veltrix.messaging.direct_mails import Letters
+from veltrix.messaging.direct_mails import DirectMailer
 from veltrix.ports.queries import EventView
 from veltrix.ports.registration import Ports
 from veltrix.records.store import Record
-from veltrix.registrations.actions import Registrations, Subject
+from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_requests import Contact, check_contact
-from veltrix.series.occupancy import free_for
-from veltrix.series.occurrence_generator import coming, going_on
-from veltrix.series.passes.operations import BEGIN, CardOperations
+from veltrix.series.occupancy import free_seats_for
+from veltrix.series.occurrence_generator import active_occurrences, upcoming_occurrences
+from veltrix.series.passes.operations import BEGIN_EARLY_QUESTION, PassOperations
 from veltrix.series.passes.visits import Visit, VisitStage
 from veltrix.series.records import Series, SeriesStore
 from veltrix.site.common.pages import Pages
 from veltrix.site.registration.registration_page import RegistrationRenderer
 from veltrix.texts import texts
-from veltrix.web.authorization import Who
+from veltrix.web.authorization import Audience
 from veltrix.web.links import Links
 from veltrix.web.operations import html_page
 from veltrix.web.problems import Problem, invalid_body
-from veltrix.web.requests import Answer, Call
-from veltrix.web.url_repair import parameters
+from veltrix.web.requests import HttpRequest, HttpResponse
+from veltrix.web.url_repair import lenient_query
 
-_LOOKED_AT: Final = 60
-_OFFERED: Final = 8
+_SEARCHED_MAX: Final = 60
+_OFFERED_MAX: Final = 8
 
 
-class DateOffer(NamedTuple):
-    """A date to book: its event, when it begins, and how many places are left."""
+class BookableOccurrence(NamedTuple):
+    """An occurrence that can be booked with the pass: its event id, start time and free seats."""
 
     event: str
     when: str
@@ -65,32 +74,36 @@ class DateOffer(NamedTuple):
 
 
 class BookedVisit(NamedTuple):
-    """A date that was booked: when, and the link to its registration, if the same person still has it."""
+    """A booked visit: its start time, and the link to its registration if the pass holder still holds
+    that."""
 
     when: str
     link: str
 
 
-class CardOfVisit(NamedTuple):
-    """The link to the card that a date was booked with, and what became of the visit, if anything."""
+class PassLinkView(NamedTuple):
+    """The link to the pass that an occurrence was booked with, and a note if the visit is returned or
+    forfeited."""
 
     link: str
     note: str
 
 
 @dataclass(slots=True)
-class CardView:
-    """What the page shows. `begins`: dates before that day cannot be booked. `withdraw`: until when the buyer
-    can withdraw from the contract; empty once it is too late. `paid`: whether dates can be booked.
+class PassSectionView:
+    """The pass section of a registration's page.
 
-    `ticket` is the kind that each visit takes, if there are several. `later`: there are dates after this
-    time. `goes_on`: the series has dates to come that were not booked with the card."""
+    `begins`: the first day that can be booked. `withdraw`: the last day of the withdrawal period; empty once
+    it is over. `paid`: nothing is due, so visits can be booked. `ticket` names the category that each visit
+    uses, if there are several. `later` is the cursor for more occurrences. `goes_on`: the series has upcoming
+    occurrences that are not booked with the pass.
+    """
 
     left: int
     visits: int
     until: str
     valid: bool
-    dates: Sequence[DateOffer]
+    dates: Sequence[BookableOccurrence]
     booked: Sequence[BookedVisit]
     past: Sequence[BookedVisit]
     begins: str
@@ -121,121 +134,149 @@ class PassPart:
         event_cache: EventCache,
         pages: Pages,
         store: SeriesStore,
-        cards: CardOperations,
+        passes: PassOperations,
     ) -> None:
         self._ports = ports
         self._signer = signer
         self._event_cache = event_cache
         self._pages = pages
         self._store = store
-        self._cards = cards
+        self._passes = passes
 
-    async def of_visit(self, call: Call, subject: Subject) -> CardOfVisit | None:
-        """What the page of a date says about its card; None unless the same person has both."""
-        found, event = subject.registration, subject.entry.event
-        visit = found.visit
+    async def of_visit(self, call: HttpRequest, subject: RegistrationAccess) -> PassLinkView | None:
+        """The link from a visit's page to its pass; None unless the same person holds both."""
+        registration, event = subject.registration, subject.entry.event
+        visit = registration.visit
         if not visit or subject.seat is not None:
             return None
-        card = await self._ports.queries.registration(visit.card)
-        if card is None or not await is_same_person(self._ports.vault, card, found):
+        visit_pass = await self._ports.queries.registration(visit.card)
+        if visit_pass is None or not await is_same_person(self._ports.vault, visit_pass, registration):
             return None
         words, note = texts(self._pages.language(call), "pages"), ""
-        if card.status is RegistrationStatus.CONFIRMED:
-            returns = event.status is EventStatus.CANCELLED or not has_visit(found)
-            if returns and all(each.id != visit.id for each in state_of(card).uses):
+        if visit_pass.status is RegistrationStatus.CONFIRMED:
+            is_restored = event.status is EventStatus.CANCELLED or not has_visit(registration)
+            if is_restored and all(use.id != visit.id for use in state_of(visit_pass).uses):
                 note = words["card_visit_again"]
-            elif returns and self._ports.clock.now_ms() < event.spec.ends_ms():
+            elif is_restored and self._ports.clock.now_ms() < event.spec.ends_ms():
                 note = words["card_visit_back"]
             elif visit.spent:
                 note = words["card_visit_spent"]
-        return CardOfVisit(self._signer.link(card.id, card.holder), note)
+        return PassLinkView(self._signer.link(visit_pass.id, visit_pass.holder), note)
 
-    async def part(self, call: Call, subject: Subject) -> CardView | None:
-        """What the page shows; None if the registration has no card."""
-        card, event = subject.registration, subject.entry.event
+    async def part(self, call: HttpRequest, subject: RegistrationAccess) -> PassSectionView | None:
+        """The pass section; None if the registration is not a pass."""
+        visit_pass, event = subject.registration, subject.entry.event
         spec, now_ms, language = event.spec, self._ports.clock.now_ms(), self._pages.language(call)
-        if subject.seat is not None or not cards_of(spec, card):
+        if subject.seat is not None or not cards_of(spec, visit_pass):
             return None
-        (opened,) = await decrypt_registrations(self._ports.vault, [card])
-        asked = opened.person is not None and opened.person.answers.get(BEGIN) is True
-        begins_ms, until_ms = self._cards.begins_ms(subject, asked=asked), valid_until_ms(spec, card)
-        confirmed = card.status is RegistrationStatus.CONFIRMED
-        left = visits_left(spec, card) if confirmed else 0
-        used = {each.id: each for each in state_of(card).uses}
-        found = [
-            each for each in await self._cards.visits.of_card(event.organizer, card.id) if each.id in used
-        ]
-        found.sort(key=lambda each: each.value.starts_ms, reverse=True)
-        booked = [each for each in found if each.value.starts_ms > now_ms]
-        taken = {each.value.date for each in booked}
-        paid = card.payment_state() is not PaymentState.DUE
-        bookable = left and paid and now_ms < until_ms and not card.is_practice
-        ticket = cards_of(spec, card)[0].ticket
-        series = spec.series and await self._store.recent(event.organizer, spec.series.id)
-        after = parameters(call.scope).get("after", "")
+        (personal_data,) = await decrypt_registrations(self._ports.vault, [visit_pass])
+        begin_early = (
+            personal_data.person is not None
+            and personal_data.person.answers.get(BEGIN_EARLY_QUESTION) is True
+        )
+        begins_ms, until_ms = (
+            self._passes.earliest_start_ms(subject, asked=begin_early),
+            valid_until_ms(spec, visit_pass),
+        )
+        confirmed = visit_pass.status is RegistrationStatus.CONFIRMED
+        left = visits_left(spec, visit_pass) if confirmed else 0
+        visits = await self._used_visits(event.organizer, visit_pass)
+        booked = [visit for visit in visits if visit.value.starts_ms > now_ms]
+        taken = {visit.value.date for visit in booked}
+        paid = visit_pass.payment_state() is not PaymentState.DUE
+        bookable = left and paid and now_ms < until_ms and not visit_pass.is_practice
+        ticket = cards_of(spec, visit_pass)[0].ticket
+        series = spec.series and await self._store.get_cached(event.organizer, spec.series.id)
+        after = lenient_query(call.scope).get("after", "")
         offers: list[EventView] = []
         if bookable and series:
-            offers = await self._dates(series, ticket, begins_ms, until_ms, taken, after)
-        dates = offers[:_OFFERED]
+            offers = await self._bookable_occurrences(series, ticket, begins_ms, until_ms, taken, after)
+        shown_offers = offers[:_OFFERED_MAX]
         name = series.ticket_name(ticket) if series else None
         zone = spec.time_zone
-        return CardView(
+        return PassSectionView(
             left,
-            visits_of(spec, card),
-            _day(until_ms - 1, zone, language),
+            visits_of(spec, visit_pass),
+            _format_day(until_ms - 1, zone, language),
             now_ms < until_ms,
             [
-                DateOffer(
-                    each.event.id,
-                    day_and_time(each.event.spec.starts_local, language),
-                    free_for(each, ticket),
+                BookableOccurrence(
+                    offer.event.id,
+                    format_local_datetime(offer.event.spec.starts_local, language),
+                    free_seats_for(offer, ticket),
                 )
-                for each in dates
+                for offer in shown_offers
             ],
-            [await self._visit(each, card, language) for each in reversed(booked)],
-            [await self._visit(each, card, language) for each in found if each not in booked],
-            _day(begins_ms, zone, language) if begins_ms and left else "",
-            _day(withdrawal_ends_ms(spec, card) - 1, zone, language)
-            if may_withdraw(spec, card, now_ms)
+            [await self._visit(visit, visit_pass, language) for visit in reversed(booked)],
+            [await self._visit(visit, visit_pass, language) for visit in visits if visit not in booked],
+            _format_day(begins_ms, zone, language) if begins_ms and left else "",
+            _format_day(withdrawal_ends_ms(spec, visit_pass) - 1, zone, language)
+            if may_withdraw(spec, visit_pass, now_ms)
             else "",
             paid,
             "" if name is None else name.best(language),
-            dates[-1].event.spec.starts_local if len(offers) > _OFFERED else "",
-            bool(series and any(each.event not in taken for each in going_on(series, now_ms))),
+            shown_offers[-1].event.spec.starts_local if len(offers) > _OFFERED_MAX else "",
+            bool(
+                series
+                and any(occurrence.event not in taken for occurrence in active_occurrences(series, now_ms))
+            ),
         )
 
-    async def _dates(
+    async def _used_visits(self, organizer: str, visit_pass: Registration) -> list[Record[Visit]]:
+        """The visits that count against the pass, the latest start first."""
+        used = {use.id: use for use in state_of(visit_pass).uses}
+        visits = [
+            visit
+            for visit in await self._passes.visits.list_for_pass(organizer, visit_pass.id)
+            if visit.id in used
+        ]
+        visits.sort(key=lambda visit: visit.value.starts_ms, reverse=True)
+        return visits
+
+    async def _bookable_occurrences(
         self, series: Series, ticket: str, begins_ms: int, until_ms: int, taken: set[str], after: str
     ) -> list[EventView]:
-        """The next dates that somebody can book with a card for this kind of ticket, and one more if there
-        is. `after`: only those that begin later than this local time."""
+        """The next occurrences bookable with a pass for this ticket category: at most `_OFFERED_MAX`, plus
+        one to show that there are more. Only those that begin after the local time `after` count."""
         now_ms = self._ports.clock.now_ms()
-        found: list[EventView] = []
-        left = [each for each in coming(series, now_ms) if each.starts > after]
-        for each in left[:_LOOKED_AT]:
-            view = await self._ports.queries.event(each.event) if each.event not in taken else None
+        offers: list[EventView] = []
+        upcoming = [
+            occurrence for occurrence in upcoming_occurrences(series, now_ms) if occurrence.starts > after
+        ]
+        for occurrence in upcoming[:_SEARCHED_MAX]:
+            view = (
+                await self._ports.queries.event(occurrence.event) if occurrence.event not in taken else None
+            )
             if view is None or view.event.status is not EventStatus.OPEN or view.waiting:
                 continue
             spec = view.event.spec
-            soon = max(now_ms, begins_ms) <= spec.starts_ms() < until_ms
+            in_validity = max(now_ms, begins_ms) <= spec.starts_ms() < until_ms
             on_sale = not spec.windows or any(window.contains(now_ms) for window in spec.windows)
-            if soon and on_sale and free_for(view, ticket):
-                found.append(view)
-            if len(found) > _OFFERED:
+            if in_validity and on_sale and free_seats_for(view, ticket):
+                offers.append(view)
+            if len(offers) > _OFFERED_MAX:
                 break
-        return found
+        return offers
 
-    async def _visit(self, record: Record[Visit], card: Registration, language: str) -> BookedVisit:
+    async def _visit(self, record: Record[Visit], visit_pass: Registration, language: str) -> BookedVisit:
         value = record.value
-        found = await self._ports.queries.registration(value.registration) if value.registration else None
+        registration = (
+            await self._ports.queries.registration(value.registration) if value.registration else None
+        )
         spec = (await self._event_cache.find(value.date)).event.spec
-        own = found is not None and await is_same_person(self._ports.vault, card, found)
-        link = self._signer.link(found.id, found.holder) if found is not None and own else ""
-        return BookedVisit(day_and_time(spec.starts_local, language), link)
+        same_person = registration is not None and await is_same_person(
+            self._ports.vault, visit_pass, registration
+        )
+        link = (
+            self._signer.link(registration.id, registration.holder)
+            if registration is not None and same_person
+            else ""
+        )
+        return BookedVisit(format_local_datetime(spec.starts_local, language), link)
 
 
-class CardPages:
-    """Handlers of these pages. Without `letters`, only the mail about the cancellation goes out."""
+class PassPages:
+    """Without `mailer`, a withdrawal is confirmed only by the usual cancellation mail."""
 
     def __init__(
         self,
@@ -243,110 +284,121 @@ class CardPages:
         settings: LiveSettings,
         links: Links,
         pages: Pages,
-        single: Registrations,
-        own_page: RegistrationRenderer,
-        cards: CardOperations,
-        letters: Letters | None,
+        registrations: RegistrationOperations,
+        registration_pages: RegistrationRenderer,
+        passes: PassOperations,
+        mailer: DirectMailer | None,
     ) -> None:
         self._ports = ports
         self._settings = settings
         self._links = links
         self._pages = pages
-        self._single = single
-        self._own_page = own_page
-        self._cards = cards
-        self._letters = letters
+        self._registrations = registrations
+        self._registration_pages = registration_pages
+        self._passes = passes
+        self._mailer = mailer
 
-    @html_page("POST", "/r/{link}/visits", "visitForm", Who.CONTACT, "card_too_early")
-    async def book(self, call: Call) -> Answer:
-        """Book a date, and show the card again."""
-        values, subject = await self._pages.submitted(call)
+    @html_page("POST", "/r/{link}/visits", "visitForm", Audience.CONTACT, "card_too_early")
+    async def book(self, call: HttpRequest) -> HttpResponse:
+        """Book an occurrence with the pass, and redirect to the pass's page."""
+        values, subject = await self._pages.read_registration_form(call)
         try:
             request = self._pages.request(subject, "visits", values)
-            found = await self._cards.used(subject, request, values.get("event", ""))
+            visit = await self._passes.book_visit(subject, request, values.get("event", ""))
         except Problem as problem:
-            return await self._own_page.page(call, await self._single.of_page(call), problem=problem)
-        done = "visit" if found.value.stage is VisitStage.BOOKED else "pending"
+            return await self._registration_pages.page(
+                call, await self._registrations.resolve_for_page(call), problem=problem
+            )
+        done = "visit" if visit.value.stage is VisitStage.BOOKED else "pending"
         return self._pages.redirect(call, f"/r/{subject.link}", f"&done={done}")
 
-    @html_page("GET", "/r/{link}/visits", "visitPage", Who.EVERYBODY)
-    async def back(self, call: Call) -> Answer:
-        """The form's address was opened: lead to the card."""
+    @html_page("GET", "/r/{link}/visits", "visitPage", Audience.EVERYBODY)
+    async def redirect_to_registration(self, call: HttpRequest) -> HttpResponse:
+        """The form's URL was opened with GET: redirect to the pass's page."""
         return self._pages.redirect(call, f"/r/{call.params['link']}")
 
-    @html_page("GET", "/r/{link}/withdraw", "withdrawPage", Who.CONTACT)
-    async def ask(self, call: Call) -> Answer:
-        """The second step: who withdraws, and where to confirm it."""
-        return await self._ask(call, await self._single.of_page(call))
+    @html_page("GET", "/r/{link}/withdraw", "withdrawPage", Audience.CONTACT)
+    async def withdrawal_form(self, call: HttpRequest) -> HttpResponse:
+        """Show the confirmation step of a withdrawal, which asks for a name and an address for the
+        confirmation mail."""
+        return await self._render_withdrawal_form(call, await self._registrations.resolve_for_page(call))
 
-    @html_page("POST", "/r/{link}/withdraw", "withdrawForm", Who.CONTACT, "no_card")
-    async def withdraw(self, call: Call) -> Answer:
-        """End the contract, and confirm that by mail."""
-        values, subject = await self._pages.submitted(call)
+    @html_page("POST", "/r/{link}/withdraw", "withdrawForm", Audience.CONTACT, "no_card")
+    async def withdraw(self, call: HttpRequest) -> HttpResponse:
+        """Withdraw from the purchase, and confirm that by mail."""
+        values, subject = await self._pages.read_registration_form(call)
         name, email = values.get("name", ""), values.get("email", "")
         try:
             contact = Contact(name[: limits.NAME_MAX_CHARS], email[: limits.EMAIL_MAX_CHARS])
             if faults := list(check_contact("", contact, self._settings.current.private_domains)):
                 raise invalid_body(*faults)
             request = self._pages.request(subject, "withdraw", values)
-            command = await self._cards.withdrawal(subject)
-            answer = await self._pages.decide(call, subject, request, command, "")
+            command = await self._passes.build_withdrawal(subject)
+            response = await self._pages.submit_and_redirect(call, subject, request, command, "")
         except Problem as problem:
-            return await self._ask(call, subject, values, problem)
-        await self._confirm(call, subject, contact)
-        return answer
+            return await self._render_withdrawal_form(call, subject, values, problem)
+        await self._send_withdrawal_confirmation(call, subject, contact)
+        return response
 
-    async def _ask(
+    async def _render_withdrawal_form(
         self,
-        call: Call,
-        subject: Subject,
+        call: HttpRequest,
+        subject: RegistrationAccess,
         values: dict[str, str] | None = None,
         problem: Problem | None = None,
-    ) -> Answer:
-        card, event = subject.registration, self._pages.translated(call, subject.entry.event)
+    ) -> HttpResponse:
+        visit_pass, event = subject.registration, self._pages.translated(call, subject.entry.event)
         spec, now_ms, language = event.spec, self._ports.clock.now_ms(), self._pages.language(call)
-        if not may_withdraw(spec, card, now_ms):
+        if not may_withdraw(spec, visit_pass, now_ms):
             return self._pages.redirect(call, f"/r/{subject.link}")
-        await self._pages.brand(call, event.organizer, event.id)
-        (opened,) = await decrypt_registrations(self._ports.vault, [card])
-        person = opened.person
-        known = {} if person is None else {"name": person.name, "email": person.email}
-        after = card.following(now_ms)
-        set_withdrawn(spec, after, now_ms, await self._cards.visits.admitted(event.organizer, card.id))
-        kept_minor, currency = after.kept_minor(), card.seats[0].currency
-        paid_minor = card.payment.paid_minor if card.payment else 0
-        return self._pages.refilled(
+        await self._pages.load_branding(call, event.organizer, event.id)
+        (personal_data,) = await decrypt_registrations(self._ports.vault, [visit_pass])
+        person = personal_data.person
+        defaults = {} if person is None else {"name": person.name, "email": person.email}
+        after_withdrawal = visit_pass.following(now_ms)
+        set_withdrawn(
+            spec,
+            after_withdrawal,
+            now_ms,
+            await self._passes.visits.checked_in_early(event.organizer, visit_pass.id),
+        )
+        fee_minor, currency = after_withdrawal.kept_minor(), visit_pass.seats[0].currency
+        paid_minor = visit_pass.payment.paid_minor if visit_pass.payment else 0
+        return self._pages.render_form(
             call,
             "withdraw.html",
-            values or known,
+            values or defaults,
             problem,
             title=spec.title.best(language),
             link=subject.link,
-            back=amount(paid_minor - kept_minor, currency, language) if paid_minor else "",
-            kept=amount(kept_minor, currency, language) if kept_minor else "",
-            key=(values or {}).get("key") or self._pages.new_key(),
+            back=amount(paid_minor - fee_minor, currency, language) if paid_minor else "",
+            kept=amount(fee_minor, currency, language) if fee_minor else "",
+            key=(values or {}).get("key") or self._pages.new_idempotency_key(),
         )
 
-    async def _confirm(self, call: Call, subject: Subject, contact: Contact) -> None:
-        """Mail whoever withdrew that it has arrived, and when, also if they gave another address."""
-        if self._letters is None:
+    async def _send_withdrawal_confirmation(
+        self, call: HttpRequest, subject: RegistrationAccess, contact: Contact
+    ) -> None:
+        """Mail the confirmation of a withdrawal, with its time, if the form gave an address other than the
+        contact's."""
+        if self._mailer is None:
             return
         event, language = subject.entry.event, language_of(self._pages.language(call))
-        (opened,) = await decrypt_registrations(self._ports.vault, [subject.registration])
-        own = opened.person is not None and canonical_email(opened.person.email) == canonical_email(
-            contact.email
-        )
-        if own:  # the mail about the cancellation says it
+        (personal_data,) = await decrypt_registrations(self._ports.vault, [subject.registration])
+        is_contact_address = personal_data.person is not None and canonical_email(
+            personal_data.person.email
+        ) == canonical_email(contact.email)
+        if is_contact_address:  # the cancellation mail confirms it
             return
         mail = PassWithdrawalMail(
             language,
             title=event.spec.title.best(language),
-            received_at=minute(self._ports.clock.now_ms(), event.spec.time_zone, language),
+            received_at=format_instant(self._ports.clock.now_ms(), event.spec.time_zone, language),
             url=self._links.page(subject.link or ""),
         )
-        once = f"{subject.registration.id} withdrawn"
-        await self._letters.send(event.organizer, contact.email, contact.name, mail, once=once)
+        deduplication_key = f"{subject.registration.id} withdrawn"
+        await self._mailer.send(event.organizer, contact.email, contact.name, mail, once=deduplication_key)
 
 
-def _day(at_ms: int, zone: str, language: str) -> str:
-    return long_day(local_day(at_ms, zone), language)
+def _format_day(at_ms: int, zone: str, language: str) -> str:
+    return format_long_day(local_day(at_ms, zone), language)

@@ -1,4 +1,5 @@
-"""Another date of the same series, or the money for a cancelled one, on the page of a registration."""
+"""Two sections of a registration's page, with their forms: rebooking to another occurrence of the same
+series, and claiming the refund for a cancelled occurrence."""
 
 from __future__ import annotations
 
@@ -15,21 +16,21 @@ from veltrix.domain.event import EventStatus
 from veltrix.domain.money.refunds import returnable_minor, undecided_minor
 from veltrix.domain.registration import ACTIVE
 from veltrix.domain.rules.version_7 import VERSION_7
-from veltrix.formatting.formats import amount, day_and_time, short_day_and_time
+from veltrix.formatting.formats import amount, format_local_datetime, format_short_weekday_instant
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.ports.queries import Queries
 from veltrix.ports.vault import Vault
-from veltrix.registrations.actions import Registrations, Subject
-from veltrix.series.occupancy import places_of
-from veltrix.series.rebooking import DateChanges, due_again_minor
+from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.series.occupancy import occupancy_of
+from veltrix.series.rebooking import Rebookings, due_again_minor
 from veltrix.site.common.pages import Pages
 from veltrix.site.registration.refund_status import RefundStatus
 from veltrix.site.registration.registration_page import RegistrationRenderer
 from veltrix.texts import texts
-from veltrix.web.authorization import Who
+from veltrix.web.authorization import Audience
 from veltrix.web.operations import html_page
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, Call
+from veltrix.web.requests import HttpRequest, HttpResponse
 
 
 class RebookingPart:
@@ -41,48 +42,53 @@ class RebookingPart:
         signer: Signer,
         event_cache: EventCache,
         pages: Pages,
-        changes: DateChanges,
+        rebookings: Rebookings,
         refunds: RefundStatus,
     ) -> None:
         self._vault = vault
         self._signer = signer
         self._event_cache = event_cache
         self._pages = pages
-        self._changes = changes
+        self._rebookings = rebookings
         self._refunds = refunds
 
-    async def part(self, call: Call, subject: Subject) -> dict[str, Any] | None:
-        """The `dates` to choose from: event, when, and how many places are left, with what is `due` there
-        again; or the one that they have taken `instead`; or `why` they cannot. Whoever has no choice
-        is led to the page of the `series`. None if there is nothing to say."""
+    async def part(self, call: HttpRequest, subject: RegistrationAccess) -> dict[str, Any] | None:
+        """The template data for rebooking; None if there is nothing to show.
+
+        `dates` lists the alternative occurrences (event id, start, free seats), and `due` is the amount due
+        again after rebooking. `instead` is the occurrence already rebooked to, and `why` the reason that
+        rebooking is impossible. `series` links to the series page, for holders without an alternative.
+        """
         if subject.seat is not None:
             return None
-        if instead := await self._instead(call, subject):
+        if instead := await self._replacement(call, subject):
             return {"dates": [], "instead": instead, "why": ""}
-        if why := await self._why_not(call, subject):
+        if why := await self._refusal_reason(call, subject):
             return {"dates": [], "instead": None, "why": why, "series": ""}
-        found = await self._changes.offered(subject.registration, subject.entry.event)
+        alternatives = await self._rebookings.alternatives(subject.registration, subject.entry.event)
         language, event = self._pages.language(call), subject.entry.event
         series = "" if event.spec.series is None else f"/e/{event.organizer}/{event.spec.series.id}"
-        if found is None:
-            lost = event.status is EventStatus.CANCELLED and subject.registration.status in ACTIVE
-            if not (lost and event.spec.is_date):  # else their mail has promised an answer
+        if alternatives is None:
+            is_cancelled = event.status is EventStatus.CANCELLED and subject.registration.status in ACTIVE
+            if not (is_cancelled and event.spec.is_date):  # otherwise their mail promised information here
                 return None
-            perhaps_later = await self._changes.allowed(subject.registration, event)  # as in a course
+            perhaps_later = await self._rebookings.series_if_allowed(
+                subject.registration, event
+            )  # as in a course
             why = "" if perhaps_later else texts(language, "pages")["date_not"]
             return {"dates": [], "instead": None, "why": why, "series": series}
         zone = subject.entry.event.spec.time_zone
         dates = [
             (
-                each.event.id,
-                short_day_and_time(each.event.spec.starts_ms(), zone, language),
-                places_of(each).free,
+                occurrence.event.id,
+                format_short_weekday_instant(occurrence.event.spec.starts_ms(), zone, language),
+                occupancy_of(occurrence).free,
             )
-            for each in found
+            for occurrence in alternatives
         ]
         due_minor = due_again_minor(subject.registration)
         due = amount(due_minor, subject.registration.seats[0].currency, language) if due_minor else ""
-        from_ms = await self._changes.refunds_from_ms(subject.registration, subject.entry.event)
+        from_ms = await self._rebookings.refunds_from_ms(subject.registration, subject.entry.event)
         return {
             "dates": dates,
             "instead": None,
@@ -92,47 +98,49 @@ class RebookingPart:
             "series": series,
         }
 
-    async def _why_not(self, call: Call, subject: Subject) -> str:
-        """Why somebody cannot change where others can."""
-        found, words = subject.registration, texts(self._pages.language(call), "pages")
-        by_card = found.visit is not UNSET
-        if not (found.is_practice or by_card) or not await self._changes.allowed(found, subject.entry.event):
+    async def _refusal_reason(self, call: HttpRequest, subject: RegistrationAccess) -> str:
+        """Why this registration cannot be rebooked although the series allows it; otherwise empty."""
+        registration, words = subject.registration, texts(self._pages.language(call), "pages")
+        is_visit = registration.visit is not UNSET
+        if not (registration.is_practice or is_visit) or not await self._rebookings.series_if_allowed(
+            registration, subject.entry.event
+        ):
             return ""
-        return str(words["date_by_card" if by_card else "date_practice"])
+        return str(words["date_by_card" if is_visit else "date_practice"])
 
-    async def _instead(self, call: Call, subject: Subject) -> tuple[str, str] | None:
-        """When the new date is, and its link."""
-        found = await self._changes.instead(subject.entry.event.organizer, subject.registration)
-        if found is None or not await is_same_person(self._vault, subject.registration, found):
+    async def _replacement(self, call: HttpRequest, subject: RegistrationAccess) -> tuple[str, str] | None:
+        """The start time and link of the registration that replaced this one."""
+        replacement = await self._rebookings.find_replacement(
+            subject.entry.event.organizer, subject.registration
+        )
+        if replacement is None or not await is_same_person(self._vault, subject.registration, replacement):
             return None
-        spec = (await self._event_cache.find(found.event)).event.spec
-        when = day_and_time(spec.starts_local, self._pages.language(call))
-        return when, self._signer.link(found.id, found.holder)
+        spec = (await self._event_cache.find(replacement.event)).event.spec
+        when = format_local_datetime(spec.starts_local, self._pages.language(call))
+        return when, self._signer.link(replacement.id, replacement.holder)
 
-    async def money_part(self, call: Call, subject: Subject) -> str:
-        """What somebody can have back for a cancelled date; empty if nothing."""
+    async def refund_section(self, call: HttpRequest, subject: RegistrationAccess) -> str:
+        """The formatted refund that can be claimed for a cancelled occurrence; empty if there is none."""
         minor = await self.claim_minor(subject)
         return (
             amount(minor, subject.registration.seats[0].currency, self._pages.language(call)) if minor else ""
         )
 
-    async def claim_minor(self, subject: Subject) -> int:
-        """The same in minor units. The organizer decides about tickets that were used or given back before,
-        and where a bank has taken money back."""
-        found, event = subject.registration, subject.entry.event
+    async def claim_minor(self, subject: RegistrationAccess) -> int:
+        """The refund that can be claimed for a cancelled occurrence. Zero where the organizer decides: for
+        tickets that were used or already cancelled, and after a chargeback."""
+        registration, event = subject.registration, subject.entry.event
         if subject.seat is not None or event.status is not EventStatus.CANCELLED or not event.spec.is_date:
             return 0
-        used = any(seat.checked_in_ms is not None for seat in found.seats)
-        if used or found.status not in ACTIVE or undecided_minor(found):
+        used = any(seat.checked_in_ms is not None for seat in registration.seats)
+        if used or registration.status not in ACTIVE or undecided_minor(registration):
             return 0
-        if await self._refunds.left_by_bank(subject) is not None:
+        if await self._refunds.refundable_after_chargeback_minor(subject) is not None:
             return 0
-        return returnable_minor(found, cancelled=True)
+        return returnable_minor(registration, cancelled=True)
 
 
-class DatePages:
-    """Handlers of the forms."""
-
+class RebookingPages:
     def __init__(
         self,
         queries: Queries,
@@ -140,9 +148,9 @@ class DatePages:
         submitter: CommandSubmitter,
         system_commands: SystemCommands,
         pages: Pages,
-        single: Registrations,
-        own_page: RegistrationRenderer,
-        changes: DateChanges,
+        registrations: RegistrationOperations,
+        registration_pages: RegistrationRenderer,
+        rebookings: Rebookings,
         part: RebookingPart,
     ) -> None:
         self._queries = queries
@@ -150,44 +158,44 @@ class DatePages:
         self._submitter = submitter
         self._system_commands = system_commands
         self._pages = pages
-        self._single = single
-        self._own_page = own_page
-        self._changes = changes
+        self._registrations = registrations
+        self._registration_pages = registration_pages
+        self._rebookings = rebookings
         self._part = part
 
-    @html_page("POST", "/r/{link}/money-back", "moneyBackForm", Who.CONTACT)
-    async def take_money(self, call: Call) -> Answer:
-        """Let the money for a cancelled date go back, as if the organizer had decided it."""
-        _, subject = await self._pages.submitted(call)
-        found, done = subject.registration, ""
+    @html_page("POST", "/r/{link}/money-back", "moneyBackForm", Audience.CONTACT)
+    async def claim_refund(self, call: HttpRequest) -> HttpResponse:
+        """Refund a cancelled occurrence, as if the organizer had decided to."""
+        _, subject = await self._pages.read_registration_form(call)
+        registration, done = subject.registration, ""
         if await self._part.claim_minor(subject):
-            command, name = ReturnMoney(found.id), f"{found.id}/{found.version}"
+            command, name = ReturnMoney(registration.id), f"{registration.id}/{registration.version}"
             await self._submitter.rules.require(subject.entry.partition, VERSION_7)
-            await self._submitter.announcer.announce(subject.entry.event.organizer, found, command)
-            if await self._system_commands.settled(subject.entry, command, "money back", name) is None:
+            await self._submitter.announcer.announce(subject.entry.event.organizer, registration, command)
+            if await self._system_commands.submit_named(subject.entry, command, "money back", name) is None:
                 done = "&done=pending"
         return self._pages.redirect(call, f"/r/{subject.link}", done)
 
-    @html_page("POST", "/r/{link}/date", "dateForm", Who.CONTACT, "date_taken")
-    async def change(self, call: Call) -> Answer:
-        """Take another date, and lead to its registration."""
-        values, subject = await self._pages.submitted(call)
+    @html_page("POST", "/r/{link}/date", "dateForm", Audience.CONTACT, "date_taken")
+    async def rebook(self, call: HttpRequest) -> HttpResponse:
+        """Rebook to the chosen occurrence, and redirect to the new registration."""
+        values, subject = await self._pages.read_registration_form(call)
         if subject.seat is not None:
             raise Problem("organizers_only")
         try:
-            made = await self._changes.change(
+            new_id = await self._rebookings.rebook(
                 subject.registration, subject.entry.event, values.get("date", "")
             )
         except Problem as problem:
-            return await self._own_page.page(call, subject, problem=problem)
-        found = await self._queries.registration(made)
-        if found is None:
+            return await self._registration_pages.page(call, subject, problem=problem)
+        new_registration = await self._queries.registration(new_id)
+        if new_registration is None:
             raise Problem("overloaded").retry_after(1)
-        link = self._signer.link(found.id, found.holder)
+        link = self._signer.link(new_registration.id, new_registration.holder)
         return self._pages.redirect(call, f"/r/{link}", "&done=date")
 
-    @html_page("GET", "/r/{link}/money-back", "moneyBackPage", Who.EVERYBODY)
-    @html_page("GET", "/r/{link}/date", "datePage", Who.EVERYBODY)
-    async def back(self, call: Call) -> Answer:
-        """A form's address was opened: lead to the registration."""
+    @html_page("GET", "/r/{link}/money-back", "moneyBackPage", Audience.EVERYBODY)
+    @html_page("GET", "/r/{link}/date", "datePage", Audience.EVERYBODY)
+    async def redirect_to_registration(self, call: HttpRequest) -> HttpResponse:
+        """A form's URL was opened with GET: redirect to the registration."""
         return self._pages.redirect(call, f"/r/{call.params['link']}")

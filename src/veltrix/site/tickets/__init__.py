@@ -1,1 +1,1 @@
-"""Tickets on a page, as PDF and in wallets, and the pages that send them again."""
+"""Tickets on a page, as PDF and as wallet passes, and the pages that resend them by mail."""

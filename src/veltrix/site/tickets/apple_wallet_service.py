@@ -1,7 +1,7 @@
-"""What iPhones ask about the passes in their wallet: Apple's protocol for passes that change.
+"""Apple's PassKit web service, through which iPhones keep their wallet passes up to date.
 
-A pass has the address of this service and a token. Its phone registers, and after a push it asks which passes
-have changed and fetches them.
+A wallet pass contains this service's URL and a token. The phone registers for updates; after a push
+notification, it requests the serial numbers that changed and fetches those wallet passes.
 """
 
 from __future__ import annotations
@@ -17,116 +17,116 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.formatting.formats import language_of
 from veltrix.observability.logging import get_logger
-from veltrix.site.tickets.wallet_updates import WalletUpdates, read_serial
-from veltrix.wallets.pass_content import PassContent
-from veltrix.web.authorization import Who
+from veltrix.site.tickets.wallet_updates import WalletUpdates, parse_serial
+from veltrix.wallets.pass_content import WalletPassContent
+from veltrix.web.authorization import Audience
 from veltrix.web.operations import Operation
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Answer, Call, json_answer
-from veltrix.web.url_repair import parameters
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response
+from veltrix.web.url_repair import lenient_query
 
 PKPASS: Final = b"application/vnd.apple.pkpass"
 _log = get_logger("registration")
-_PHONE: Final = "/wallet/{language}/v1/devices/{device}/registrations/{type}"
-_SCHEME: Final = "ApplePass "
-_EVERYBODY: Final = ""
+_DEVICE_ROUTE: Final = "/wallet/{language}/v1/devices/{device}/registrations/{type}"
+_AUTH_SCHEME: Final = "ApplePass "
+_NO_ORGANIZER: Final = ""
+"""The organizer under which `WalletUpdates` stores its records: none."""
 
 
-class Registering(msgspec.Struct):
-    """A phone that wants to hear of changes."""
-
+class DeviceRegistrationBody(msgspec.Struct):
     push_token: Annotated[str, Meta(min_length=1, max_length=200, pattern="^[0-9A-Za-z]+$")] = msgspec.field(
         name="pushToken"
     )
 
 
-class Changed(msgspec.Struct):
-    """The passes that have changed, and a mark for the next question."""
+class ChangedWalletPasses(msgspec.Struct):
+    """The serial numbers of changed wallet passes, and the cursor for the next request."""
 
     serial_numbers: list[str] = msgspec.field(name="serialNumbers")
     last_updated: str = msgspec.field(name="lastUpdated")
 
 
-class Complaints(msgspec.Struct):
-    """What phones found wrong."""
+class DeviceLogBody(msgspec.Struct):
+    """Error messages that a phone reports."""
 
     logs: Annotated[list[str], Meta(max_length=100)] = []
 
 
-_registering = msgspec.json.Decoder(Registering)
-_complaints = msgspec.json.Decoder(Complaints)
+_registration_decoder = msgspec.json.Decoder(DeviceRegistrationBody)
+_log_decoder = msgspec.json.Decoder(DeviceLogBody)
 
 
-def _operation(method: str, path: str, name: str, open_to: Who = Who.WALLET) -> Operation:
+def _operation(method: str, path: str, name: str, open_to: Audience = Audience.WALLET) -> Operation:
     return Operation(method, path, f"wallet_{name}", name, open_to=open_to, documented=False)
 
 
-class AppleService:
-    """Handlers of these requests."""
-
+class AppleWalletOperations:
     def __init__(self, settings: LiveSettings, updates: WalletUpdates) -> None:
         self._settings = settings
         self._updates = updates
 
-    @_operation("POST", _PHONE + "/{serial}", "register")
-    async def register(self, call: Call) -> Answer:
-        """A pass was added to a phone."""
+    @_operation("POST", _DEVICE_ROUTE + "/{serial}", "register")
+    async def register(self, call: HttpRequest) -> HttpResponse:
+        """Register a phone for updates of a wallet pass that was added to it."""
         content = await self._content(call)
-        body = await call.json(_registering, self._settings.current.body_max_bytes)
+        body = await call.json(_registration_decoder, self._settings.current.body_max_bytes)
         device = call.params["device"]
         if len(device) > limits.EXTERNAL_REF_MAX_CHARS:
             raise Problem("not_found")
-        new = await self._updates.add_phone(content, device, body.push_token)
-        return Answer(201 if new else 200)
+        is_new = await self._updates.add_phone(content, device, body.push_token)
+        return HttpResponse(201 if is_new else 200)
 
-    @_operation("DELETE", _PHONE + "/{serial}", "unregister")
-    async def unregister(self, call: Call) -> Answer:
-        """A pass was removed from a phone."""
-        self._check(call)
+    @_operation("DELETE", _DEVICE_ROUTE + "/{serial}", "unregister")
+    async def unregister(self, call: HttpRequest) -> HttpResponse:
+        """Unregister a phone from a wallet pass that was removed from it."""
+        self._authenticate(call)
         await self._updates.remove_phone(call.params["serial"], call.params["device"])
-        return Answer(200)
+        return HttpResponse(200)
 
-    @_operation("GET", _PHONE, "changed")
-    async def changed(self, call: Call) -> Answer:
-        """Which passes of a phone have changed since the mark that it got last."""
-        phone = await self._updates.phones.get(_EVERYBODY, call.params["device"])
+    @_operation("GET", _DEVICE_ROUTE, "changed")
+    async def changed(self, call: HttpRequest) -> HttpResponse:
+        """List the phone's wallet passes that changed since the cursor `passesUpdatedSince`."""
+        phone = await self._updates.phones.get(_NO_ORGANIZER, call.params["device"])
         if phone is None:
             raise Problem("not_found")
-        since = parameters(call.scope).get("passesUpdatedSince", "")
+        since = lenient_query(call.scope).get("passesUpdatedSince", "")
         since_ms = int(since) if since.isascii() and since.isdecimal() else -1
-        found = {}
+        changed_ms_by_serial = {}
         for serial in phone.value.passes:
-            kept = await self._updates.passes.get(_EVERYBODY, serial)
-            if kept is not None and kept.value.changed_ms > since_ms:
-                found[serial] = kept.value.changed_ms
-        if not found:
-            return Answer(204)
-        return json_answer(Changed([*found], str(max(found.values()))))
+            record = await self._updates.passes.get(_NO_ORGANIZER, serial)
+            if record is not None and record.value.changed_ms > since_ms:
+                changed_ms_by_serial[serial] = record.value.changed_ms
+        if not changed_ms_by_serial:
+            return HttpResponse(204)
+        return json_response(
+            ChangedWalletPasses([*changed_ms_by_serial], str(max(changed_ms_by_serial.values())))
+        )
 
     @_operation("GET", "/wallet/{language}/v1/passes/{type}/{serial}", "latest")
-    async def latest(self, call: Call) -> Answer:
-        """The pass as it is now."""
+    async def latest(self, call: HttpRequest) -> HttpResponse:
+        """The current version of a wallet pass, or 304."""
         content, passes = await self._content(call), self._settings.current.apple_passes
         assert passes is not None, "checked with the token"
-        kept = await self._updates.passes.get(_EVERYBODY, content.serial)
-        changed_s = 0 if kept is None else kept.value.changed_ms // 1000
-        if changed_s and changed_s <= _seconds(call.headers.get(b"if-modified-since", b"")):
-            return Answer(304)
+        record = await self._updates.passes.get(_NO_ORGANIZER, content.serial)
+        changed_s = 0 if record is None else record.value.changed_ms // 1000
+        if changed_s and changed_s <= _parse_http_date(call.headers.get(b"if-modified-since", b"")):
+            return HttpResponse(304)
         headers = [(b"last-modified", formatdate(changed_s, usegmt=True).encode())] if changed_s else []
-        return Answer(200, passes.write(content, self._updates.service(content)), headers, PKPASS)
+        return HttpResponse(200, passes.write(content, self._updates.service(content)), headers, PKPASS)
 
-    @_operation("POST", "/wallet/{language}/v1/log", "log", Who.EVERYBODY)
-    async def log(self, call: Call) -> Answer:
-        """Phones say what went wrong with a pass."""
-        body = await call.json(_complaints, self._settings.current.body_max_bytes)
-        for each in body.logs[:3]:
-            _log.info("wallet_complained", said=each[:300])
-        return Answer(200)
+    @_operation("POST", "/wallet/{language}/v1/log", "log", Audience.EVERYBODY)
+    async def log(self, call: HttpRequest) -> HttpResponse:
+        """Log the first few error messages that a phone reports."""
+        body = await call.json(_log_decoder, self._settings.current.body_max_bytes)
+        for message in body.logs[:3]:
+            _log.info("wallet_complained", said=message[:300])
+        return HttpResponse(200)
 
-    async def _content(self, call: Call) -> PassContent:
-        """What the pass in the path shows now. Raises `Problem`."""
-        self._check(call)
-        serial = read_serial(call.params["serial"])
+    async def _content(self, call: HttpRequest) -> WalletPassContent:
+        """Authenticate the request, and load the current content of the wallet pass in the path. Raises
+        `Problem`."""
+        self._authenticate(call)
+        serial = parse_serial(call.params["serial"])
         content = None
         if serial is not None:
             content = await self._updates.content(serial, language_of(call.params["language"]))
@@ -134,19 +134,19 @@ class AppleService:
             raise Problem("not_found")
         return content
 
-    def _check(self, call: Call) -> None:
-        """Raise `Problem` unless the request has the token of its pass."""
+    def _authenticate(self, call: HttpRequest) -> None:
+        """Raise `Problem` unless updates are enabled and the request has the wallet pass's token."""
         passes = self._settings.current.apple_passes
         if passes is None or self._updates.pushes is None or call.params["type"] != passes.type:
             raise Problem("not_found")
-        given = call.headers.get(b"authorization", b"").decode("latin-1")
-        token = _SCHEME + self._updates.token(call.params["serial"])
-        if not hmac.compare_digest(given.encode(), token.encode()):
+        authorization = call.headers.get(b"authorization", b"").decode("latin-1")
+        expected = _AUTH_SCHEME + self._updates.token(call.params["serial"])
+        if not hmac.compare_digest(authorization.encode(), expected.encode()):
             raise Problem("unauthorized")
 
 
-def _seconds(header: bytes) -> float:
-    """The time in an HTTP header; 0 if there is none."""
+def _parse_http_date(header: bytes) -> float:
+    """Parse an HTTP date into Unix seconds; 0 if it is missing or invalid."""
     try:
         return parsedate_to_datetime(header.decode("latin-1")).timestamp()
     except ValueError:

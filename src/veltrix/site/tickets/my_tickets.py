@@ -1,7 +1,8 @@
-"""Mails people the links to all their registrations, whatever the event, on a page and through the API.
+"""Mails a person the links to their registrations across all events, on a page and through the API. Each
+organizer's registrations get a separate mail.
 
-The answer is always the same and comes before anything is looked up, so nobody learns whether an address is
-registered. Each organizer's registrations have a mail of their own.
+The response is always the same and is sent before the lookup, so it does not reveal whether an address is
+registered. Addresses are hashed with a key per event, so the lookup must query every current event.
 """
 
 from __future__ import annotations
@@ -17,9 +18,9 @@ from veltrix.domain import limits
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.registration import ACTIVE, PaymentState, Registration, RegistrationStatus
 from veltrix.encoding.encryption import KeyedHashes
-from veltrix.formatting.formats import language_of, minute, span
+from veltrix.formatting.formats import format_instant, format_time_span, language_of
 from veltrix.messaging.direct_mail_rendering import DirectMail
-from veltrix.messaging.direct_mails import Letters
+from veltrix.messaging.direct_mails import DirectMailer
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
 from veltrix.ports.queries import Filter
@@ -28,26 +29,26 @@ from veltrix.records.brandings import BrandingStore
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_requests import email_spellings
 from veltrix.site.common.forms import read_form
-from veltrix.site.common.pages import FORM, REDRAW, Pages
+from veltrix.site.common.pages import FORM_MEDIA_TYPES, RERENDER_FIELD, Pages
 from veltrix.site.tickets.resend_tickets import TICKETS_DECODER, TicketsBody
-from veltrix.web.authorization import Who
+from veltrix.web.authorization import Audience
 from veltrix.web.links import Links
-from veltrix.web.operations import PUBLIC, Operation, Shape, html_page
+from veltrix.web.operations import PUBLIC, BodySchema, Operation, html_page
 from veltrix.web.problems import Problem
-from veltrix.web.rate_limits import RateLimits
-from veltrix.web.requests import Answer, Call, require_type
-from veltrix.web.url_repair import parameters
+from veltrix.web.rate_limits import RateLimiter
+from veltrix.web.requests import HttpRequest, HttpResponse, require_media_type
+from veltrix.web.url_repair import lenient_query
 
 _log = get_logger("registration")
-_PAGE: Final = 50
-_WAITING_MAX: Final = 100
-_ASKED_AT_ONCE: Final = 10
-_ENDED: Final = frozenset(RegistrationStatus) - ACTIVE - {RegistrationStatus.REFUSED}
-_OWED: Final = frozenset({PaymentState.REFUND_OWED})
+_PAGE_SIZE: Final = 50
+_PENDING_LOOKUPS_MAX: Final = 100
+_CONCURRENT_QUERIES: Final = 10
+_ENDED_STATUSES: Final = frozenset(RegistrationStatus) - ACTIVE - {RegistrationStatus.REFUSED}
+_REFUND_DUE: Final = frozenset({PaymentState.REFUND_OWED})
 
 
-class _Coming(NamedTuple):
-    """An event for which people may need their tickets, and how addresses are hashed there."""
+class _CurrentEvent(NamedTuple):
+    """An event whose tickets may still be needed, with its keyed hashes for addresses."""
 
     event: str
     hashes: KeyedHashes
@@ -55,7 +56,7 @@ class _Coming(NamedTuple):
 
 class ListedRegistration(NamedTuple):
     """A registration in the mail. If it is `one_of_several` for its event, `tickets` (counts and names of
-    ticket types) and `registered_at` tell it from the others."""
+    ticket types) and `registered_at` distinguish it from the others."""
 
     url: str
     title: str
@@ -75,9 +76,7 @@ class MyTicketsMail(DirectMail):
     registrations: Sequence[ListedRegistration]
 
 
-class MyTickets:
-    """Handlers for the page and the API."""
-
+class MyTicketsOperations:
     def __init__(
         self,
         ports: Ports,
@@ -85,19 +84,19 @@ class MyTickets:
         link_builder: Links,
         brandings: BrandingStore,
         pages: Pages,
-        letters: Letters,
+        mailer: DirectMailer,
     ) -> None:
         self._ports = ports
         self._settings = settings
         self._link_builder = link_builder
         self._brandings = brandings
         self._pages = pages
-        self._letters = letters
+        self._mailer = mailer
         self._tasks: set[asyncio.Task[None]] = set()
-        self._one_at_a_time = asyncio.Lock()
-        self._coming: dict[str, list[_Coming]] = {}
+        self._lookup_lock = asyncio.Lock()
+        self._current_events: dict[str, list[_CurrentEvent]] = {}
         self._fresh_until_s = float("-inf")
-        self._asked = RateLimits(
+        self._rate_limits = RateLimiter(
             ports.clock,
             1 / limits.MY_TICKETS_ASKED_S,
             limits.MY_TICKETS_ASKED_MAX,
@@ -106,23 +105,22 @@ class MyTickets:
             "my tickets ",
         )
 
-    @html_page("GET", "/tickets", "myTicketsPage", Who.EVERYBODY)
-    async def page(self, call: Call) -> Answer:
-        """A form for the address, or the answer after it was sent."""
-        return self._page(call, {}, sent=parameters(call.scope).get("done") == "sent")
+    @html_page("GET", "/tickets", "myTicketsPage", Audience.EVERYBODY)
+    async def page(self, call: HttpRequest) -> HttpResponse:
+        """Show the form for the address, or the confirmation after it was submitted."""
+        return self._render(call, {}, sent=lenient_query(call.scope).get("done") == "sent")
 
-    @html_page("POST", "/tickets", "myTicketsForm", Who.EVERYBODY)
-    async def send_from_page(self, call: Call) -> Answer:
-        """Mail the links of the address in the form."""
-        require_type(call.headers.get(b"content-type"), FORM)
+    @html_page("POST", "/tickets", "myTicketsForm", Audience.EVERYBODY)
+    async def send_from_page(self, call: HttpRequest) -> HttpResponse:
+        require_media_type(call.headers.get(b"content-type"), FORM_MEDIA_TYPES)
         values = read_form(await call.body(self._settings.current.body_max_bytes))
-        if REDRAW in values:
-            return self._page(call, values)
+        if RERENDER_FIELD in values:
+            return self._render(call, values)
         try:
             email = values.get("email", "")[: limits.EMAIL_MAX_CHARS + 1]
-            self._ask(call, email, self._pages.language(call))
+            self._start_lookup(call, email, self._pages.language(call))
         except Problem as problem:
-            return self._page(call, values, problem)
+            return self._render(call, values, problem)
         return self._pages.redirect(call, "/tickets", "&done=sent")
 
     @Operation(
@@ -133,84 +131,93 @@ class MyTickets:
         PUBLIC,
         "Sends a mail with the links of this address, if it has any. The answer does not say so. An address"
         " gets them at most once in ten minutes.",
-        open_to=Who.EVERYBODY,
-        body=(Shape(TicketsBody, example={"email": "ada@example.org"}),),
+        open_to=Audience.EVERYBODY,
+        body=(BodySchema(TicketsBody, example={"email": "ada@example.org"}),),
         answers={204: None},
         problems=("too_many_requests",),
     )
-    async def send(self, call: Call) -> Answer:
-        """Mail the links of an address."""
+    async def send(self, call: HttpRequest) -> HttpResponse:
         body = await call.json(TICKETS_DECODER, self._settings.current.body_max_bytes)
-        self._ask(call, body.email)
-        return Answer(204)
+        self._start_lookup(call, body.email)
+        return HttpResponse(204)
 
-    def _ask(self, call: Call, email: str, language: str | None = None) -> None:
-        """Look for registrations after the answer. Without `language`, the mail has that of the person.
-        Raises `Problem`: invalid address, too many requests."""
+    def _start_lookup(self, call: HttpRequest, email: str, language: str | None = None) -> None:
+        """Start the lookup in a background task. Without `language`, the mail uses the contact's locale.
+        Raises `Problem` for an invalid address or too many requests."""
         canonical = email_spellings("/email", email)[0]
-        wait_s = self._asked.take(self._asked.address(call.scope, call.headers))
-        if wait_s or len(self._tasks) >= _WAITING_MAX:
+        wait_s = self._rate_limits.take(self._rate_limits.address(call.scope, call.headers))
+        if wait_s or len(self._tasks) >= _PENDING_LOOKUPS_MAX:
             raise Problem("too_many_requests").retry_after(wait_s or limits.MY_TICKETS_ASKED_S)
-        task = asyncio.create_task(self._send(canonical, language), name="registration/my tickets")
+        task = asyncio.create_task(
+            self._look_up_and_send(canonical, language), name="registration/my tickets"
+        )
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    async def _send(self, email: str, language: str | None) -> None:
-        """Mail the links, one person after the other: people who register come first."""
-        async with self._one_at_a_time:
+    async def _look_up_and_send(self, email: str, language: str | None) -> None:
+        """Look up and mail the links. Only one lookup runs at a time, so that registrations have priority."""
+        async with self._lookup_lock:
             try:
-                await self._look()
-                for organizer in self._coming:
-                    if found := await self._found(organizer, email):
-                        await self._write(organizer, email, found, language)
+                await self._refresh_current_events()
+                for organizer in self._current_events:
+                    if matches := await self._find_for_organizer(organizer, email):
+                        await self._send_mail(organizer, email, matches, language)
             except PortError as error:
                 _log.warning("tickets_not_mailed", error=str(error))
 
-    async def _found(self, organizer: str, email: str) -> list[tuple[Event, Registration, str]]:
-        """This person's registrations for events that are not over, each with their link."""
-        coming, found = self._coming[organizer], list[tuple[Event, Registration, str]]()
-        for at in range(0, len(coming), _ASKED_AT_ONCE):
-            asked = [self._of_event(each, email) for each in coming[at : at + _ASKED_AT_ONCE]]
-            for of_event in await asyncio.gather(*asked):
-                found += of_event
-            await asyncio.sleep(0)  # a ledger in a file answers at once, and others want to register
-        return found
+    async def _find_for_organizer(self, organizer: str, email: str) -> list[tuple[Event, Registration, str]]:
+        """This person's registrations for the organizer's current events, each with its event and link."""
+        events, matches = self._current_events[organizer], list[tuple[Event, Registration, str]]()
+        for start in range(0, len(events), _CONCURRENT_QUERIES):
+            lookups = [
+                self._find_for_event(event, email) for event in events[start : start + _CONCURRENT_QUERIES]
+            ]
+            for event_matches in await asyncio.gather(*lookups):
+                matches += event_matches
+            await asyncio.sleep(0)  # a file-based ledger never suspends, so yield to other requests
+        return matches
 
-    async def _of_event(self, coming: _Coming, email: str) -> list[tuple[Event, Registration, str]]:
+    async def _find_for_event(
+        self, current_event: _CurrentEvent, email: str
+    ) -> list[tuple[Event, Registration, str]]:
         """This person's registrations for one event."""
-        queries, person = self._ports.queries, coming.hashes.person(email)
+        queries, person = self._ports.queries, current_event.hashes.person(email)
         links: list[tuple[Registration, str]] = []
-        for wanted in (
-            Filter(coming.event, ACTIVE, person=person),
-            Filter(coming.event, ACTIVE, guest=person),
-            Filter(coming.event, _ENDED, person=person, payments=_OWED),  # their page says how it comes back
+        for query_filter in (
+            Filter(current_event.event, ACTIVE, person=person),
+            Filter(current_event.event, ACTIVE, guest=person),
+            Filter(
+                current_event.event, _ENDED_STATUSES, person=person, payments=_REFUND_DUE
+            ),  # their page explains the refund
         ):
-            for each in await queries.registrations(wanted, -1, limits.TICKETS_AGAIN_MAX):
-                links += [(each, link) for link in self._links(each, person, guest=wanted.guest is not None)]
-        view = await queries.event(coming.event) if links else None
+            for match in await queries.registrations(query_filter, -1, limits.TICKETS_AGAIN_MAX):
+                links += [
+                    (match, link) for link in self._links(match, person, guest=query_filter.guest is not None)
+                ]
+        view = await queries.event(current_event.event) if links else None
         return [] if view is None else [(view.event, registration, link) for registration, link in links]
 
-    async def _look(self) -> None:
-        """Read which events are coming, unless that was done a moment ago."""
+    async def _refresh_current_events(self) -> None:
+        """Reload the current events of all organizers, unless the cached list is still fresh."""
         ports, now_s = self._ports, self._ports.clock.monotonic_s()
         if now_s < self._fresh_until_s:
             return
-        found: dict[str, list[_Coming]] = {}
+        events_by_organizer: dict[str, list[_CurrentEvent]] = {}
         for organizer in await ports.queries.organizers(limits.PAGE_MAX_ROWS):
-            found[organizer], after = [], ""
-            while page := await ports.queries.events(organizer, after, _PAGE):
-                after, now_ms = page[-1].event.id, ports.clock.now_ms()
-                coming = [each.event for each in page if _is_coming(each.event, now_ms)]
-                keys = await ports.vault.keys([each.hash_key for each in coming]) if coming else {}
-                found[organizer] += [
-                    _Coming(each.id, KeyedHashes(keys[each.hash_key]))
-                    for each in coming
-                    if each.hash_key in keys
+            events_by_organizer[organizer], cursor = [], ""
+            while page := await ports.queries.events(organizer, cursor, _PAGE_SIZE):
+                cursor, now_ms = page[-1].event.id, ports.clock.now_ms()
+                events = [view.event for view in page if _is_current(view.event, now_ms)]
+                keys = await ports.vault.keys([event.hash_key for event in events]) if events else {}
+                events_by_organizer[organizer] += [
+                    _CurrentEvent(event.id, KeyedHashes(keys[event.hash_key]))
+                    for event in events
+                    if event.hash_key in keys
                 ]
                 await asyncio.sleep(0)
-                if len(page) < _PAGE:
+                if len(page) < _PAGE_SIZE:
                     break
-        self._coming, self._fresh_until_s = found, now_s + limits.MY_TICKETS_FRESH_S
+        self._current_events, self._fresh_until_s = events_by_organizer, now_s + limits.MY_TICKETS_FRESH_S
 
     def _links(self, registration: Registration, person: str, *, guest: bool) -> list[str]:
         """The links that this person has to a registration: as its contact, or to their own tickets."""
@@ -223,40 +230,46 @@ class MyTickets:
             if seat.person == person and registration.person != person
         ]
 
-    async def _write(
+    async def _send_mail(
         self,
         organizer: str,
         email: str,
-        found: Sequence[tuple[Event, Registration, str]],
+        matches: Sequence[tuple[Event, Registration, str]],
         language: str | None,
     ) -> None:
-        (opened,) = await decrypt_registrations(self._ports.vault, [found[0][1]])
-        known = found[0][0].spec.title.default if opened.person is None else opened.person.locale
-        locale = language or known
+        (personal_data,) = await decrypt_registrations(self._ports.vault, [matches[0][1]])
+        default_locale = (
+            matches[0][0].spec.title.default if personal_data.person is None else personal_data.person.locale
+        )
+        locale = language or default_locale
         language = language_of(locale)
         branding = await self._brandings.find(organizer)
-        per_event = Counter(event.id for event, _, _ in found)
-        earliest_first = sorted(found, key=lambda entry: entry[0].spec.starts_ms())
+        per_event = Counter(event.id for event, _, _ in matches)
+        earliest_first = sorted(matches, key=lambda entry: entry[0].spec.starts_ms())
         registrations = [
             ListedRegistration(
                 url=self._link_builder.page(link),
                 title=event.spec.title.best(locale),
-                when=span(event.spec.starts_ms(), event.spec.ends_ms(), event.spec.time_zone, language),
+                when=format_time_span(
+                    event.spec.starts_ms(), event.spec.ends_ms(), event.spec.time_zone, language
+                ),
                 refund_owed=registration.status not in ACTIVE,
                 one_of_several=per_event[event.id] > 1,
                 tickets=_ticket_counts(event, registration, language),
-                registered_at=minute(registration.decided_ms, event.spec.time_zone, language),
+                registered_at=format_instant(registration.decided_ms, event.spec.time_zone, language),
             )
             for event, registration, link in earliest_first[: limits.MY_TICKETS_LINKS_MAX]
         ]
         mail = MyTicketsMail(language, branding.name or organizer, registrations)
-        lately = self._ports.clock.now_ms() // 1000 // limits.TICKETS_AGAIN_S
-        await self._letters.send(organizer, email, "", mail, once=f"my tickets {lately}")
+        period = self._ports.clock.now_ms() // 1000 // limits.TICKETS_AGAIN_S
+        await self._mailer.send(organizer, email, "", mail, once=f"my tickets {period}")
 
-    def _page(
-        self, call: Call, values: dict[str, str], problem: Problem | None = None, *, sent: bool = False
-    ) -> Answer:
-        return self._pages.refilled(call, "my_tickets.html", values, problem, redraws="/tickets", sent=sent)
+    def _render(
+        self, call: HttpRequest, values: dict[str, str], problem: Problem | None = None, *, sent: bool = False
+    ) -> HttpResponse:
+        return self._pages.render_form(
+            call, "my_tickets.html", values, problem, redraws="/tickets", sent=sent
+        )
 
 
 def _ticket_counts(event: Event, registration: Registration, language: str) -> list[tuple[int, str]]:
@@ -267,6 +280,7 @@ def _ticket_counts(event: Event, registration: Registration, language: str) -> l
     return counts
 
 
-def _is_coming(event: Event, now_ms: int) -> bool:
-    """Whether people may still need their tickets, or what they paid."""
+def _is_current(event: Event, now_ms: int) -> bool:
+    """Whether attendees may still need their tickets or payment details: the event is no draft and did not
+    end long ago."""
     return event.status is not EventStatus.DRAFT and event.spec.ends_ms() + limits.MY_TICKETS_KEPT_MS > now_ms

@@ -1,4 +1,5 @@
-"""The valid tickets behind a link."""
+"""Loads the valid tickets behind the link of a registration or a single ticket, for the ticket page, the PDF,
+the calendar file and wallet passes."""
 
 from __future__ import annotations
 
@@ -8,59 +9,62 @@ from veltrix.commands.feature_interfaces import OnlineSales
 from veltrix.domain.event import Event
 from veltrix.encoding.encryption import Person
 from veltrix.ports.registration import Ports
-from veltrix.registrations.actions import Registrations, Subject
+from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.site.common.pages import Pages
-from veltrix.site.common.registration_view import RegistrationPageView, RegistrationViewer, SeatView
+from veltrix.site.common.registration_view import RegistrationPageView, RegistrationViewBuilder, SeatView
 from veltrix.web.links import Links
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Call
+from veltrix.web.requests import HttpRequest
 
 
-class Held(NamedTuple):
+class ValidTickets(NamedTuple):
     """The valid tickets behind a link, with their registration and event in the reader's language. `person`
-    is the contact, unless they were erased."""
+    is the contact; None after erasure."""
 
-    subject: Subject
+    subject: RegistrationAccess
     event: Event
     view: RegistrationPageView
     seats: list[SeatView]
     person: Person | None
 
 
-class HeldTickets:
-    """Finds them."""
-
+class ValidTicketLoader:
     def __init__(
-        self, ports: Ports, links: Links, online_sales: OnlineSales, pages: Pages, single: Registrations
+        self,
+        ports: Ports,
+        links: Links,
+        online_sales: OnlineSales,
+        pages: Pages,
+        registrations: RegistrationOperations,
     ) -> None:
         self._ports = ports
         self._links = links
         self._online_sales = online_sales
         self._pages = pages
-        self._single = single
+        self._registrations = registrations
 
-    async def held(self, call: Call) -> Held:
+    async def load_valid_tickets(self, call: HttpRequest) -> ValidTickets:
         """The valid tickets behind the link of a request. Raises `Problem` not_found if there is none."""
         pages = self._pages
-        subject = await self._single.of_page(call)
-        await pages.brand(call, subject.entry.event.organizer, subject.entry.event.id)
+        subject = await self._registrations.resolve_for_page(call)
+        await pages.load_branding(call, subject.entry.event.organizer, subject.entry.event.id)
         event = pages.translated(call, subject.entry.event)
-        (opened,) = await decrypt_registrations(self._ports.vault, [subject.registration])
+        (personal_data,) = await decrypt_registrations(self._ports.vault, [subject.registration])
         language, now_ms = pages.language(call), self._ports.clock.now_ms()
-        viewer = RegistrationViewer(
+        builder = RegistrationViewBuilder(
             subject.registration,
             event,
-            opened,
+            personal_data,
             self._links.signer,
             self._links,
             language,
             now_ms,
             subject.seat,
         )
-        viewer.takes_money = await self._online_sales.takes_money(event)
-        view = viewer.view()
-        seats = [each for each in view.seats if each.ticket]
+        builder.accepts_real_payments = await self._online_sales.accepts_real_payments(event)
+        view = builder.view()
+        seats = [seat for seat in view.seats if seat.ticket]
         if not seats:
             raise Problem("not_found")
-        return Held(subject, event, view, seats, opened.person)
+        return ValidTickets(subject, event, view, seats, personal_data.person)

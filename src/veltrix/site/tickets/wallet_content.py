@@ -1,14 +1,14 @@
-"""What the pass of a ticket shows."""
+"""Builds the content of a wallet pass (a ticket in Apple or Google Wallet) from a registration's view."""
 
 from __future__ import annotations
 
 from veltrix.domain.event import Event
 from veltrix.domain.registration import Registration
-from veltrix.formatting.formats import local_time
-from veltrix.formatting.sanitizing import prose
+from veltrix.formatting.formats import format_iso_local
+from veltrix.formatting.sanitizing import sanitize_multiline
 from veltrix.ports.branding import Branding
 from veltrix.site.common.registration_view import RegistrationPageView, SeatView
-from veltrix.wallets.pass_content import PassContent
+from veltrix.wallets.pass_content import WalletPassContent
 from veltrix.web.links import Links
 
 
@@ -20,21 +20,21 @@ def pass_content(
     seat: SeatView,
     branding: Branding,
     language: str,
-) -> PassContent:
+) -> WalletPassContent:
     """The content for one ticket. `event` has its texts in the reader's language."""
     spec = event.spec
-    return PassContent(
+    return WalletPassContent(
         registration=registration.id,
         seat=seat.number,
-        holder=next(each.holder for each in registration.seats if each.number == seat.number),
+        holder=next(candidate.holder for candidate in registration.seats if candidate.number == seat.number),
         event=event.id,
-        title=prose(spec.title.best(language)),
-        organizer=prose(branding.name) or event.organizer,
-        venue=prose(spec.venue.best(language)) if spec.venue else "",
-        starts_at=local_time(spec.starts_ms(), spec.time_zone),
-        ends_at=local_time(spec.ends_ms(), spec.time_zone),
-        name=prose(seat.attendee or view.name),
-        category=prose(seat.title),
+        title=sanitize_multiline(spec.title.best(language)),
+        organizer=sanitize_multiline(branding.name) or event.organizer,
+        venue=sanitize_multiline(spec.venue.best(language)) if spec.venue else "",
+        starts_at=format_iso_local(spec.starts_ms(), spec.time_zone),
+        ends_at=format_iso_local(spec.ends_ms(), spec.time_zone),
+        name=sanitize_multiline(seat.attendee or view.name),
+        category=sanitize_multiline(seat.title),
         code=links.ticket_page(event.id, seat.ticket) if seat.ticket else "",
         ticket=seat.ticket,
         colour=branding.colour,

@@ -1,7 +1,9 @@
-"""Changes passes in the wallets of phones when their event or ticket changes, if the operator wants that.
+"""Updates wallet passes (tickets in Apple or Google Wallet) when their event or ticket changes, if the
+operator has enabled that.
 
-A pass is recorded when a phone asks to hear of its changes, or when Google gets it. Facts say which passes to
-look at. Whatever a lost fact has hidden is found by a look at each pass once a day, until the event is over.
+A wallet pass is recorded when an iPhone registers for its updates, or when it is sent to Google. Facts from
+the log mark records as due, and a background loop compares them with their tickets. Because facts can be
+lost, every record is also checked daily until its event is over.
 """
 
 from __future__ import annotations
@@ -24,23 +26,24 @@ from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError, Rejected, Unavailable
 from veltrix.ports.registration import Ports
 from veltrix.records.brandings import BrandingStore
-from veltrix.records.store import Record, Records
+from veltrix.records.store import Record, RecordStore
 from veltrix.schemas.personal_data import decrypt_registrations
-from veltrix.site.common.registration_view import RegistrationViewer
+from veltrix.site.common.registration_view import RegistrationViewBuilder
 from veltrix.site.tickets.wallet_content import pass_content
-from veltrix.wallets.pass_content import PassContent, PassLinks, PassService
+from veltrix.wallets.pass_content import WalletPassContent, WalletPassLinks, WalletUpdateService
 from veltrix.web.links import Links
 from veltrix.web.problems import Problem
 
 _log = get_logger("registration")
-_ALL: Final = ""
-"""Stands for the organizer: a phone has passes of many."""
+_NO_ORGANIZER: Final = ""
+"""The organizer under which records are stored: none, because a phone has wallet passes of many
+organizers."""
 _SERIAL: Final = re.compile(r"(reg_[0-9a-f]{32})-([0-9]{1,9})-([0-9]{1,9})", re.ASCII)
-_GOOGLE: Final = "google/"
-"""Begins the ids of the records of tickets that Google has."""
+_GOOGLE_ID_PREFIX: Final = "google/"
+"""The id prefix of the records of Google Wallet passes."""
 _LEASE_MS: Final = 60_000
-_AGAIN_MS: Final = 60_000
-_QUIET: Final = frozenset(
+_RETRY_MS: Final = 60_000
+_IRRELEVANT_FACTS: Final = frozenset(
     {
         FactKind.SEAT_CHECKED_IN,
         FactKind.SEAT_CHECK_IN_UNDONE,
@@ -48,24 +51,24 @@ _QUIET: Final = frozenset(
         FactKind.REGISTRATION_HOLD_EXTENDED,
     }
 )
-"""No pass shows them."""
+"""Facts that never change what a wallet pass shows."""
 
 T = TypeVar("T")
 
 
-class Serial(NamedTuple):
-    """What the serial number of a pass names."""
+class WalletPassSerial(NamedTuple):
+    """The parts of a wallet pass's serial number."""
 
     registration: str
     seat: int
     holder: int
 
 
-class KeptPass(msgspec.Struct, omit_defaults=True):
-    """A pass in somebody's wallet. `phones` are the push tokens of iPhones, by device; Google needs none.
+class WalletPassRecord(msgspec.Struct, omit_defaults=True):
+    """An installed wallet pass. `phones` maps iPhone device ids to push tokens; Google needs none.
 
-    `shown` is a hash of what the pass shows since `changed_ms`, and `untold` are the devices that do not know
-    it yet.
+    `shown` is a hash of its content since `changed_ms`, and `untold` are the devices not yet notified of that
+    content.
     """
 
     language: str
@@ -75,20 +78,20 @@ class KeptPass(msgspec.Struct, omit_defaults=True):
     untold: list[str] = []
 
 
-class KeptPhone(msgspec.Struct):
-    """An iPhone, and the serial numbers of its passes."""
+class WalletDeviceRecord(msgspec.Struct):
+    """An iPhone, and the serial numbers of its wallet passes."""
 
     passes: list[str]
 
 
-def read_serial(text: str) -> Serial | None:
-    """The content of a serial number; None for other texts."""
-    found = _SERIAL.fullmatch(text)
-    return None if found is None else Serial(found[1], int(found[2]), int(found[3]))
+def parse_serial(text: str) -> WalletPassSerial | None:
+    """Parse a serial number; None if it is invalid."""
+    match = _SERIAL.fullmatch(text)
+    return None if match is None else WalletPassSerial(match[1], int(match[2]), int(match[3]))
 
 
 class WalletUpdates:
-    """Records passes, and works on those that may have changed."""
+    """Records installed wallet passes, and runs the loop that updates them."""
 
     def __init__(
         self,
@@ -105,245 +108,274 @@ class WalletUpdates:
         self._brandings = brandings
         settings = live_settings.current
         self.pushes, self.objects = settings.pass_pushes, settings.pass_objects
-        self.passes = Records(ports.documents, links.signer, ports.entropy, "wallet-pass", KeptPass)
-        self.phones = Records(ports.documents, links.signer, ports.entropy, "wallet-phone", KeptPhone)
-        self._events: set[str] = set()
-        self._registrations: set[str] = set()
+        self.passes = RecordStore(
+            ports.documents, links.signer, ports.entropy, "wallet-pass", WalletPassRecord
+        )
+        self.phones = RecordStore(
+            ports.documents, links.signer, ports.entropy, "wallet-phone", WalletDeviceRecord
+        )
+        self._changed_events: set[str] = set()
+        self._changed_registrations: set[str] = set()
         self._wake = asyncio.Event()
-        self._stored: dict[str, str] = {}
-        """Hashes of the events that Google has from this process, by their ids there."""
+        self._uploaded_hashes: dict[str, str] = {}
+        """Hashes of the event objects that this process has uploaded to Google, by their Google ids."""
 
-    def service(self, content: PassContent) -> PassService | None:
-        """What an Apple pass has to know, so that it can change."""
+    def service(self, content: WalletPassContent) -> WalletUpdateService | None:
+        """The update URL and token to embed in an Apple wallet pass; None if updates are disabled."""
         if self.pushes is None:
             return None
         url = f"{self._live_settings.current.base_url}/wallet/{content.language}"
-        return PassService(url, self.token(content.serial))
+        return WalletUpdateService(url, self.token(content.serial))
 
     def token(self, serial: str) -> str:
-        """The secret of a pass, with which its phone asks for changes."""
+        """The token with which a phone authenticates its requests for this wallet pass."""
         key = hashlib.blake2b(self._links.signer.secret, person=b"veltrix-wallet").digest()
         return hashlib.blake2b(serial.encode(), key=key, digest_size=20).hexdigest()
 
-    async def content(self, serial: Serial, language: str) -> PassContent | None:
-        """What a pass shows now. It is void if the ticket is not valid or somebody else's by now; None if
-        there is no such registration."""
-        found = await self._ports.queries.registration(serial.registration)
-        if found is None or serial.seat not in [each.number for each in found.seats]:
+    async def content(self, serial: WalletPassSerial, language: str) -> WalletPassContent | None:
+        """The current content of a wallet pass. It is void if the ticket is invalid or was transferred; None
+        if there is no such registration or seat."""
+        registration = await self._ports.queries.registration(serial.registration)
+        if registration is None or serial.seat not in [candidate.number for candidate in registration.seats]:
             return None
-        event = (await self._event_cache.latest(found.event)).event
-        (opened,) = await decrypt_registrations(self._ports.vault, [found])
+        event = (await self._event_cache.latest(registration.event)).event
+        (personal_data,) = await decrypt_registrations(self._ports.vault, [registration])
         now_ms = self._ports.clock.now_ms()
-        view = RegistrationViewer(
-            found, event, opened, self._links.signer, self._links, language, now_ms
+        view = RegistrationViewBuilder(
+            registration, event, personal_data, self._links.signer, self._links, language, now_ms
         ).view()
-        seat = next((each for each in view.seats if each.number == serial.seat), None)
+        seat = next((candidate for candidate in view.seats if candidate.number == serial.seat), None)
         if seat is None:
             return None
         branding = await self._brandings.find(event.organizer, event.id)
-        made = pass_content(self._links, found, event, view, seat, branding, language)
-        if made.holder != serial.holder:
-            made = made._replace(holder=serial.holder, name="", code="", ticket="")
-        return made
+        content = pass_content(self._links, registration, event, view, seat, branding, language)
+        if content.holder != serial.holder:
+            content = content._replace(holder=serial.holder, name="", code="", ticket="")
+        return content
 
-    async def add_phone(self, content: PassContent, device: str, push_token: str) -> bool:
-        """Tell this iPhone of changes; False if it is told already."""
-        serial, new = content.serial, False
+    async def add_phone(self, content: WalletPassContent, device: str, push_token: str) -> bool:
+        """Register an iPhone for updates of a wallet pass; False if it was already registered."""
+        serial, is_new = content.serial, False
 
-        def with_phone(value: KeptPass | None) -> KeptPass:
-            nonlocal new
-            value = value or KeptPass(content.language, shown=_hash(content))
-            new = device not in value.phones
+        def with_phone(value: WalletPassRecord | None) -> WalletPassRecord:
+            nonlocal is_new
+            value = value or WalletPassRecord(content.language, shown=_content_hash(content))
+            is_new = device not in value.phones
             phones = [*(value.phones | {device: push_token}).items()]
             value.phones = dict(phones[-limits.PHONES_PER_PASS_MAX :])
             return value
 
-        def with_pass(value: KeptPhone | None) -> KeptPhone:
-            known = [each for each in (value.passes if value else []) if each != serial]
-            return KeptPhone([*known, serial][-limits.PASSES_PER_PHONE_MAX :])
+        def with_pass(value: WalletDeviceRecord | None) -> WalletDeviceRecord:
+            other_serials = [
+                other_serial for other_serial in (value.passes if value else []) if other_serial != serial
+            ]
+            return WalletDeviceRecord([*other_serials, serial][-limits.PASSES_PER_PHONE_MAX :])
 
-        await self._change_pass(serial, with_phone, content)
-        await self._change(self.phones, device, with_pass, expires_ms=await self._until_ms(content.event))
-        return new
+        await self._upsert_pass(serial, with_phone, content)
+        await self._upsert(self.phones, device, with_pass, expires_ms=await self._expires_ms(content.event))
+        return is_new
 
     async def remove_phone(self, serial: str, device: str) -> None:
-        """Tell this iPhone of no more changes of a pass."""
-        while (known := await self.passes.get(_ALL, serial)) is not None and device in known.value.phones:
-            del known.value.phones[device]
-            if await self.passes.change(known, known.value) is not None:
+        """Unregister an iPhone from updates of a wallet pass."""
+        while (
+            wallet_pass := await self.passes.get(_NO_ORGANIZER, serial)
+        ) is not None and device in wallet_pass.value.phones:
+            del wallet_pass.value.phones[device]
+            if await self.passes.change(wallet_pass, wallet_pass.value) is not None:
                 break
-        while (phone := await self.phones.get(_ALL, device)) is not None and serial in phone.value.passes:
+        while (
+            phone := await self.phones.get(_NO_ORGANIZER, device)
+        ) is not None and serial in phone.value.passes:
             phone.value.passes.remove(serial)
             if await self.phones.change(phone, phone.value) is not None:
                 break
 
-    async def short_link(self, content: PassContent, links: PassLinks, now_s: int) -> str:
-        """The address that adds a ticket to Google's wallet. If tickets change there, Google gets it now.
-        Raises the errors of the port."""
+    async def short_link(self, content: WalletPassContent, links: WalletPassLinks, now_s: int) -> str:
+        """The URL that adds a ticket to Google Wallet. If updates are enabled, the ticket is uploaded to
+        Google first. Raises `PortError`."""
         if self.objects is None:
             return links.link(content, now_s)
-        await self._put(content, links)
+        await self._upload_to_google(content, links)
 
-        def shown(value: KeptPass | None) -> KeptPass:
-            return KeptPass(content.language, value.phones if value else {}, _hash(content))
+        def with_content(value: WalletPassRecord | None) -> WalletPassRecord:
+            return WalletPassRecord(content.language, value.phones if value else {}, _content_hash(content))
 
-        await self._change_pass(_GOOGLE + content.serial, shown, content)
+        await self._upsert_pass(_GOOGLE_ID_PREFIX + content.serial, with_content, content)
         return links.short_link(content, now_s)
 
     def learn(self, numbered: NumberedFact) -> None:
-        """See from a fact which passes may show something else now."""
+        """Note the event or registration that a fact changed, and wake the update loop."""
         if self.pushes is None and self.objects is None:
             return
         fact = numbered.fact
         if fact.event_after is not None:
-            self._events.add(fact.event)
-        elif fact.registration is not None and fact.registration.version > 1 and fact.kind not in _QUIET:
-            self._registrations.add(fact.registration.id)
+            self._changed_events.add(fact.event)
+        elif (
+            fact.registration is not None
+            and fact.registration.version > 1
+            and fact.kind not in _IRRELEVANT_FACTS
+        ):
+            self._changed_registrations.add(fact.registration.id)
         else:
             return
         self._wake.set()
 
     async def run(self) -> None:
-        """Work on passes that are due, until cancelled."""
+        """Update wallet passes that are due, until cancelled."""
         while self.pushes is not None or self.objects is not None:
             self._wake.clear()
-            worked = 0
+            due_count = 0
             try:
-                await self._spread()
-                worked = await self._work()
+                await self._mark_changed_due()
+                due_count = await self._update_due()
             except PortError as error:
                 _log.warning("wallets_not_read", error=str(error))
-            if not worked:
+            if not due_count:
                 with suppress(TimeoutError):
                     async with asyncio.timeout(limits.JOB_POLL_S):
                         await self._wake.wait()
 
     async def close(self) -> None:
         """Close the connections to Apple and Google."""
-        for each in (self.pushes, self.objects):
-            if each is not None:
-                await each.close()
+        for client in (self.pushes, self.objects):
+            if client is not None:
+                await client.close()
 
-    async def _spread(self) -> None:
-        """Have the passes looked at that facts were about."""
-        for changed, key in ((self._events, "event"), (self._registrations, "about")):
+    async def _mark_changed_due(self) -> None:
+        """Mark the wallet passes of changed events and registrations as due now."""
+        for changed, key in ((self._changed_events, "event"), (self._changed_registrations, "about")):
             while changed:
-                name, before = next(iter(changed)), None
+                changed_id, cursor = next(iter(changed)), None
                 while True:
-                    found = await self.passes.page(_ALL, limits.PAGE_MAX_ROWS, before=before, **{key: name})
+                    records = await self.passes.page(
+                        _NO_ORGANIZER, limits.PAGE_MAX_ROWS, before=cursor, **{key: changed_id}
+                    )
                     now_ms = self._ports.clock.now_ms()
-                    for each in found:
-                        await self.passes.change(each, each.value, due_ms=now_ms)
-                    if len(found) < limits.PAGE_MAX_ROWS:
+                    for record in records:
+                        await self.passes.change(record, record.value, due_ms=now_ms)
+                    if len(records) < limits.PAGE_MAX_ROWS:
                         break
-                    before = found[-1].document.created_ms, found[-1].id
-                changed.discard(name)
+                    cursor = records[-1].document.created_ms, records[-1].id
+                changed.discard(changed_id)
 
-    async def _work(self) -> int:
+    async def _update_due(self) -> int:
+        """Lease and update a batch of due wallet passes. Returns how many were due."""
         now_ms = self._ports.clock.now_ms()
         due = await self.passes.due(now_ms, limits.WALLET_UPDATES_AT_ONCE)
-        claimed = [await self.passes.change(each, each.value, due_ms=now_ms + _LEASE_MS) for each in due]
-        await asyncio.gather(*(self._tried(each) for each in claimed if each is not None))
+        leased = [await self.passes.change(record, record.value, due_ms=now_ms + _LEASE_MS) for record in due]
+        await asyncio.gather(*(self._try_update(record) for record in leased if record is not None))
         return len(due)
 
-    async def _tried(self, record: Record[KeptPass]) -> None:
+    async def _try_update(self, record: Record[WalletPassRecord]) -> None:
         try:
             await self._update(record)
-        except (PortError, Problem) as error:  # the lease runs out, and it is repeated
+        except (PortError, Problem) as error:  # retried when the lease expires
             _log.warning("pass_not_updated", wallet_pass=record.id, error=str(error))
         except Exception:
             _log.exception("pass_failed", wallet_pass=record.id)
 
-    async def _update(self, record: Record[KeptPass]) -> None:
-        """Compare a pass with its ticket, and tell who has it of a change."""
-        value, now_ms = record.value, self._ports.clock.now_ms()
+    async def _update(self, record: Record[WalletPassRecord]) -> None:
+        """Compare a wallet pass with its ticket; after a change, upload it to Google or notify its
+        iPhones."""
+        wallet_pass, now_ms = record.value, self._ports.clock.now_ms()
         serial, links = (
-            read_serial(record.id.removeprefix(_GOOGLE)),
+            parse_serial(record.id.removeprefix(_GOOGLE_ID_PREFIX)),
             self._live_settings.current.google_passes,
         )
-        content = None if serial is None else await self.content(serial, value.language)
+        content = None if serial is None else await self.content(serial, wallet_pass.language)
         if content is None:
-            await self.passes.remove(_ALL, record.id)
+            await self.passes.remove(_NO_ORGANIZER, record.id)
             return
-        shown, until_ms = _hash(content), await self._until_ms(content.event)
+        content_hash, expires_ms = _content_hash(content), await self._expires_ms(content.event)
         due_ms = now_ms + limits.DAY_MS
-        if record.id.startswith(_GOOGLE):
-            if shown != value.shown and links is not None:
-                await self._put(content, links)
-            value.shown = shown
-        elif shown != value.shown:
-            # Phones fetch the pass at once, so it is stored before they are told.
-            value.shown, value.changed_ms, value.untold = shown, now_ms, [*value.phones]
-            stored = await self.passes.change(record, value, due_ms=now_ms + _LEASE_MS)
+        if record.id.startswith(_GOOGLE_ID_PREFIX):
+            if content_hash != wallet_pass.shown and links is not None:
+                await self._upload_to_google(content, links)
+            wallet_pass.shown = content_hash
+        elif content_hash != wallet_pass.shown:
+            # Phones fetch the wallet pass immediately, so store it before notifying them.
+            wallet_pass.shown, wallet_pass.changed_ms, wallet_pass.untold = (
+                content_hash,
+                now_ms,
+                [*wallet_pass.phones],
+            )
+            stored = await self.passes.change(record, wallet_pass, due_ms=now_ms + _LEASE_MS)
             if stored is None:
-                return  # somebody added or removed a phone: the next look has it
+                return  # a phone was added or removed concurrently: the next check handles it
             record = stored
-        if value.untold and not await self._tell(value):
-            due_ms = now_ms + _AGAIN_MS
-        await self.passes.change(record, value, due_ms=due_ms, expires_ms=until_ms)
+        if wallet_pass.untold and not await self._notify_phones(wallet_pass):
+            due_ms = now_ms + _RETRY_MS
+        await self.passes.change(record, wallet_pass, due_ms=due_ms, expires_ms=expires_ms)
 
-    async def _tell(self, value: KeptPass) -> bool:
-        """Tell phones of a change. False if some must be told later."""
+    async def _notify_phones(self, wallet_pass: WalletPassRecord) -> bool:
+        """Send push notifications to the pending devices. False if some must be retried later."""
         if self.pushes is None:
             return True
-        for device in [*value.untold]:
+        for device in [*wallet_pass.untold]:
             try:
-                there = device not in value.phones or await self.pushes.tell(value.phones[device])
+                device_exists = device not in wallet_pass.phones or await self.pushes.tell(
+                    wallet_pass.phones[device]
+                )
             except Unavailable as error:
                 _log.warning("phone_not_told", error=str(error))
                 return False
             except Rejected as error:
                 _log.warning("phone_not_told", error=str(error))
-                there = True
-            value.untold.remove(device)
-            if not there:
-                del value.phones[device]
+                device_exists = True
+            wallet_pass.untold.remove(device)
+            if not device_exists:
+                del wallet_pass.phones[device]
         return True
 
-    async def _put(self, content: PassContent, links: PassLinks) -> None:
-        """Store a ticket at Google; its event only if that is not there as it is now."""
+    async def _upload_to_google(self, content: WalletPassContent, links: WalletPassLinks) -> None:
+        """Upload a ticket to Google, and its event unless this process has already uploaded that version."""
         assert self.objects is not None, "only then there are such passes"
-        for number, (kind, made) in enumerate(links.objects(content).items()):
-            shown = hashlib.sha256(msgspec.json.encode(made)).hexdigest()
-            if number or self._stored.get(made["id"]) != shown:
-                await self.objects.put(kind, made)
-            if not number:
-                self._stored[made["id"]] = shown
-                if len(self._stored) > limits.EVENTS_CACHED:
-                    del self._stored[next(iter(self._stored))]
+        for index, (kind, google_object) in enumerate(links.objects(content).items()):
+            content_hash = hashlib.sha256(msgspec.json.encode(google_object)).hexdigest()
+            if index or self._uploaded_hashes.get(google_object["id"]) != content_hash:
+                await self.objects.put(kind, google_object)
+            if not index:
+                self._uploaded_hashes[google_object["id"]] = content_hash
+                if len(self._uploaded_hashes) > limits.EVENTS_CACHED:
+                    del self._uploaded_hashes[next(iter(self._uploaded_hashes))]
 
-    async def _until_ms(self, event: str) -> int:
-        """How long passes of an event are kept."""
+    async def _expires_ms(self, event: str) -> int:
+        """When the records of an event's wallet passes expire."""
         spec = (await self._event_cache.latest(event)).event.spec
         return max(spec.ends_ms(), self._ports.clock.now_ms()) + limits.DAY_MS
 
-    async def _change_pass(
-        self, name: str, change: Callable[[KeptPass | None], KeptPass], content: PassContent
+    async def _upsert_pass(
+        self,
+        record_id: str,
+        change: Callable[[WalletPassRecord | None], WalletPassRecord],
+        content: WalletPassContent,
     ) -> None:
         about = {"event": content.event, "about": content.registration}
         times = {"due_ms": self._ports.clock.now_ms() + limits.DAY_MS}
-        times["expires_ms"] = await self._until_ms(content.event)
-        await self._change(self.passes, name, change, about, **times)
+        times["expires_ms"] = await self._expires_ms(content.event)
+        await self._upsert(self.passes, record_id, change, about, **times)
 
-    async def _change(
+    async def _upsert(
         self,
-        records: Records[T],
-        name: str,
+        records: RecordStore[T],
+        record_id: str,
         change: Callable[[T | None], T],
         about: Mapping[str, str] = MappingProxyType({}),
         **times: int,
     ) -> None:
-        """Change a record, or make it."""
+        """Update or create a record, retrying after a concurrent change."""
         now_ms = self._ports.clock.now_ms()
         while True:
-            known = await records.get(_ALL, name)
-            value = change(None if known is None else known.value)
-            if known is not None:
-                if await records.change(known, value, **times) is not None:
+            record = await records.get(_NO_ORGANIZER, record_id)
+            value = change(None if record is None else record.value)
+            if record is not None:
+                if await records.change(record, value, **times) is not None:
                     return
-            elif (await records.add(records.new(_ALL, name, value, now_ms, **about, **times)))[0]:
+            elif (await records.add(records.new(_NO_ORGANIZER, record_id, value, now_ms, **about, **times)))[
+                0
+            ]:
                 return
 
 
-def _hash(content: PassContent) -> str:
+def _content_hash(content: WalletPassContent) -> str:
     return hashlib.sha256(msgspec.json.encode(content)).hexdigest()

@@ -22,7 +22,7 @@ from veltrix.adapters.webhook.addresses import Allowed
 from veltrix.adapters.webhook.exchange import Answered, Exchange
 from veltrix.adapters.webhook.guard import Guard
 from veltrix.domain import limits
-from veltrix.messaging.webhook_endpoints import for_receiver, new_secret
+from veltrix.messaging.webhook_endpoints import new_secret, verification_key
 from veltrix.ports.notification.channel import Post, Sent
 from veltrix.ports.notification.settings import Scheme
 
@@ -78,7 +78,7 @@ async def test_a_post_verifies_by_the_endpoint_s_public_key(poster):
         post = a_post(receiver.url, secrets=(SECRET, secret))
         assert (await poster.post(post)).sent is Sent.ACCEPTED
     headers, body = receiver.requests[0]
-    library = WebhookAsymmetric(post.endpoint, [for_receiver(secret)])
+    library = WebhookAsymmetric(post.endpoint, [verification_key(secret)])
     assert library.verify(body, dict(headers)) == json.loads(BODY)
 
 

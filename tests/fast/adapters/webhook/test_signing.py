@@ -15,7 +15,7 @@ from standardwebhooks import Webhook, WebhookAsymmetric, WebhookVerificationErro
 
 from tests.support.notification.stage import Dice
 from veltrix.adapters.webhook.signing import BadSecret, signatures
-from veltrix.messaging.webhook_endpoints import for_receiver, new_secret, scheme_of
+from veltrix.messaging.webhook_endpoints import new_secret, scheme_of, verification_key
 from veltrix.ports.notification.settings import Scheme
 
 NOTICE = "ntc_00112233445566778899aabbccddeeff"
@@ -48,7 +48,7 @@ def test_a_known_signature():
 def test_an_asymmetric_signature_verifies_with_the_public_key_alone():
     """What the owner of an endpoint is shown verifies what its posts carry, and no other body."""
     secret = new_secret(Scheme.V1A, Dice())
-    public = for_receiver(secret)
+    public = verification_key(secret)
     assert public.startswith("whpk_")
     assert secret.startswith("whsk_")
     kind, _, encoded = signatures([secret], ENDPOINT, NOTICE, 1_700_000_000, b'{"a":1}').partition(",")
@@ -65,7 +65,7 @@ def test_the_package_verifies_v2a_by_the_public_key(body, seed):
     secret = new_secret(Scheme.V2A, Dice(seed))
     at_s = int(time.time())
     made = headers(signatures([secret], ENDPOINT, NOTICE, at_s, body), at_s)
-    public = [for_receiver(secret)]
+    public = [verification_key(secret)]
     WebhookAsymmetric(ENDPOINT, public).verify(body, made, json_parse=False)
     with pytest.raises(WebhookVerificationError):
         WebhookAsymmetric(ENDPOINT, public).verify(body + b"!", made, json_parse=False)
@@ -78,7 +78,7 @@ def test_the_last_release_reads_a_v2a_secret_without_harm():
     secret = new_secret(Scheme.V2A, Dice())
     seed = base64.b64decode(secret.removeprefix("whsk_"))[:32]
     public = Ed25519PrivateKey.from_private_bytes(seed).public_key().public_bytes_raw()
-    assert "whpk_" + base64.b64encode(public).decode() == for_receiver(secret)
+    assert "whpk_" + base64.b64encode(public).decode() == verification_key(secret)
     with pytest.raises(ValueError, match="padding"):
         base64.b64decode(secret.removeprefix("whsk_"), validate=True)
 
@@ -107,7 +107,7 @@ def test_new_secrets_have_the_shape_that_the_standard_asks_for():
     secret = new_secret(Scheme.V1, Dice())
     assert re.fullmatch(r"whsec_[A-Za-z0-9+/]+=*", secret)
     assert 24 <= len(base64.b64decode(secret.removeprefix("whsec_"))) <= 64
-    assert for_receiver(secret) == secret
+    assert verification_key(secret) == secret
     assert secret != new_secret(Scheme.V1, Dice(8))
 
 

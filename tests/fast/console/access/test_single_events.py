@@ -11,7 +11,7 @@ from veltrix.console.common.sessions import Profile
 from veltrix.ports.access import Scope
 from veltrix.ports.members import Role
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Call
+from veltrix.web.requests import HttpRequest
 
 ABOUT_ALL = ("replayNotices", "releaseNotices")
 """These are refused without the name of an event."""
@@ -40,7 +40,7 @@ async def tried(house, sign_ins, role, operation, places, *events):
 
     member = sign_ins.new_member("acme", role, Profile("Somebody"))
     object.__setattr__(member, "events", events)
-    call = Call({"method": "GET", "path": "/", "headers": [], "query_string": b""}, receive, {})
+    call = HttpRequest({"method": "GET", "path": "/", "headers": [], "query_string": b""}, receive, {})
     path = operation.path.format_map(places)
     body = BODIES.get(operation.name, operation.body[0].example or {}) if operation.body else None
     try:

@@ -14,13 +14,15 @@ from veltrix.organizers.bulk.job_operations import JobOut, JobPage
 from veltrix.ports.members import Role
 from veltrix.schemas.events import EventOut
 from veltrix.web.problems import Problem
-from veltrix.web.requests import Call
+from veltrix.web.requests import HttpRequest
 
 
 def api_of_owner(house, sign_ins) -> MemberApi:
     """The API as an owner uses it."""
     member = sign_ins.new_member("acme", Role.OWNER, Profile("Ada"))
-    call = Call({"method": "GET", "path": "/", "headers": [], "query_string": b""}, asyncio.Event().wait, {})
+    call = HttpRequest(
+        {"method": "GET", "path": "/", "headers": [], "query_string": b""}, asyncio.Event().wait, {}
+    )
     return MemberApi(house.service.app.paths, member, call)
 
 

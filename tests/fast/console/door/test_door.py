@@ -215,7 +215,7 @@ async def test_check_in_pages_of_the_last_release_go_on():
         event, member = await house.open_event(), await browser(Role.DOOR)
         access = house.service.features.door_access
         entry = await house.service.base.event_cache.find(event)
-        secret = await access.admit(entry, "The door", "", house.clock.now_ms() + 3_600_000, [])
+        secret = await access.create_device(entry, "The door", "", house.clock.now_ms() + 3_600_000, [])
         member.client.cookies.set(f"veltrix_door_{event[-12:]}", secret, path="/")
         assert (await member.client.get(f"/door/{event}/tickets")).status_code == 200
         await member.open(f"/console/events/{event}/door")

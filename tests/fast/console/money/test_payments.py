@@ -25,7 +25,7 @@ from tests.support.series.date_changes import registration as registration_of
 from tests.support.series.series import a_series
 from veltrix.console.common.failed_refunds import why_failed
 from veltrix.domain.identifiers import received_id
-from veltrix.formatting.formats import calendar_day
+from veltrix.formatting.formats import format_day
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 from veltrix.payments.online import lifecycle as payments
 from veltrix.ports.errors import Rejected
@@ -77,7 +77,7 @@ async def test_a_payment_has_its_day_and_way_and_can_be_taken_back():
         assert "is still to come" in text
         day = today.replace(day=1) - timedelta(days=1)
         text = await ada.send(paid | {"day": f"{day}"}, path)
-        assert f"by bank transfer, {calendar_day(day, 'en')}" in text
+        assert f"by bank transfer, {format_day(day, 'en')}" in text
         with zipfile.ZipFile(io.BytesIO(await books(house, f"{day:%Y-%m}"))) as archive:
             book = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{day:%Y-%m}.xlsx")))
         _, [moved_on, _, who, _, way, *_] = book.get_sheet_by_index(1).to_python()

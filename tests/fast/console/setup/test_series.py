@@ -392,7 +392,7 @@ async def test_the_team_is_warned_once_of_dates_that_few_have_booked():
         await house.register(second)
         maker = house.service.features.series.generator
         for _ in range(2):
-            await maker.tend(await maker.store.find("acme", series))
+            await maker.reconcile(await maker.store.find("acme", series))
         ((_, mail),) = mails(house)
         text = mail.get_body(("plain",)).get_content()
         assert (mail["subject"], f"/console/series/{series}" in text) == ("Too few people: Pottery", True)

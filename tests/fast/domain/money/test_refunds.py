@@ -22,7 +22,7 @@ from veltrix.domain.rules.version_7 import VERSION_7
 from veltrix.domain.rules.version_8 import VERSION_8
 from veltrix.payments.online.records import PaymentRecord
 from veltrix.payments.online.refunds import surplus_of
-from veltrix.payments.online.unsent_refunds import Unsent
+from veltrix.payments.online.unsent_refunds import UnrefundablePayments
 
 
 @pytest.fixture
@@ -389,4 +389,4 @@ def test_only_the_share_of_a_disputed_payment_is_not_sent():
     """The sum before a bulk refund says what the refunds will do."""
     found = paid_in_two_parts(under_rules(VERSION_8))
     disputed = PaymentRecord(found.id, "stripe", "en", 0, amount_minor=20_000, withdrawn_minor=20_000)
-    assert Unsent({PAY: disputed}).minor(found, cancelled=False, percent=50) == 5_000
+    assert UnrefundablePayments({PAY: disputed}).minor(found, cancelled=False, percent=50) == 5_000

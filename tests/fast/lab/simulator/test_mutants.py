@@ -37,3 +37,11 @@ def test_a_mutant_that_does_not_fit_is_told():
         check(Mutant("twice", "nothing", (Patch("veltrix.domain.decider", "import", ""),)))
     with pytest.raises(Misplanted, match="there is no module"):
         check(Mutant("nowhere", "nothing", (Patch("veltrix.domain.nowhere", "import", ""),)))
+
+
+def test_a_replacement_with_an_undefined_name_is_refused():
+    """Its `NameError` would count as finding the bug."""
+    start = "from __future__ import annotations\n"
+    patch = Patch("veltrix.domain.decider", start, f"{start}def stale(): return renamed_since\n")
+    with pytest.raises(Misplanted, match="does not define renamed_since"):
+        check(Mutant("stale", "nothing", (patch,)))

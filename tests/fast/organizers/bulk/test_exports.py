@@ -52,7 +52,7 @@ async def test_files_are_deleted_when_somebody_is_erased(monkeypatch):
         assert (gone.status_code, gone.json()["type"]) == (404, "urn:veltrix:problem:unknown_file")
         monkeypatch.setattr(job_files.limits, "JOB_RETRY_MAX_S", 0.0)
         monkeypatch.setattr(job_files.limits, "JOB_POLL_S", 0.01)
-        files, inner = house.service.features.jobs.files, house.service.features.jobs.files._erased
+        files, inner = house.service.features.jobs.files, house.service.features.jobs.files._erasure_count
         rounds = []
 
         async def erased_meanwhile(organizer, of):
@@ -61,6 +61,6 @@ async def test_files_are_deleted_when_somebody_is_erased(monkeypatch):
                 await files.forget(organizer, of)
             return await inner(organizer, of)
 
-        monkeypatch.setattr(files, "_erased", erased_meanwhile)
+        monkeypatch.setattr(files, "_erasure_count", erased_meanwhile)
         await exported(house, event, format="csv")
         assert len(rounds) == 4

@@ -50,10 +50,10 @@ async def test_answers_are_gone_and_names_stay():
         made = (await house.register(event, body)).json()["registration"]["id"]
         await house.organizer.patch(f"/v1/registrations/{made}/note", json={"text": "wheelchair"})
         await after(house, 29)
-        await house.service.features.answer_deletion.look()
+        await house.service.features.answer_deletion.start_due_jobs()
         assert (await house.organizer.get("/v1/jobs")).json()["items"] == []
         await after(house, 31)
-        await house.service.features.answer_deletion.look()
+        await house.service.features.answer_deletion.start_due_jobs()
         (job,) = await finished(house, event)
         assert (job["status"], job["kind"]) == ("done", "answers")
         (row,) = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
@@ -67,7 +67,7 @@ async def test_answers_are_gone_and_names_stay():
             assert gone not in left, gone
             found = await house.organizer.get(f"/v1/events/{event}/registrations", params={"q": gone})
             assert found.json()["items"] == []
-        await house.service.features.answer_deletion.look()
+        await house.service.features.answer_deletion.start_due_jobs()
         assert len((await house.organizer.get("/v1/jobs")).json()["items"]) == 1, "it is done once"
 
 
@@ -77,7 +77,7 @@ async def test_answers_stay_if_nobody_wants_them_deleted():
         event = await house.open_event(form=FORM)
         await house.register(event, person("Ada", answers={"diet": "vegan"}))
         await after(house, 3000)
-        await house.service.features.answer_deletion.look()
+        await house.service.features.answer_deletion.start_due_jobs()
         assert (await house.organizer.get("/v1/jobs")).json()["items"] == []
 
 

@@ -57,7 +57,7 @@ async def busy(house: House) -> tuple[str, dict[str, Any]]:
     for claimed in await house.notices.claim(10**15, 9, 1000):
         result = Result(claimed.notice.id, claimed.fence, NoticeStatus.ACCEPTED, "", 10, outcome="accepted")
         await house.notices.finish([result])
-    address = AddressHashes.under(house.signer.secret).of("acme", "ada@example.org")
+    address = AddressHashes.from_secret(house.signer.secret).of("acme", "ada@example.org")
     await house.notification_settings.suppress(
         [Suppression("acme", address, "reminder", Reason.UNSUBSCRIBE, 7)]
     )

@@ -14,7 +14,7 @@ import xmlschema
 from tests.support.house import a_house
 from tests.support.payments.refund_files import IBAN, OTHER, Office
 from tests.support.payments.transfers import TERMS
-from veltrix.payments.bank.sepa import Sender, Transfer, credit_transfers, sepa_text
+from veltrix.payments.bank.sepa import SepaCreditTransfer, SepaDebtorAccount, credit_transfers, sepa_text
 from veltrix.records.refund_accounts import BankAccount
 from veltrix.schemas.payment_methods import is_sepa
 
@@ -46,9 +46,9 @@ def test_a_file_keeps_to_the_schema_whatever_names_people_have(schema, bic):
     names = ["Ada", "Müller & Søn // GmbH", "Ł" * 200, "李小龍", "/", 'a\u0301 <b> "c" ;*#']
     made = credit_transfers(
         "refund-0123456789abcdef",
-        Sender("Verein für Tänze e.\u202fV. " * 5, IBAN, bic),
+        SepaDebtorAccount("Verein für Tänze e.\u202fV. " * 5, IBAN, bic),
         [
-            Transfer(name, OTHER, 1 + 10**number, f"K7WMX-3FA9{number}", name * 9)
+            SepaCreditTransfer(name, OTHER, 1 + 10**number, f"K7WMX-3FA9{number}", name * 9)
             for number, name in enumerate(names)
         ],
         datetime(2031, 1, 2, 3, 4, 5, 6, UTC),
@@ -188,7 +188,7 @@ async def test_the_account_of_a_refund_in_a_file_stays():
         assert (await house.organizer.put(path, json=typed)).json()["type"].endswith("refund_in_file")
         found = await house.ledger.registration(ada["id"])
         accounts = house.service.base.stores.refund_accounts
-        await accounts.enter("acme", found, BankAccount("Ada", OTHER), 1)  # at the same time
+        await accounts.save_entered("acme", found, BankAccount("Ada", OTHER), 1)  # at the same time
         assert (await house.organizer.get(path)).json()["account"]["iban"] == IBAN
         assert (await office.owed())[0][2] == IBAN
         await house.organizer.delete(f"{office.path}/refund-files/{made['id']}")

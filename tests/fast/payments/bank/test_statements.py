@@ -11,12 +11,12 @@ import pytest
 from tests.support.imports.sheets import xlsx
 from veltrix.domain.money.payment_reference import payment_reference
 from veltrix.payments.bank.statements.reader import (
-    BankFile,
-    BankOrder,
+    ParsedStatement,
+    StatementParseParams,
     look_at_bank_file,
     read_bank_file,
 )
-from veltrix.spreadsheets.reader_protocol import Overview
+from veltrix.spreadsheets.reader_protocol import FileOverview
 
 EVENT = "evt_" + "a" * 32
 ADA, BOB = (
@@ -28,7 +28,7 @@ ADA, BOB = (
 def asked(reader, kind, file, options):
     """The answer of a reader."""
     raw = file.encode() if isinstance(file, str) else file
-    order = msgspec.json.encode(BankOrder(1_000, event=EVENT, **options))
+    order = msgspec.json.encode(StatementParseParams(1_000, event=EVENT, **options))
     output = io.BytesIO()
     reader(io.BytesIO(order + b"\n" + raw), output, "")
     return msgspec.json.decode(output.getvalue(), type=kind)
@@ -36,7 +36,7 @@ def asked(reader, kind, file, options):
 
 def payments(file, **options):
     """The payments in a file, which has no faults."""
-    found = asked(read_bank_file, BankFile, file, options)
+    found = asked(read_bank_file, ParsedStatement, file, options)
     assert found.faults == []
     return found.rows
 
@@ -48,7 +48,7 @@ def amounts(file, **options):
 
 def faults(file, **options):
     """What is wrong with a file, by field."""
-    return {fault.field: fault.code for fault in asked(read_bank_file, BankFile, file, options).faults}
+    return {fault.field: fault.code for fault in asked(read_bank_file, ParsedStatement, file, options).faults}
 
 
 SPARKASSE = (
@@ -249,7 +249,7 @@ def test_columns_can_be_chosen():
     """Where the headings say nothing, the cells are shown, and somebody says what they are."""
     file = "A1,B1,C1,D1\n2026-05-04,25.00,99.00,Ada\n"
     assert faults(file) == {"/amount": "no_amounts"}
-    seen = asked(look_at_bank_file, Overview, file, {})
+    seen = asked(look_at_bank_file, FileOverview, file, {})
     assert [(each.column, each.samples[:1]) for each in seen.columns][1:3] == [("B", ["B1"]), ("C", ["C1"])]
     assert amounts(file, columns={"A": "day", "B": "amount", "D": "payer"}) == [2500]
 

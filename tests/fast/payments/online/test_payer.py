@@ -20,7 +20,7 @@ from tests.support.payments.shop import (
 from tests.support.series.changes import letters
 from tests.support.series.date_changes import a_course, take
 from veltrix.notification.mail.seat_lines import balance_of
-from veltrix.registrations.transfers import received_from
+from veltrix.registrations.transfers import follow_transfers
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 WITH_DINNER = STEPS | {
@@ -155,7 +155,9 @@ async def test_who_paid_reads_of_no_refund_when_the_ticket_takes_another_date():
         registration, link, payment = await paid(house, provider, events[0])
         base = house.service.base
         await house.organizer.post(f"/v1/registrations/{registration}/transfer", json=BO | {"seat": 1})
-        (bo,) = await received_from(base.ports.queries, await base.ports.queries.registration(registration))
+        (bo,) = await follow_transfers(
+            base.ports.queries, await base.ports.queries.registration(registration)
+        )
         moved = await take(house, base.signer.link(bo.id, bo.holder), events[1])
         assert "that you had paid" not in (await house.public.get(f"/r/{link}?lang=en")).text
         await give_back(house, re.findall(r"/r/(\w+)", moved.headers["location"])[0])

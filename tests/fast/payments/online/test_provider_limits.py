@@ -2,7 +2,7 @@
 
 import pytest
 
-from veltrix.payments.online.provider_limits import Refused, refused_price
+from veltrix.payments.online.provider_limits import UnpayablePrice, refused_price
 
 
 @pytest.mark.parametrize(
@@ -24,4 +24,4 @@ def test_a_price_is_refused_for_one_reason(provider, price, why):
     """The least amount, the currency, or its last digits."""
     found = refused_price(provider, [(10_000, "EUR"), price])
     assert (found and found.why) == why
-    assert found is None or isinstance(found, Refused)
+    assert found is None or isinstance(found, UnpayablePrice)

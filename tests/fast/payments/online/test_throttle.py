@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.conformance.adapters import HandClock
 from veltrix.domain import limits
-from veltrix.payments.online.throttle import Pace
+from veltrix.payments.online.throttle import ProviderThrottle
 
 TAKES_PER_S = 25
 SECONDS = 120
@@ -15,7 +15,7 @@ SECONDS = 120
 def test_processes_come_to_equal_shares():
     """Of the provider's limit they use most, few requests are refused, and nobody is left behind."""
     clock = HandClock()
-    paces = [Pace(clock) for _ in range(4)]
+    paces = [ProviderThrottle(clock) for _ in range(4)]
     due_ms = [clock.ms] * len(paces)
     done, refused, lately = [0] * len(paces), 0, deque()
     end_ms = clock.ms + SECONDS * 1000
@@ -38,7 +38,7 @@ def test_processes_come_to_equal_shares():
 def test_one_process_stays_below_the_limit():
     """It is never refused, and after one refusal it is soon as fast as before."""
     clock = HandClock()
-    pace = Pace(clock)
+    pace = ProviderThrottle(clock)
     assert pace.per_s == limits.PROVIDER_REQUESTS_PER_S < TAKES_PER_S
     pace.slow_down()
     pace.slow_down()
@@ -50,7 +50,7 @@ def test_one_process_stays_below_the_limit():
 def test_everybody_in_line_knows_how_long_it_takes():
     """As long as the provider needs for those before them. On a slow machine it is what it took lately."""
     clock = HandClock()
-    pace = Pace(clock)
+    pace = ProviderThrottle(clock)
     each_s = 2 / limits.PROVIDER_REQUESTS_PER_S
     told_s = [pace.joined(f"pay_{number}") for number in range(100)]
     assert told_s == pytest.approx([number * each_s for number in range(100)])

@@ -14,7 +14,7 @@ from veltrix.domain import limits
 from veltrix.ports.access import Scope
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.notification.notices import Notice, NoticeStatus, Planned, Result
-from veltrix.registrations.live.changes import EventFactSource, EventUpdates
+from veltrix.registrations.live.changes import EventFactCache, EventFactSource
 
 FAST = quick(stream_coalesce_s=0.01, stream_heartbeat_s=0.02)
 
@@ -146,7 +146,7 @@ async def test_a_screen_may_go_on_at_another_process():
         newer = EventFactSource(
             house.service.base.ports.queries,
             house.service.base.settings,
-            EventUpdates(house.service.base.ports.queries, house.service.base.settings, event),
+            EventFactCache(house.service.base.ports.queries, house.service.base.settings, event),
         )
         begun = await newer.news("")  # as a process says that nobody had asked for the event
         assert begun is not None
@@ -272,7 +272,7 @@ async def test_a_holder_sees_the_registration_as_it_changes():
 
 async def test_a_holder_sees_how_notices_stand(monkeypatch: pytest.MonkeyPatch):
     """Those about the registration, as they go out; nothing is looked at any more once all are over."""
-    monkeypatch.setattr("veltrix.registrations.live.changes._LOOK_S", (0.01,) * 500)
+    monkeypatch.setattr("veltrix.registrations.live.changes._POLL_DELAYS_S", (0.01,) * 500)
     async with a_house(FAST) as house:
         made = await registered(house, await house.open_event())
         registration, event = made["registration"]["id"], made["registration"]["event"]
@@ -366,7 +366,7 @@ async def test_a_link_that_no_longer_counts_shows_nothing():
 
 async def test_a_ledger_that_is_away_ends_no_stream(monkeypatch: pytest.MonkeyPatch):
     """Who watches waits, and goes on when it is back."""
-    monkeypatch.setattr("veltrix.registrations.live.changes._AGAIN_S", 0.01)
+    monkeypatch.setattr("veltrix.registrations.live.changes._RETRY_S", 0.01)
     async with a_house(FAST) as house:
         event = await house.open_event()
         honest, fail = house.ledger.head, [True]

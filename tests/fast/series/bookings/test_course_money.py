@@ -16,7 +16,7 @@ from tests.support.series.priced_dates import PRICED
 from tests.support.series.series import jump
 from veltrix.domain import limits
 from veltrix.domain.event import instant_ms
-from veltrix.formatting.formats import calendar_day
+from veltrix.formatting.formats import format_day
 from veltrix.ports.members import Role
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
@@ -151,7 +151,7 @@ async def test_the_page_asks_for_a_transfer_by_the_day_of_the_invoice():
         await house.organizer.post(f"/v1/registrations/{ids[-1]}/cancel", json={})
         due = (await invoiced(house, ids[0], 12500)).due
         assert due != before.due
-        assert calendar_day(date.fromisoformat(due), "en") in (await house.public.get(own)).text
+        assert format_day(date.fromisoformat(due), "en") in (await house.public.get(own)).text
 
 
 async def test_a_date_that_stays_leads_to_the_cancelled_ones_and_their_money():

@@ -16,7 +16,7 @@ from tests.support.series.passes import book as visit
 from tests.support.series.priced_dates import PRICED, a_course
 from tests.support.series.series import dates as dates_of
 from tests.support.site.links import link_in
-from veltrix.jobs.runner import Jobs
+from veltrix.jobs.runner import JobRunner
 from veltrix.ports.access import Scope
 from veltrix.web.authentication import new_api_key
 
@@ -147,12 +147,12 @@ async def test_the_wrong_address_does_not_lead_to_the_right_one(monkeypatch):
         async def later(record, _wait_s):
             return record
 
-        monkeypatch.setattr(house.service.jobs, "hurry", later)
+        monkeypatch.setattr(house.service.jobs, "run_now", later)
         link = await correct(house, ids[0])
         assert (await led_to(house, old[1]), await invoices(house, old[1])) == (ids[1:], [])
         assert link not in (await house.public.get(f"/r/{old[1]}?all=1")).text
         (job,) = await house.service.jobs.records.page("acme", 1, event=events[0])
-        await Jobs.hurry(house.service.jobs, job, 30)
+        await JobRunner.run_now(house.service.jobs, job, 30)
         assert await led_to(house, link) == ids
 
 

@@ -141,10 +141,10 @@ async def test_a_crash_costs_no_visit():
         async def die(*_):
             raise Killed
 
-        asks, visits._ask = visits._ask, die
+        asks, visits._request_seat = visits._request_seat, die
         with pytest.raises(Killed):
             await book(house, link, date)
-        visits._ask = asks
+        visits._request_seat = asks
         assert await left(house, link) == 2
         (record,) = await visits.records.page("acme", 10)
         await visits.records.change(record, record.value, due_ms=house.clock.now_ms())

@@ -6,15 +6,15 @@ from xml.etree import ElementTree
 
 from tests.support.console.browsing import a_console
 from tests.support.house import EVENT
-from veltrix.site.common.cover_images import cover
+from veltrix.site.common.cover_images import cover_svg
 
 
 def test_each_event_has_a_picture_of_its_own():
     """The same one each time, small, and in the organizer's colour."""
-    assert cover("evt_1", "#0a7d5a") == cover("evt_1", "#0a7d5a") != cover("evt_2", "#0a7d5a")
-    assert "#0a7d5a" in cover("evt_1", "#0a7d5a")
-    assert len(cover("evt_1")) < 1_200
-    assert ElementTree.fromstring(cover("evt_1")).tag.endswith("svg")
+    assert cover_svg("evt_1", "#0a7d5a") == cover_svg("evt_1", "#0a7d5a") != cover_svg("evt_2", "#0a7d5a")
+    assert "#0a7d5a" in cover_svg("evt_1", "#0a7d5a")
+    assert len(cover_svg("evt_1")) < 1_200
+    assert ElementTree.fromstring(cover_svg("evt_1")).tag.endswith("svg")
 
 
 async def test_members_see_the_picture_of_a_draft():
@@ -23,5 +23,5 @@ async def test_members_see_the_picture_of_a_draft():
         event = (await house.organizer.post("/v1/events", json=EVENT)).json()["id"]
         member = await browser()
         await member.open(f"/console/events/{event}/cover")
-        assert member.page.text == cover(event)
+        assert member.page.text == cover_svg(event)
         assert member.page.headers["content-type"] == "image/svg+xml"

@@ -7,10 +7,10 @@ import json
 import re
 
 from tests.support.house import a_house, person, quick, strong_key, until
-from veltrix.commands.intake import Demand, Intake, Standing
+from veltrix.commands.intake import DemandEstimator, Intake, QueueEntry
 from veltrix.site.event import queue_page
-from veltrix.site.event.queue_page import RushPages
-from veltrix.web.event_streams import Client, event_of
+from veltrix.site.event.queue_page import QueuedRegistrationOperations
+from veltrix.web.event_streams import StreamClient, event_of
 
 SOON = quick(line_shown_after_s=0.01, stream_coalesce_s=0.01)
 
@@ -18,10 +18,10 @@ SOON = quick(line_shown_after_s=0.01, stream_coalesce_s=0.01)
 async def test_the_first_to_arrive_begin_first_and_others_know_how_many_are_before_them():
     """Only some begin in a step of the event loop. Who leaves holds nobody up."""
     intake, begun = Intake(), []
-    standings = [Standing() for _ in range(180)]
+    standings = [QueueEntry() for _ in range(180)]
 
     async def arrive(number):
-        await intake.turn(standings[number])
+        await intake.wait_for_turn(standings[number])
         begun.append(number)
 
     tasks = [asyncio.create_task(arrive(number)) for number in range(180)]
@@ -37,12 +37,12 @@ async def test_the_first_to_arrive_begin_first_and_others_know_how_many_are_befo
 
 def test_what_people_before_want_follows_from_what_others_wanted():
     """By category, and only of the same event."""
-    demand = Demand()
+    demand = DemandEstimator()
     for _ in range(3):
         demand.add("evt_a", ["std", "std"])
     demand.add("evt_b", ["vip"])
-    assert demand.before("evt_a", 100) == {"std": 150}
-    assert demand.before("evt_c", 100) == {}
+    assert demand.estimate("evt_a", 100) == {"std": 150}
+    assert demand.estimate("evt_c", 100) == {}
 
 
 def events_in(text):
@@ -79,15 +79,15 @@ async def test_whoever_waits_is_told_where_they_stand_and_then_the_decision(monk
 
 async def test_whoever_waits_longest_is_decided_too(monkeypatch):
     """However many heartbeats pass before it is their turn: those look at what the client sends."""
-    beats, beat = [], Client.beat
-    monkeypatch.setattr(Client, "beat", lambda client: beats.append(beat(client)))
+    beats, beat = [], StreamClient.beat
+    monkeypatch.setattr(StreamClient, "beat", lambda client: beats.append(beat(client)))
     async with a_house(quick(line_shown_after_s=0.01, stream_heartbeat_s=0.01)) as house:
         event, turn = await house.open_event(), asyncio.Event()
 
         async def late(_):
             await turn.wait()
 
-        house.service.base.submitter.gateway.intake.turn = late
+        house.service.base.submitter.gateway.intake.wait_for_turn = late
         sent = asyncio.create_task(
             house.public.post(f"/line/{event}", json=person(), headers={"idempotency-key": strong_key()})
         )
@@ -129,7 +129,7 @@ async def test_nobody_is_overtaken_while_their_seats_are_looked_up(monkeypatch):
             key = {"idempotency-key": strong_key()}
             return house.public.post(f"/line/{event}?gets=seat", json=person(name), headers=key)
 
-        monkeypatch.setattr(RushPages, "_too_few", slowly)
+        monkeypatch.setattr(QueuedRegistrationOperations, "_free_seats_if_waitlisted", slowly)
         ada = asyncio.create_task(send("Ada"))
         await looks.wait()
         assert (await send("Bob")).json()["registration"]["status"] == "waitlisted"

@@ -12,12 +12,12 @@ from tests.support.house import House, a_house, person, quick, strong_key
 from tests.support.site.links import link_in
 from veltrix.domain import limits
 from veltrix.domain.notices import addressees
-from veltrix.messaging.suppressions import hashes_of
+from veltrix.messaging.suppressions import email_hashes
 from veltrix.notification.mail.one_off_mails import notice_for_test_mail
 from veltrix.ports.notification.admin_actions import Progress
 from veltrix.ports.notification.notices import EMAIL, FAILED, NoticeStatus, Result
 from veltrix.ports.notification.settings import EVERY_CATEGORY, Reason, Suppression
-from veltrix.schemas.email_typos import meant
+from veltrix.schemas.email_typos import suggest_email_correction
 
 
 @pytest.mark.parametrize(
@@ -38,7 +38,7 @@ from veltrix.schemas.email_typos import meant
 )
 def test_a_typing_error_in_a_well_known_domain_is_found(typed, better):
     """What may well exist is left alone."""
-    assert meant(typed) == better
+    assert suggest_email_correction(typed) == better
 
 
 async def registered(house: House, event: str, email: str, name: str = "Ada") -> str:
@@ -248,7 +248,7 @@ async def test_a_page_says_first_that_mail_does_not_arrive(reason, said):
     async with a_house() as house:
         event = await house.open_event()
         link = await registered(house, event, "ada@example.org")
-        address = hashes_of(house.signer, "acme", "ada@example.org")[0]
+        address = email_hashes(house.signer, "acme", "ada@example.org")[0]
         await house.notification_settings.suppress([Suppression("acme", address, EVERY_CATEGORY, reason, 1)])
         page = (await house.public.get(f"/r/{link}")).text
         assert said in page
@@ -268,7 +268,7 @@ async def test_a_friend_s_ticket_that_came_back_is_sent_to_another_address():
         made = (await house.register(event, person("Ada") | {"seats": seats})).json()
         path, numbers = f"/r/{made['link']}", [each["number"] for each in made["registration"]["seats"]]
         assert "did not arrive" not in (await house.public.get(path)).text
-        address = hashes_of(house.signer, "acme", "bob@gmial.com")[0]
+        address = email_hashes(house.signer, "acme", "bob@gmial.com")[0]
         came_back = Suppression("acme", address, EVERY_CATEGORY, Reason.BOUNCE, 1)
         await house.notification_settings.suppress([came_back])
         page = (await house.public.get(path)).text

@@ -15,7 +15,7 @@ from tests.support.series.passes import a_card, a_sale, act
 from tests.support.series.passes import book as visit
 from tests.support.series.priced_dates import PRICED, TIMES
 from tests.support.series.series import a_series, dates
-from veltrix.commands.booked_occurrences import contact_of
+from veltrix.commands.booked_occurrences import decrypt_contact
 from veltrix.domain.event import instant_ms
 from veltrix.encoding.encryption import DateBefore
 
@@ -158,7 +158,7 @@ async def test_another_date_knows_which_one_it_replaces():
         for event, before in ((events[1], "2031-03-18T19:00"), (events[2], "2031-03-25T19:00")):
             link = (await take(house, link, event)).headers["location"].split("/r/")[1].partition("?")[0]
             made = (await house.public.get(f"/v1/registrations/{link}")).json()["registration"]
-            contact = await contact_of(
+            contact = await decrypt_contact(
                 house.service.base.ports.vault, await house.ledger.registration(made["id"])
             )
             assert contact.instead_of == DateBefore(before, booked=False)

@@ -18,7 +18,7 @@ from tests.support.site.wallet_settings import configured, wallet_files
 from veltrix.app import service_settings
 from veltrix.domain.limits import GOOGLE_TOKEN_MAX_CHARS
 from veltrix.wallets.google import SAVE_URL
-from veltrix.wallets.pass_content import PassContent
+from veltrix.wallets.pass_content import WalletPassContent
 
 PUSH = "a1b2c3"
 
@@ -160,7 +160,7 @@ def test_the_longest_ticket_fits_into_a_link(files):
     long = "Ü" * 500
     times = ("2031-10-04T19:00:00+02:00", "2031-10-04T22:00:00+02:00")
     url = f"https://tickets.example.org/t/{'a' * 26}/{'T' * 25}"
-    content = PassContent(
+    content = WalletPassContent(
         f"reg_{'0' * 32}", 1, 0, f"evt_{'0' * 32}", long, long, long, *times, long, long, url, "T" * 25,
         "#336699", "en",
     )  # fmt: skip

@@ -19,7 +19,7 @@ from tests.support.notification.stage import Parts, Stage
 from veltrix.adapters.memory import MemoryNotificationSettings
 from veltrix.domain import limits
 from veltrix.domain.facts import FactKind
-from veltrix.encoding.encryption import seal_secret
+from veltrix.encoding.encryption import encrypt_secret
 from veltrix.notification.stores import OptionalStores
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
@@ -115,7 +115,7 @@ class House:
         organizer = stage.facts[0].fact.organizer
         stage.facts.clear()
         await notification_settings.put_endpoint(Endpoint(**{**_fields(endpoint), "organizer": organizer}))
-        sealed = seal_secret(b"whsec_c2VjcmV0", KEY, b"n" * 12, endpoint.id, "sec_1")
+        sealed = encrypt_secret(b"whsec_c2VjcmV0", KEY, b"n" * 12, endpoint.id, "sec_1")
         await notification_settings.add_secret(SigningSecret("sec_1", endpoint.id, Scheme.V1, sealed, 1))
         house = cls(stage, store, notification_settings, sink)
         at = stage.state.next_seq - 1

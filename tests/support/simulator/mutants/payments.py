@@ -68,8 +68,8 @@ MUTANTS = (
         (
             Patch(
                 "veltrix.series.passes.visits",
-                "        command = ReturnVisit(value.card, record.id)\n",
-                '        command = ReturnVisit(value.card, "vis_none")\n',
+                "        command = ReturnVisit(visit.card, record.id)\n",
+                '        command = ReturnVisit(visit.card, "vis_none")\n',
             ),
         ),
         seeds=20,

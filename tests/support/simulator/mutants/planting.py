@@ -6,6 +6,8 @@ its own (`tests.support.simulator.mutants.search`).
 
 from __future__ import annotations
 
+import builtins
+import symtable
 import sys
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -93,16 +95,34 @@ def plant(mutant: Mutant) -> None:
 
 
 def check(mutant: Mutant) -> None:
-    """Raise `Misplanted` unless every patch of the mutant fits the source as it is."""
+    """Raise `Misplanted` unless every patch of the mutant fits the source as it is.
+
+    A replacement must not use an undefined name: its `NameError` would count as finding the bug.
+    """
     for module in {patch.module for patch in mutant.patches}:
         spec = PathFinder.find_spec(module.rpartition(".")[2], _folders(module))
         if spec is None or spec.origin is None:
             raise Misplanted(f"there is no module {module}")
-        source = SourceFileLoader(module, spec.origin).get_source(module) or ""
+        source = original = SourceFileLoader(module, spec.origin).get_source(module) or ""
         for patch in mutant.patches:
             if patch.module == module:
                 source = patch.planted_in(source)
         compile(source, spec.origin, "exec")
+        if undefined := _undefined_globals(source) - _undefined_globals(original):
+            raise Misplanted(f"{module} does not define {', '.join(sorted(undefined))}")
+
+
+def _undefined_globals(source: str) -> set[str]:
+    """The global names that the source reads, but neither defines nor imports."""
+    top = symtable.symtable(source, "<mutant>", "exec")
+    defined = {symbol.get_name() for symbol in top.get_symbols() if symbol.is_local()}
+    used: set[str] = set()
+    tables = [top]
+    while tables:
+        table = tables.pop()
+        tables += table.get_children()
+        used |= {symbol.get_name() for symbol in table.get_symbols() if symbol.is_global()}
+    return used - defined - set(dir(builtins))
 
 
 def _folders(module: str) -> list[str]:

@@ -27,10 +27,10 @@ MUTANTS = (
         (
             Patch(
                 _DESK,
-                "                appended = self._not_appended(envelope, progress, error)\n",
+                "                appended = self._append_problem(envelope, progress, error)\n",
                 "                appended = Appended(partition, progress.end_offset, 0)\n"
                 "                if not isinstance(error, OutcomeUnknown):\n"
-                "                    appended = self._not_appended(envelope, progress, error)\n",
+                "                    appended = self._append_problem(envelope, progress, error)\n",
             ),
         ),
     ),
@@ -50,8 +50,10 @@ MUTANTS = (
             ),
             Patch(
                 "veltrix.registrations.register",
-                "        self._submitter.gateway.admit(entry.partition, event, newcomer=True)",
-                "        _ = event",
+                "        self._submitter.gateway.admit(\n"
+                "            cached_event.partition, event_id, newcomer=True\n"
+                "        )",
+                "        _ = event_id",
             ),
         ),
     ),
@@ -96,8 +98,8 @@ MUTANTS = (
         (
             Patch(
                 _DESK,
-                "            found = waiters.pop(decision.command + decision.fingerprint, None)\n",
-                "            found = next((waiters.pop(key) for key in list(waiters) "
+                "            waiting = waiters.pop(decision.command + decision.fingerprint, None)\n",
+                "            waiting = next((waiters.pop(key) for key in list(waiters) "
                 "if key.startswith(decision.command)), None)\n",
             ),
         ),
@@ -111,8 +113,8 @@ MUTANTS = (
         (
             Patch(
                 _ERASURES,
-                " or any(each is not None and self._same(each.email) for each in data.attendees)",
-                "",
+                "attendee is not None and self._matches(attendee.email) for attendee in data.attendees",
+                "False for attendee in data.attendees",
             ),
         ),
         seeds=60,
@@ -122,7 +124,7 @@ MUTANTS = (
     Mutant(
         "the contact is erased with a guest",
         "an erasure covers the person, and nobody else",
-        (Patch(_ERASURES, "_Named(key_id, envelope.id, whole)", "_Named(key_id, envelope.id, True)"),),
+        (Patch(_ERASURES, "_KeyUsage(key_id, envelope.id, whole)", "_KeyUsage(key_id, envelope.id, True)"),),
         seeds=60,
         features=("guests",),
     ),
@@ -132,7 +134,7 @@ MUTANTS = (
         (
             Patch(
                 _ERASURES,
-                "            if guest is not None and guest.person == self._usual:\n",
+                "            if guest is not None and guest.person == self._usual_hash:\n",
                 "            if False:\n",
             ),
         ),

@@ -1,4 +1,4 @@
-"""Reads the incoming payments in CAMT files: account reports, statements and notifications of ISO 20022
+"""Parses the incoming payments in ISO 20022 CAMT files: account reports, bank statements and notifications
 (camt.052, camt.053 and camt.054, all versions)."""
 
 from __future__ import annotations
@@ -14,9 +14,9 @@ from xml.etree.ElementTree import (
     XMLParser,
 )
 
-from veltrix.payments.bank.statements.transactions import Booking
+from veltrix.payments.bank.statements.transactions import BankTransaction
 from veltrix.spreadsheets.csv_reader import decode
-from veltrix.spreadsheets.reader_protocol import Fault, Unreadable
+from veltrix.spreadsheets.reader_protocol import ReaderFault, UnreadableFile
 
 _UTF_16: Final = (BOM_UTF16_LE, BOM_UTF16_BE)
 _BOOKED: Final = ("", "BOOK")
@@ -30,13 +30,13 @@ class _Entries(TreeBuilder):
     def __init__(self, rows_max: int) -> None:
         super().__init__()
         self._rows_max = rows_max
-        self.found: list[Booking] = []
+        self.found: list[BankTransaction] = []
         self.is_camt = False
         self._entry = 0
 
     def doctype(self, *_: object) -> NoReturn:
         """No bank sends a document type, and it may define entities."""
-        raise Unreadable(Fault("", "no_bank_file"))
+        raise UnreadableFile(ReaderFault("", "no_bank_file"))
 
     def start(self, tag: str, attrs: dict[str, str]) -> Element:
         """An element begins."""
@@ -51,13 +51,13 @@ class _Entries(TreeBuilder):
             self._entry += 1
             self.found += _payments(element, self._entry)
             if len(self.found) > self._rows_max:
-                raise Unreadable(Fault("", "too_many", {"most": self._rows_max}))
+                raise UnreadableFile(ReaderFault("", "too_many", {"most": self._rows_max}))
             element.clear()
         return element
 
 
-def read_camt(raw: bytes, rows_max: int) -> list[Booking]:
-    """The incoming payments. `row` is the number of the entry. Raises `Unreadable`."""
+def read_camt(raw: bytes, rows_max: int) -> list[BankTransaction]:
+    """The incoming payments. `row` is the number of the entry. Raises `UnreadableFile`."""
     entries = _Entries(rows_max)
     parser = XMLParser(target=entries)  # noqa: S314 - see the import
     try:
@@ -65,13 +65,13 @@ def read_camt(raw: bytes, rows_max: int) -> list[Booking]:
         parser.feed(decode(raw)[0] if raw.startswith(_UTF_16) else raw)
         parser.close()
     except (ParseError, ValueError, LookupError):
-        raise Unreadable(Fault("", "no_bank_file")) from None
+        raise UnreadableFile(ReaderFault("", "no_bank_file")) from None
     if not entries.is_camt:
-        raise Unreadable(Fault("", "no_bank_file"))
+        raise UnreadableFile(ReaderFault("", "no_bank_file"))
     return entries.found
 
 
-def _payments(entry: Element, number: int) -> Iterator[Booking]:
+def _payments(entry: Element, number: int) -> Iterator[BankTransaction]:
     """The payments of an entry. One entry may have several, such as all of a day."""
     if _text(entry, "Sts/Cd") not in _BOOKED or (
         entry.find("Sts/Cd") is None and _text(entry, "Sts") not in _BOOKED
@@ -90,11 +90,13 @@ def _payments(entry: Element, number: int) -> Iterator[Booking]:
             yield _booking(entry, [part], number, *found)
 
 
-def _booking(entry: Element, parts: list[Element], number: int, amount: Decimal, currency: str) -> Booking:
+def _booking(
+    entry: Element, parts: list[Element], number: int, amount: Decimal, currency: str
+) -> BankTransaction:
     (part,) = parts
     payer = next((name for role in _PAYERS if (name := _name(part, role))), "")
     texts = [each.text.strip() for name in _TEXTS for each in part.iter(name) if each.text]
-    return Booking(
+    return BankTransaction(
         row=number,
         amount=amount,
         currency=currency,

@@ -1,4 +1,4 @@
-"""Recognizes what the columns of a bank's export are, by their headings and cells."""
+"""Detects the meaning of each column in a tabular bank statement, from its heading and its cells."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ from typing import Final, NamedTuple
 
 from veltrix.domain import limits
 from veltrix.domain.currencies import MINOR_DIGITS
-from veltrix.formatting.name_matching import folded
-from veltrix.formatting.number_parsing import Number, currency_of, parse_number
+from veltrix.formatting.name_matching import fold_name
+from veltrix.formatting.number_parsing import ParsedNumber, currency_of, parse_number
 
 
-class Field(StrEnum):
+class StatementField(StrEnum):
     """What a column of a bank's export can be. `AMOUNT` has a sign, or a direction beside it."""
 
     DAY = "day"
@@ -33,13 +33,15 @@ class Field(StrEnum):
 
 
 _WORDS_IN: Final = tomllib.loads((files(__package__) / "bank_words.toml").read_text("utf-8"))
-_HEADINGS: Final = {Field(field): frozenset(names.split()) for field, names in _WORDS_IN["headings"].items()}
+_HEADINGS: Final = {
+    StatementField(field): frozenset(names.split()) for field, names in _WORDS_IN["headings"].items()
+}
 _FIELD_OF: Final = {name: field for field, names in _HEADINGS.items() for name in names}
-_MONEY: Final = frozenset({Field.AMOUNT, Field.CREDIT})
+_MONEY: Final = frozenset({StatementField.AMOUNT, StatementField.CREDIT})
 # Headings that are not in the list are understood by a word in them, such as `Transaction amount`.
 _WORDS_OF: Final = {
     field: _HEADINGS[field] - {"value", "total", "valor", "vs", "label"}
-    for field in (Field.AMOUNT, Field.TEXT)
+    for field in (StatementField.AMOUNT, StatementField.TEXT)
 }
 _ANYBODY: Final = frozenset({"name", "naam", "payee"})
 """Headings of the payer, unless another column is surely about the payer."""
@@ -71,14 +73,14 @@ _BRACKETS: Final = re.compile(r"\(([^)]*)\)|\[([^]]*)\]")
 _SURE_HEADINGS: Final = 2
 
 
-class Column(NamedTuple):
+class StatementColumn(NamedTuple):
     """What a column is, and the currency that its heading names."""
 
-    field: Field | None
+    field: StatementField | None
     currency: str = ""
 
 
-def read_heading(text: str, usual: str) -> Column:
+def read_heading(text: str, usual: str) -> StatementColumn:
     """The meaning of a heading such as `Amount (GBP)`, `Betrag in €` or `#Kwota`.
 
     `usual` is the currency of signs that several share.
@@ -86,15 +88,15 @@ def read_heading(text: str, usual: str) -> Column:
     words = text.replace("*", "").replace("_", " ").split()
     currencies = [_currency(word.strip("()[].:,"), usual) for word in words]
     kept = [word for word, currency in zip(words, currencies, strict=True) if not currency]
-    while len(kept) not in (0, 1, len(words)) and folded(kept[-1]) in _LINKS:
+    while len(kept) not in (0, 1, len(words)) and fold_name(kept[-1]) in _LINKS:
         kept.pop()
     plain = " ".join(kept)
     name = _name(plain)
     field = _FIELD_OF.get(name) or _FIELD_OF.get(_name(_BRACKETS.sub("", plain)))
     if field is None and not _OTHER_MONEY.search(name):
-        parts = set(_WORDS.findall(folded(plain)))
+        parts = set(_WORDS.findall(fold_name(plain)))
         field = next((each for each, words in _WORDS_OF.items() if words & parts), None)
-    return Column(field, next(filter(None, currencies), ""))
+    return StatementColumn(field, next(filter(None, currencies), ""))
 
 
 def _currency(word: str, usual: str) -> str:
@@ -104,7 +106,7 @@ def _currency(word: str, usual: str) -> str:
 
 
 def _name(text: str) -> str:
-    return "".join(_WORDS.findall(folded(text)))
+    return "".join(_WORDS.findall(fold_name(text)))
 
 
 def score(row: Sequence[str]) -> int:
@@ -115,7 +117,7 @@ def score(row: Sequence[str]) -> int:
     return len(found) if found & _MONEY and len(found) >= _SURE_HEADINGS else 0
 
 
-def columns_of(heading: Sequence[str], rows: Sequence[Sequence[str]], usual: str) -> list[Column]:
+def columns_of(heading: Sequence[str], rows: Sequence[Sequence[str]], usual: str) -> list[StatementColumn]:
     """What each column is, by its heading and its cells. The cells decide where a word has two meanings, such
     as `Valuta` or `Credit`, and where there is no heading."""
     width = min(max(map(len, [heading, *rows]), default=0), limits.SPREADSHEET_COLUMNS_MAX)
@@ -124,39 +126,51 @@ def columns_of(heading: Sequence[str], rows: Sequence[Sequence[str]], usual: str
         text = heading[index] if index < len(heading) else ""
         cells = {row[index].strip() for row in rows if index < len(row)} - {""}
         column = read_heading(text, usual)
-        found.append(Column(_fitting(column.field, text, cells), column.currency))
-    accounts = [index for index, column in enumerate(found) if column.field is Field.ACCOUNT]
+        found.append(StatementColumn(_fitting(column.field, text, cells), column.currency))
+    accounts = [index for index, column in enumerate(found) if column.field is StatementField.ACCOUNT]
     theirs = [index for index in accounts if index >= len(heading) or _name(heading[index]) != _IBAN]
     for index in set(accounts) - set(theirs) if theirs else ():  # that of the organizer
-        found[index] = Column(None)
-    payers = [index for index, column in enumerate(found) if column.field is Field.PAYER]
+        found[index] = StatementColumn(None)
+    payers = [index for index, column in enumerate(found) if column.field is StatementField.PAYER]
     sure = [index for index in payers if index >= len(heading) or _name(heading[index]) not in _ANYBODY]
     for index in set(payers) - set(sure) if sure else ():
-        found[index] = Column(None)
+        found[index] = StatementColumn(None)
     return found
 
 
-def _fitting(field: Field | None, heading: str, cells: set[str]) -> Field | None:
+def _fitting(field: StatementField | None, heading: str, cells: set[str]) -> StatementField | None:
     """The field that the cells of a column can be."""
-    if not cells or field in (Field.TEXT, Field.PAYER, Field.ACCOUNT, Field.BANK_ID, Field.STATUS):
+    if not cells or field in (
+        StatementField.TEXT,
+        StatementField.PAYER,
+        StatementField.ACCOUNT,
+        StatementField.BANK_ID,
+        StatementField.STATUS,
+    ):
         return field
-    words = {folded(cell) or cell for cell in cells}
+    words = {fold_name(cell) or cell for cell in cells}
     # A single letter may be anything, such as a country, unless the heading says that it is a direction.
     if words <= _IN | _OUT and (field or not heading.strip() or any(len(word) > 1 for word in words)):
-        return Field.DIRECTION
+        return StatementField.DIRECTION
     if words <= _BOOKED | _NOT_ARRIVED:
-        return Field.STATUS
-    if field in (Field.AMOUNT, Field.CREDIT, Field.DEBIT, Field.DIRECTION, Field.BALANCE):
+        return StatementField.STATUS
+    if field in (
+        StatementField.AMOUNT,
+        StatementField.CREDIT,
+        StatementField.DEBIT,
+        StatementField.DIRECTION,
+        StatementField.BALANCE,
+    ):
         numbers = sum(read_amount(cell, "") is not None for cell in cells)
         if numbers * 2 > len(cells):
-            return Field.AMOUNT if field is Field.DIRECTION else field
-        return Field.DIRECTION if field is Field.DIRECTION else None
+            return StatementField.AMOUNT if field is StatementField.DIRECTION else field
+        return StatementField.DIRECTION if field is StatementField.DIRECTION else None
     if all(cell.upper() in MINOR_DIGITS for cell in cells):
-        return Field.CURRENCY
-    return None if field is Field.CURRENCY else field
+        return StatementField.CURRENCY
+    return None if field is StatementField.CURRENCY else field
 
 
-def read_amount(cell: str, usual: str) -> tuple[Number, str] | None:
+def read_amount(cell: str, usual: str) -> tuple[ParsedNumber, str] | None:
     """An amount, negative if a letter beside it says so, and the currency beside it; None for another text.
 
     `usual` is the currency of signs that several share.
@@ -168,39 +182,46 @@ def read_amount(cell: str, usual: str) -> tuple[Number, str] | None:
         if way is None and not currency_of(word, usual):
             return None
         if number is not None and way == -1:
-            number = Number({point: -abs(value) for point, value in number.readings.items()}, number.words)
+            number = ParsedNumber(
+                {point: -abs(value) for point, value in number.readings.items()}, number.words
+            )
     return None if number is None else (number, currency)
 
 
 def direction(text: str) -> int | None:
     """1 for money that came in, -1 for money that went out, None for another text."""
-    word = folded(text) or text.strip()
+    word = fold_name(text) or text.strip()
     return 1 if word in _IN else -1 if word in _OUT else None
 
 
 def has_not_arrived(text: str) -> bool:
     """Whether a cell says that money has not arrived, or not for good."""
-    return folded(text) in _NOT_ARRIVED
+    return fold_name(text) in _NOT_ARRIVED
 
 
 def is_balance(text: str) -> bool:
     """Whether a row has a balance or a sum, by its text."""
-    return bool(_BALANCE_ROW.match(folded(text)))
+    return bool(_BALANCE_ROW.match(fold_name(text)))
 
 
-def guessed(rows: Sequence[Sequence[str]]) -> list[Column]:
+def guessed(rows: Sequence[Sequence[str]]) -> list[StatementColumn]:
     """What the columns of a file without headings probably are: one amount, dates, and texts."""
     columns = columns_of([], rows, "")
     for index, column in enumerate(columns):
         cells = [row[index].strip() for row in rows if index < len(row) and row[index].strip()]
         if column.field is None and cells:
-            columns[index] = Column(next((field for field, fits in _SHAPES if all(map(fits, cells))), None))
-    amounts = [index for index, column in enumerate(columns) if column.field is Field.AMOUNT]
+            columns[index] = StatementColumn(
+                next((field for field, fits in _SHAPES if all(map(fits, cells))), None)
+            )
+    amounts = [index for index, column in enumerate(columns) if column.field is StatementField.AMOUNT]
     if len(amounts) == 2 and all(_is_one_way(*(_cell(row, index) for index in amounts)) for row in rows):
-        columns[amounts[0]], columns[amounts[1]] = Column(Field.DEBIT), Column(Field.CREDIT)
+        columns[amounts[0]], columns[amounts[1]] = (
+            StatementColumn(StatementField.DEBIT),
+            StatementColumn(StatementField.CREDIT),
+        )
     elif len(amounts) > 1 or not _have_direction(rows, amounts, columns):
         for index in amounts:  # one may be the balance
-            columns[index] = Column(None)
+            columns[index] = StatementColumn(None)
     return columns
 
 
@@ -213,13 +234,15 @@ def _is_one_way(went_out: str, came_in: str) -> bool:
     return not went_out or (went_out[0] == "-" and not came_in)
 
 
-def _have_direction(rows: Sequence[Sequence[str]], amounts: list[int], columns: list[Column]) -> bool:
+def _have_direction(
+    rows: Sequence[Sequence[str]], amounts: list[int], columns: list[StatementColumn]
+) -> bool:
     """Whether amounts have signs. If none has one, a column with two short words may say their direction."""
     if any("-" in _cell(row, index) for row in rows for index in amounts):
         return True
     for index, column in enumerate(columns):
         cells = [cell for row in rows if (cell := _cell(row, index))]
-        short = column.field is Field.TEXT and max(map(len, cells)) <= _SHORT_CHARS
+        short = column.field is StatementField.TEXT and max(map(len, cells)) <= _SHORT_CHARS
         if short and len(set(cells)) == 2 < len(cells):
             return False
     return True
@@ -227,9 +250,9 @@ def _have_direction(rows: Sequence[Sequence[str]], amounts: list[int], columns: 
 
 _SHORT_CHARS: Final = 12
 _SHAPES: Final = (
-    (Field.DAY, re.compile(r"\d{1,4}[./-]\d{1,2}[./-]\d{1,4}(?:[ T].*)?").fullmatch),
-    (Field.AMOUNT, re.compile(r"[+-]?\d[\d.,' ]*[.,]\d\d?").fullmatch),
-    (Field.ACCOUNT, re.compile(r"[A-Z]{2}\d\d[A-Z0-9 ]{10,}").fullmatch),
-    (Field.CURRENCY, MINOR_DIGITS.__contains__),
-    (Field.TEXT, re.compile(r"(?s).*[^\W\d_].*").fullmatch),
+    (StatementField.DAY, re.compile(r"\d{1,4}[./-]\d{1,2}[./-]\d{1,4}(?:[ T].*)?").fullmatch),
+    (StatementField.AMOUNT, re.compile(r"[+-]?\d[\d.,' ]*[.,]\d\d?").fullmatch),
+    (StatementField.ACCOUNT, re.compile(r"[A-Z]{2}\d\d[A-Z0-9 ]{10,}").fullmatch),
+    (StatementField.CURRENCY, MINOR_DIGITS.__contains__),
+    (StatementField.TEXT, re.compile(r"(?s).*[^\W\d_].*").fullmatch),
 )

@@ -1,4 +1,5 @@
-"""Reads the incoming payments in MT940 files, as SWIFT defines them and banks vary them."""
+"""Parses the incoming payments in MT940 bank statements, in SWIFT's format and the variants of individual
+banks."""
 
 from __future__ import annotations
 
@@ -8,7 +9,7 @@ from datetime import date
 from decimal import Decimal
 from typing import Final
 
-from veltrix.payments.bank.statements.transactions import Booking
+from veltrix.payments.bank.statements.transactions import BankTransaction
 
 _TAG: Final = re.compile(r"^:(\d\d[A-Z]?|NS):", re.MULTILINE)
 _STATEMENT: Final = re.compile(r"(?:\A|[\r\n]):(?:60[FM]:[CD]|61:)\d{6}")
@@ -32,7 +33,7 @@ def is_mt940(text: str) -> bool:
     return _STATEMENT.search(text) is not None
 
 
-def read_mt940(text: str) -> list[Booking]:
+def read_mt940(text: str) -> list[BankTransaction]:
     """The incoming payments. `row` is the line of the file."""
     text = text.replace("\r\n", "\n").replace("\r", "\n")
     currency, found = "", []
@@ -59,14 +60,14 @@ def _tags(text: str) -> Iterator[tuple[int, str, str]]:
         yield line, mark[1], re.split(r"\n-(?:\}|\n|$)", value)[0].strip("\n")
 
 
-def _payment(line: int, value: str, currency: str) -> Booking | None:
+def _payment(line: int, value: str, currency: str) -> BankTransaction | None:
     """The payment in a statement line; None for debits, and for what is expected or reversed."""
     match = _LINE.match(value)
     if match is None or match[3] != "C":
         return None
     amount = Decimal(match[5].replace(".", "").replace(",", ".").rstrip("."))
     reference, _, bank_id = (part.strip().replace("NONREF", "") for part in match[7].partition("//"))
-    return Booking(line, amount, currency, _day(match[1], match[2]), reference, bank_id=bank_id)
+    return BankTransaction(line, amount, currency, _day(match[1], match[2]), reference, bank_id=bank_id)
 
 
 def _day(value_day: str, entry_day: str | None) -> str:
@@ -86,7 +87,7 @@ def _day(value_day: str, entry_day: str | None) -> str:
     return min(days, key=lambda day: abs(day - value), default=value).isoformat()
 
 
-def _describe(booking: Booking, value: str) -> None:
+def _describe(booking: BankTransaction, value: str) -> None:
     """Read what the bank says about a payment, in fields or as a text."""
     joined = value.replace("\n", "")
     booking.other = joined

@@ -1,8 +1,8 @@
-"""Reads the incoming payments in a bank's file: a table, CAMT, MT940, or a ZIP archive with these. Runs in a
-separate process, because files are untrusted.
+"""Parses the incoming payments in a bank statement: a table, CAMT, MT940, or a ZIP archive of these. Runs in
+a separate process, because the files are untrusted.
 
-A payment keeps its identity (`BankRow.key`) whatever happens to its row: when it is exported again, saved by
-a spreadsheet, or comes in another format.
+A payment has a stable `key`, which stays the same when the statement is exported again, saved by a
+spreadsheet program, or comes in another format.
 """
 
 from __future__ import annotations
@@ -22,20 +22,20 @@ import msgspec
 from veltrix.domain import limits
 from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.domain.money.payment_reference import event_key, find_payment_references, named_event
-from veltrix.formatting.name_matching import folded, same
+from veltrix.formatting.name_matching import fold_name, name_key
 from veltrix.payments.bank.statements import columns as bank_columns
 from veltrix.payments.bank.statements.camt import read_camt
 from veltrix.payments.bank.statements.mt940 import is_mt940, read_mt940
-from veltrix.payments.bank.statements.table import Table, bookings, table_of
-from veltrix.payments.bank.statements.transactions import Booking
-from veltrix.spreadsheets.column_mapping import letters
+from veltrix.payments.bank.statements.table import StatementTable, bookings, table_of
+from veltrix.payments.bank.statements.transactions import BankTransaction
+from veltrix.spreadsheets.column_mapping import column_letters
 from veltrix.spreadsheets.csv_reader import decode, read_delimited
 from veltrix.spreadsheets.reader_protocol import (
-    Fault,
+    FileOverview,
     FileReport,
-    Overview,
+    ReaderFault,
     SeenColumn,
-    Unreadable,
+    UnreadableFile,
 )
 from veltrix.spreadsheets.workbook_reader import is_workbook, read_workbook
 
@@ -48,7 +48,7 @@ _XML: Final = re.compile(rb"(?:\xef\xbb\xbf|\xff\xfe|\xfe\xff)?[\0\s]*<")
 _OF_WORKBOOKS: Final = frozenset({"[Content_Types].xml", "content.xml"})
 
 
-class BankOrder(msgspec.Struct):
+class StatementParseParams(msgspec.Struct):
     """How to read the file of an event.
 
     `others` are the organizer's other events. `currency` is that of files which name none. `columns` has the
@@ -64,7 +64,7 @@ class BankOrder(msgspec.Struct):
     decimal: str = ""
 
 
-class BankRow(msgspec.Struct):
+class StatementPayment(msgspec.Struct):
     """An incoming payment that is booked.
 
     `amount_minor` is in minor units of `currency`. `day` is ISO 8601 or empty, `text` what the payer wrote,
@@ -86,27 +86,27 @@ class BankRow(msgspec.Struct):
     elsewhere: str = ""
 
 
-class BankFile(msgspec.Struct):
+class ParsedStatement(msgspec.Struct):
     """The payments in a file, or what is wrong with it."""
 
-    rows: list[BankRow] = []
-    faults: list[Fault] = []
+    rows: list[StatementPayment] = []
+    faults: list[ReaderFault] = []
 
 
 def read_bank_file(source: BinaryIO, output: BinaryIO, folder: str) -> None:
-    """Read a `BankOrder` and the file after it; write a `BankFile`."""
-    order = msgspec.json.decode(source.readline(), type=BankOrder)
+    """Read a `StatementParseParams` and the file after it; write a `ParsedStatement`."""
+    order = msgspec.json.decode(source.readline(), type=StatementParseParams)
     try:
-        found = BankFile(list(_identified(source.read(), order)))
-    except Unreadable as error:
-        found = BankFile(faults=list(error.faults))
+        found = ParsedStatement(list(_identified(source.read(), order)))
+    except UnreadableFile as error:
+        found = ParsedStatement(faults=list(error.faults))
     output.write(msgspec.json.encode(found))
 
 
 def look_at_bank_file(source: BinaryIO, output: BinaryIO, folder: str) -> None:
-    """Read a `BankOrder` and the table after it; write an `Overview` of its columns."""
-    order = msgspec.json.decode(source.readline(), type=BankOrder)
-    seen = Overview(FileReport())
+    """Read a `StatementParseParams` and the table after it; write an `FileOverview` of its columns."""
+    order = msgspec.json.decode(source.readline(), type=StatementParseParams)
+    seen = FileOverview(FileReport())
     try:
         table = _table(source.read(), order)
         rows = [row for row in table.rows[table.start :] if row]
@@ -116,13 +116,13 @@ def look_at_bank_file(source: BinaryIO, output: BinaryIO, folder: str) -> None:
             cells = [row[index].strip() for row in rows[:_LOOKED_AT] if index < len(row)]
             samples = [cell[:_SAMPLE_CHARS] for cell in cells if cell][:_SAMPLES]
             if heading or samples:
-                seen.columns.append(SeenColumn(letters(index), heading, samples, column.field))
-    except Unreadable as error:
+                seen.columns.append(SeenColumn(column_letters(index), heading, samples, column.field))
+    except UnreadableFile as error:
         seen.faults = error.faults
     output.write(msgspec.json.encode(seen))
 
 
-def _identified(raw: bytes, order: BankOrder) -> Iterator[BankRow]:
+def _identified(raw: bytes, order: StatementParseParams) -> Iterator[StatementPayment]:
     """The payments of all files, each once."""
     known, own = set(), event_key(order.event)
     others = {key: each for each in order.others if (key := event_key(each)) != own}
@@ -135,7 +135,7 @@ def _identified(raw: bytes, order: BankOrder) -> Iterator[BankRow]:
                 row.elsewhere = named_event(f"{booking.text} {booking.other}", others)
                 yield row
         if len(known) > order.rows_max:
-            raise Unreadable(Fault("", "too_many", {"most": order.rows_max}))
+            raise UnreadableFile(ReaderFault("", "too_many", {"most": order.rows_max}))
 
 
 def _files(raw: bytes) -> Iterator[bytes]:
@@ -150,22 +150,22 @@ def _files(raw: bytes) -> Iterator[bytes]:
                 yield raw
                 return
             if not parts:
-                raise Unreadable(Fault("", "no_bank_file"))
+                raise UnreadableFile(ReaderFault("", "no_bank_file"))
             if len(parts) > limits.BANK_FILES_MAX or (
                 sum(part.file_size for part in parts) > limits.SPREADSHEET_READ_FILE_MAX_BYTES
             ):
-                raise Unreadable(Fault("", "large_workbook"))
+                raise UnreadableFile(ReaderFault("", "large_workbook"))
             for part in parts:
                 yield archive.read(part)
     except (zipfile.BadZipFile, ValueError, NotImplementedError, RuntimeError):  # the last one: a password
-        raise Unreadable(Fault("", "no_bank_file")) from None
+        raise UnreadableFile(ReaderFault("", "no_bank_file")) from None
 
 
 def _is_shown(name: str) -> bool:
     return not name.startswith("__MACOSX/") and not name.rpartition("/")[2].startswith(".")
 
 
-def _bookings(raw: bytes, order: BankOrder) -> Iterable[Booking]:
+def _bookings(raw: bytes, order: StatementParseParams) -> Iterable[BankTransaction]:
     if not is_workbook(raw):
         if _XML.match(raw):
             return read_camt(raw, order.rows_max)
@@ -175,31 +175,31 @@ def _bookings(raw: bytes, order: BankOrder) -> Iterable[Booking]:
     return bookings(_table(raw, order), order.currency, order.decimal)
 
 
-def _table(raw: bytes, order: BankOrder) -> Table:
+def _table(raw: bytes, order: StatementParseParams) -> StatementTable:
     if is_workbook(raw):
         rows = read_workbook(raw, order.rows_max, bank_columns.score)[3]
     else:
         text = decode(raw, order.charset)[0]
         if text.lstrip()[:1] == "<" or text.startswith(("%PDF", "{\\rtf")) or is_mt940(text):
-            raise Unreadable(Fault("", "no_bank_file"))
+            raise UnreadableFile(ReaderFault("", "no_bank_file"))
         rows = read_delimited(text, order.rows_max, bank_columns.score, damaged=True)[0]
     return table_of(rows, order.currency, order.columns)
 
 
-def _row(booking: Booking, event: str, twins: Counter[tuple[object, ...]]) -> BankRow:
+def _row(booking: BankTransaction, event: str, twins: Counter[tuple[object, ...]]) -> StatementPayment:
     """The payment with its identity. `twins` counts equal payments in one file."""
     digits = MINOR_DIGITS.get(booking.currency, 2)
     amount_minor = round(booking.amount.scaleb(digits))
     if amount_minor > limits.PRICE_MAX_MINOR:
         most = f"{Decimal(limits.PRICE_MAX_MINOR).scaleb(-digits)} {booking.currency}"
-        raise Unreadable(Fault("/amount", "too_large", {"most": most}))
+        raise UnreadableFile(ReaderFault("/amount", "too_large", {"most": most}))
     references = find_payment_references(booking.text, event) or find_payment_references(booking.other, event)
     # Formats shorten texts and payers differently, so no more is compared than is needed.
-    of = tuple(references) or same(booking.payer) or "".join(filter(str.isalnum, folded(booking.text)))
+    of = tuple(references) or name_key(booking.payer) or "".join(filter(str.isalnum, fold_name(booking.text)))
     identity = (of, amount_minor, booking.currency, _written_day(booking.day))
     twins[identity] += 1
     key = blake2b(repr((identity, twins[identity])).encode(), digest_size=16).hexdigest()
-    return BankRow(
+    return StatementPayment(
         booking.row,
         amount_minor,
         booking.currency,

@@ -1,4 +1,5 @@
-"""Reads the incoming payments in a table: CSV as banks and spreadsheets save it, or a workbook."""
+"""Parses the incoming payments in a tabular bank statement: CSV as banks and spreadsheet programs save it, or
+a workbook."""
 
 from __future__ import annotations
 
@@ -11,27 +12,27 @@ from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.currencies import MINOR_DIGITS
-from veltrix.formatting.number_parsing import decimal_sign, parse_number
+from veltrix.formatting.number_parsing import detect_decimal_separator, parse_number
 from veltrix.payments.bank.statements import columns as bank_columns
-from veltrix.payments.bank.statements.columns import Column, Field
-from veltrix.payments.bank.statements.transactions import Booking
-from veltrix.spreadsheets.column_mapping import index_of
+from veltrix.payments.bank.statements.columns import StatementColumn, StatementField
+from veltrix.payments.bank.statements.transactions import BankTransaction
+from veltrix.spreadsheets.column_mapping import column_index
 from veltrix.spreadsheets.date_parsing import DateColumn, DayMonth
-from veltrix.spreadsheets.reader_protocol import Fault, Unreadable
+from veltrix.spreadsheets.reader_protocol import ReaderFault, UnreadableFile
 from veltrix.spreadsheets.workbook_reader import NumberCell
 
 Row = Sequence[str]
-_MONEY: Final = (Field.AMOUNT, Field.CREDIT, Field.DEBIT, Field.BALANCE)
-_WHEN: Final = (Field.DAY, Field.STATUS)
+_MONEY: Final = (StatementField.AMOUNT, StatementField.CREDIT, StatementField.DEBIT, StatementField.BALANCE)
+_WHEN: Final = (StatementField.DAY, StatementField.STATUS)
 
 
 @dataclass(slots=True)
-class Table:
+class StatementTable:
     """A file's rows, where its heading is, and what its columns are. `start` is the first row of payments."""
 
     rows: list[list[str]]
     start: int
-    columns: list[Column]
+    columns: list[StatementColumn]
 
     @property
     def heading(self) -> Row:
@@ -39,43 +40,44 @@ class Table:
         return self.rows[self.start - 1] if self.start else []
 
 
-def table_of(rows: list[list[str]], currency: str, chosen: Mapping[str, str]) -> Table:
+def table_of(rows: list[list[str]], currency: str, chosen: Mapping[str, str]) -> StatementTable:
     """The table in the rows of a file. `chosen` has fields by the letters of columns, if somebody chose."""
     first = range(min(len(rows), limits.SPREADSHEET_HEADER_ROWS_MAX))
     at = max(first, key=lambda index: bank_columns.score(rows[index]), default=0)
     if rows and bank_columns.score(rows[at]):
-        table = Table(rows, at + 1, bank_columns.columns_of(rows[at], rows[at + 1 :], currency))
+        table = StatementTable(rows, at + 1, bank_columns.columns_of(rows[at], rows[at + 1 :], currency))
     else:
         start = next((index for index, row in enumerate(rows, 1) if row and _names_columns(row)), 0)
         start = start if not any(rows[: max(start - 1, 0)]) else 0
-        table = Table(rows, start, bank_columns.guessed([row for row in rows[start:] if row]))
+        table = StatementTable(rows, start, bank_columns.guessed([row for row in rows[start:] if row]))
     if chosen:
-        fields = {index_of(letters): Field(field) for letters, field in chosen.items()}
+        fields = {column_index(letters): StatementField(field) for letters, field in chosen.items()}
         width = max(len(table.columns), *fields) + 1
         named = [column.currency for column in table.columns] + [""] * width
-        table.columns = [Column(fields.get(index), named[index]) for index in range(width)]
+        table.columns = [StatementColumn(fields.get(index), named[index]) for index in range(width)]
     return table
 
 
-def bookings(table: Table, currency: str, sign: str) -> Iterator[Booking]:
-    """The incoming payments of a table. Raises `Unreadable`.
+def bookings(table: StatementTable, currency: str, sign: str) -> Iterator[BankTransaction]:
+    """The incoming payments of a table. Raises `UnreadableFile`.
 
     `currency` is that of files which name none, `sign` the decimal sign if somebody chose it.
     """
     if not any(table.rows):
-        raise Unreadable(Fault("", "no_bank_file"))
+        raise UnreadableFile(ReaderFault("", "no_bank_file"))
     rows = table.rows[table.start :]
     at = {
-        field: [index for index, each in enumerate(table.columns) if each.field is field] for field in Field
+        field: [index for index, each in enumerate(table.columns) if each.field is field]
+        for field in StatementField
     }
     money = _money_columns(at, rows)
-    if not money or (rows and not any(_first(row, [*money, *at[Field.DEBIT]]) for row in rows)):
-        raise Unreadable(Fault("/amount", "no_amounts"))
+    if not money or (rows and not any(_first(row, [*money, *at[StatementField.DEBIT]]) for row in rows)):
+        raise UnreadableFile(ReaderFault("/amount", "no_amounts"))
     named = next((table.columns[index].currency for index in money if table.columns[index].currency), "")
-    written = {_first(row, at[Field.CURRENCY]).upper() for row in rows} & MINOR_DIGITS.keys()
+    written = {_first(row, at[StatementField.CURRENCY]).upper() for row in rows} & MINOR_DIGITS.keys()
     usual = written.pop() if len(written) == 1 else named or currency
     point = sign or _point(rows, [index for field in _MONEY for index in at[field]], usual)
-    days = _Days(rows, at[Field.DAY])
+    days = _Days(rows, at[StatementField.DAY])
     kept = [index for index, cell in enumerate(table.heading) if not _was_balance(cell)]
     signed = any((found := _amount(_first(row, money), point, currency)) and found[0] < 0 for row in rows)
     seen: Counter[str] = Counter()
@@ -85,22 +87,30 @@ def bookings(table: Table, currency: str, sign: str) -> Iterator[Booking]:
         if found is None:
             continue
         amount, beside = found
-        if amount <= 0 or _not_arrived(row, at) or _went_out(row, at[Field.DIRECTION], signed=signed):
+        if (
+            amount <= 0
+            or _not_arrived(row, at)
+            or _went_out(row, at[StatementField.DIRECTION], signed=signed)
+        ):
             continue
-        text = " ".join(filter(None, (_cell(row, index) for index in at[Field.TEXT])))
-        payer = _first(row, at[Field.PAYER])
-        if not payer and (bank_columns.is_balance(text) or (at[Field.TEXT] and not text)):
+        text = " ".join(filter(None, (_cell(row, index) for index in at[StatementField.TEXT])))
+        payer = _first(row, at[StatementField.PAYER])
+        if not payer and (bank_columns.is_balance(text) or (at[StatementField.TEXT] and not text)):
             continue
-        others = (index for index in range(len(row)) if index not in (*at[Field.TEXT], *at[Field.BALANCE]))
-        yield Booking(
+        others = (
+            index
+            for index in range(len(row))
+            if index not in (*at[StatementField.TEXT], *at[StatementField.BALANCE])
+        )
+        yield BankTransaction(
             row=number,
             amount=amount,
-            currency=_first(row, at[Field.CURRENCY]).upper() or beside or named or currency,
+            currency=_first(row, at[StatementField.CURRENCY]).upper() or beside or named or currency,
             day=days.read(row),
             text=text,
             payer=payer,
-            account=_first(row, at[Field.ACCOUNT]),
-            bank_id=_first(row, at[Field.BANK_ID]),
+            account=_first(row, at[StatementField.ACCOUNT]),
+            bank_id=_first(row, at[StatementField.BANK_ID]),
             other=" ".join(filter(None, (_cell(row, index) for index in others))),
             old_keys=tuple(_old_keys(row, kept, seen)),
         )
@@ -111,24 +121,26 @@ def _names_columns(row: Row) -> bool:
     return sum(bool(cell.strip()) for cell in row) > 1 and not any(map(str.isdigit, "".join(row)))
 
 
-def _money_columns(at: Mapping[Field, list[int]], rows: Sequence[Row]) -> list[int]:
+def _money_columns(at: Mapping[StatementField, list[int]], rows: Sequence[Row]) -> list[int]:
     """The columns that can have money that came in. One for it alone is better than one with signs."""
-    credit = at[Field.CREDIT]
-    if credit and (not at[Field.AMOUNT] or at[Field.DEBIT] or any(_first(row, credit) for row in rows)):
+    credit = at[StatementField.CREDIT]
+    if credit and (
+        not at[StatementField.AMOUNT] or at[StatementField.DEBIT] or any(_first(row, credit) for row in rows)
+    ):
         return credit
-    filled = [index for index in at[Field.AMOUNT] if any(_cell(row, index) for row in rows)]
-    return (filled or at[Field.AMOUNT])[:1]
+    filled = [index for index in at[StatementField.AMOUNT] if any(_cell(row, index) for row in rows)]
+    return (filled or at[StatementField.AMOUNT])[:1]
 
 
 def _point(rows: Iterable[Row], money: list[int], currency: str) -> str:
-    """The decimal sign, of which all amounts of the file decide. Raises `Unreadable` if they do not."""
+    """The decimal sign, of which all amounts of the file decide. Raises `UnreadableFile` if they do not."""
     cells = [cell for row in rows for index in money if (cell := _cell(row, index))]
     written = [cell for cell in cells if not isinstance(cell, NumberCell)]
-    point = decimal_sign(written, MINOR_DIGITS.get(currency, 2))
+    point = detect_decimal_separator(written, MINOR_DIGITS.get(currency, 2))
     if point is None:
         unsure = next((cell for cell in written if (found := parse_number(cell)) and not found.sure), None)
         if unsure is not None:
-            raise Unreadable(Fault("/decimal", "two_readings", {"given": unsure}))
+            raise UnreadableFile(ReaderFault("/decimal", "two_readings", {"given": unsure}))
     return point or "."
 
 
@@ -144,18 +156,18 @@ def _amount(cell: str, point: str, usual: str) -> tuple[Decimal, str] | None:
 
 
 def _went_out(row: Row, columns: Iterable[int], *, signed: bool) -> bool:
-    """Whether a column for the direction says so. Raises `Unreadable` if only it could say that, in a word
-    that we do not know."""
+    """Whether a column for the direction says so. Raises `UnreadableFile` if only it could say that, in a
+    word that we do not know."""
     for cell in filter(None, (_cell(row, index) for index in columns)):
         way = bank_columns.direction(cell)
         if way is None and not signed:
-            raise Unreadable(Fault("/direction", "unknown_direction", {"given": cell}))
+            raise UnreadableFile(ReaderFault("/direction", "unknown_direction", {"given": cell}))
         if way == -1:
             return True
     return False
 
 
-def _not_arrived(row: Row, at: Mapping[Field, list[int]]) -> bool:
+def _not_arrived(row: Row, at: Mapping[StatementField, list[int]]) -> bool:
     return any(bank_columns.has_not_arrived(_cell(row, index)) for field in _WHEN for index in at[field])
 
 

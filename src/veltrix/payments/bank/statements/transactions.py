@@ -1,4 +1,4 @@
-"""What the readers of banks' files have in common: an incoming payment as the file has it."""
+"""The common result type of the bank statement parsers: an incoming payment as the statement has it."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from decimal import Decimal
 
 
 @dataclass(slots=True)
-class Booking:
+class BankTransaction:
     """Money that came in and is booked.
 
     `day` is the booking day in ISO 8601, or empty. `text` is what the payer wrote, `other` all else that the

@@ -1,0 +1,280 @@
+"""Converts the API body of an event to an `EventSpec`, and the domain's validation faults to JSON pointers
+into that body. Parsers append validation errors to `faults`."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+
+from veltrix.domain import limits
+from veltrix.domain.event import (
+    CardTerms,
+    Category,
+    CheckInList,
+    EventSpec,
+    Form,
+    Holds,
+    PoolSpec,
+    ProgrammeItem,
+    Question,
+    RefundStep,
+    TaxPart,
+    Text,
+    Waitlist,
+    Window,
+)
+from veltrix.domain.event_validation import Fault
+from veltrix.domain.languages import best_tag, tag_of
+from veltrix.encoding.encryption import KeyedHashes
+from veltrix.formatting.time_zones import resolve_time_zone
+from veltrix.schemas.access_codes import (
+    parse_access_codes,
+    parse_code_batches,
+    parse_window,
+)
+from veltrix.schemas.events import DEFAULT_LANGUAGE, CategoryIn, EventIn, FormIn, QuestionIn, WaitlistIn
+from veltrix.schemas.payment_methods import (
+    TextIn,
+    TextOrString,
+    parse_full_refund,
+    parse_payment_terms,
+)
+from veltrix.schemas.prices import PriceIn
+from veltrix.schemas.registration_requests import check_texts, escape_pointer
+from veltrix.web.problems import FieldFault
+
+
+def parse_event_spec(
+    body: EventIn, hashes: KeyedHashes, current: EventSpec | None = None
+) -> tuple[EventSpec, list[FieldFault]]:
+    """The specification in a body, and its faults.
+
+    `current` is the event's current specification. Its access codes keep the rules of the first release until
+    they change.
+    """
+    faults: list[FieldFault] = []
+    codes = tuple(
+        parse_access_codes(body.access_codes, hashes, current.access_codes if current else (), faults)
+    )
+    keeps_legacy_codes = (
+        current is not None and not current.codes_by_category and codes == current.access_codes
+    )
+    payment, batches = body.payment or None, body.code_batches or []
+    spec = EventSpec(
+        slug=body.slug,
+        title=_parse_text("/title", body.title, faults),
+        time_zone=resolve_time_zone(body.time_zone),
+        starts_local=body.starts_at,
+        ends_local=body.ends_at,
+        pools=tuple(PoolSpec(pool.key, pool.capacity) for pool in body.pools),
+        categories=tuple(
+            _parse_category(f"/categories/{index}", category, body, faults)
+            for index, category in enumerate(body.categories)
+        ),
+        description=None
+        if body.description is None
+        else _parse_text("/description", body.description, faults),
+        venue=None if body.venue is None else _parse_text("/venue", body.venue, faults),
+        windows=_parse_windows(body, faults),
+        seats_per_registration=body.seats_per_registration,
+        seats_per_person=body.seats_per_person,
+        one_per_email=body.one_per_email,
+        waitlist=_parse_waitlist(body.waitlist),
+        holds=None if body.holds is None else Holds(body.holds.ttl_s, body.holds.registrant_may_confirm),
+        form=_parse_form(body.form, faults, current),
+        access_codes=codes,
+        reminders=None if body.reminders is None else tuple(body.reminders),
+        codes_by_category=(bool(codes or batches) and not keeps_legacy_codes)
+        or any(category.needs_code for category in body.categories),
+        code_batches=tuple(parse_code_batches(batches, faults)),
+        payment=parse_payment_terms(payment, _parse_instructions(body, faults), faults),
+        passing_on=body.passing_on is not False,
+        returning=body.returning is not False,
+        check_in_lists=_parse_check_in_lists(body, faults),
+        answers_kept_days=body.answers_kept_days,
+        archived=body.archived,
+        languages=tuple(body.languages or ()),
+        returning_until=body.returning_until,
+        refund_steps=tuple(RefundStep(step.hours, step.percent) for step in body.refund_steps or ()),
+        full_refund=parse_full_refund(body.full_refund_until or None, current, faults),
+        attendee_names=body.attendee_names,
+        programme=_parse_programme(body, faults),
+        metadata=tuple((body.metadata or {}).items()),
+    )
+    faults += check_texts("/metadata", body.metadata or {})
+    return spec, faults
+
+
+def _parse_windows(body: EventIn, faults: list[FieldFault]) -> tuple[Window, ...]:
+    return tuple(
+        parse_window(f"/windows/{index}", window.opens_at, window.closes_at, faults) or Window()
+        for index, window in enumerate(body.windows)
+    )
+
+
+def _parse_instructions(body: EventIn, faults: list[FieldFault]) -> Text | None:
+    """The organizer's additional instructions for bank transfers."""
+    transfer = body.payment.transfer if body.payment else None
+    if transfer is None or transfer.instructions is None:
+        return None
+    return _parse_text("/payment/transfer/instructions", transfer.instructions, faults)
+
+
+def _parse_form(body: FormIn, faults: list[FieldFault], current: EventSpec | None) -> Form:
+    """The form. Each question keeps its removed choices, because stored answers may refer to them."""
+    current_questions = (
+        {} if current is None else {question.key: question for question in current.form.questions}
+    )
+    questions = [
+        _parse_question(f"/form/questions/{index}", question, faults, current_questions.get(question.key))
+        for index, question in enumerate(body.questions)
+    ]
+    return Form(body.version, body.min_version, tuple(questions))
+
+
+def faults_in_body(faults: Iterable[Fault], body: EventIn) -> list[FieldFault]:
+    """Convert the domain's validation faults to faults with JSON pointers into the body."""
+    body_faults = []
+    batches = [batch.key for batch in body.code_batches or []]
+    for fault in faults:
+        parts = fault.field.split(".")
+        depth, keys = 1, [pool.key for pool in body.pools] if parts[0] == "pools" else []
+        if parts[0] == "categories":
+            keys = [category.key for category in body.categories]
+        elif parts[0] == "code_batches":
+            keys = batches
+        elif parts[0] == "check_in_lists":
+            keys = [check_in_list.key for check_in_list in body.check_in_lists or []]
+        elif parts[:2] == ["form", "questions"]:
+            depth, keys = 2, [question.key for question in body.form.questions]
+        if len(parts) > depth and parts[depth] in keys:
+            parts[depth] = str(keys.index(parts[depth]))
+        pointer = "/" + "/".join(
+            _BODY_FIELD_NAMES.get(part) or escape_pointer(part) for part in _existing_parts(parts, body)
+        )
+        body_faults.append(FieldFault(pointer, fault.code, fault.params))
+    return body_faults
+
+
+def _existing_parts(parts: list[str], body: EventIn) -> list[str]:
+    """The prefix of a path that exists in the body, which may have a plain string instead of a translated
+    text."""
+    value: object = body
+    for depth, part in enumerate(parts):
+        if isinstance(value, str):
+            return parts[:depth]
+        value = value[int(part)] if isinstance(value, list) and part.isdigit() else getattr(value, part, None)
+    return parts
+
+
+_BODY_FIELD_NAMES = {
+    "starts_local": "starts_at",
+    "ends_local": "ends_at",
+    "price_minor": "price/amount_minor",
+    "currency": "price/currency",
+    "window": "closes_at",
+    "valid": "closes_at",
+    "tax_bp": "tax_percent",
+    "rate_bp": "tax_percent",
+    "asked_with": "categories",
+}
+
+
+def _parse_text(pointer: str, text: TextOrString, faults: list[FieldFault]) -> Text:
+    if isinstance(text, TextIn):
+        faults.extend(check_texts(f"{pointer}/values", text.values))
+        values = {tag_of(tag) or tag: value for tag, value in text.values.items()}
+        default = text.default
+        return Text(default if default in values else best_tag((default,), values) or default, values)
+    faults.extend(FieldFault(pointer, fault.code) for fault in check_texts(pointer, {DEFAULT_LANGUAGE: text}))
+    return Text(DEFAULT_LANGUAGE, {DEFAULT_LANGUAGE: text})
+
+
+def _parse_category(pointer: str, body: CategoryIn, event: EventIn, faults: list[FieldFault]) -> Category:
+    pools = tuple(body.pools)
+    if not pools and len(event.pools) == 1:
+        pools = (event.pools[0].key,)
+    price = body.price or PriceIn()
+    title = body.title if body.title is not None else body.key
+    return Category(
+        body.key,
+        _parse_text(f"{pointer}/title", title, faults),
+        pools,
+        price.amount_minor,
+        price.currency,
+        parse_window(pointer, body.opens_at, body.closes_at, faults),
+        None if body.summary is None else _parse_text(f"{pointer}/summary", body.summary, faults),
+        None if body.addon_to is None else tuple(body.addon_to),
+        body.group,
+        body.hidden,
+        body.after,
+        round(body.tax_percent * 100),
+        body.minimum_minor,
+        body.needs_code,
+        tuple(
+            TaxPart(
+                _parse_text(f"{pointer}/tax_parts/{index}/title", part.title, faults),
+                part.amount_minor,
+                round(part.tax_percent * 100),
+            )
+            for index, part in enumerate(body.tax_parts)
+        ),
+        body.worth_minor,
+        None if body.card is None else CardTerms(body.card.visits, body.card.months, body.card.ticket),
+    )
+
+
+def _parse_waitlist(body: WaitlistIn | None) -> Waitlist | None:
+    return None if body is None else Waitlist(body.size, body.mode, body.promote_after_close)
+
+
+def _parse_check_in_lists(body: EventIn, faults: list[FieldFault]) -> tuple[CheckInList, ...]:
+    check_in_lists = []
+    for index, check_in_list in enumerate(body.check_in_lists or []):
+        pointer = f"/check_in_lists/{index}"
+        title = _parse_text(
+            f"{pointer}/title",
+            check_in_list.key if check_in_list.title is None else check_in_list.title,
+            faults,
+        )
+        window = parse_window(pointer, check_in_list.opens_at, check_in_list.closes_at, faults)
+        check_in_lists.append(
+            CheckInList(
+                check_in_list.key, title, tuple(check_in_list.categories), check_in_list.times, window
+            )
+        )
+    return tuple(check_in_lists)
+
+
+def _parse_programme(body: EventIn, faults: list[FieldFault]) -> tuple[ProgrammeItem, ...]:
+    items = []
+    for index, item in enumerate(body.programme or []):
+        pointer = f"/programme/{index}"
+        title = _parse_text(f"{pointer}/title", item.title, faults)
+        details = None if item.details is None else _parse_text(f"{pointer}/details", item.details, faults)
+        items.append(ProgrammeItem(item.time, title, details, item.day))
+    return tuple(items)
+
+
+def _parse_question(
+    pointer: str, body: QuestionIn, faults: list[FieldFault], current: Question | None
+) -> Question:
+    choices = {}
+    for key, label in body.choices.items():
+        if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9_-]*", key):
+            faults.append(FieldFault(f"{pointer}/choices/{escape_pointer(key)}", "no_key"))
+        choices[key] = _parse_text(f"{pointer}/choices/{escape_pointer(key)}", label, faults)
+    former = {} if current is None else dict(current.known_choices)
+    for key, label in body.former_choices.items():
+        former[key] = _parse_text(f"{pointer}/former_choices/{escape_pointer(key)}", label, faults)
+    removed = [(key, text) for key, text in former.items() if key not in choices]
+    return Question(
+        body.key,
+        _parse_text(f"{pointer}/label", body.label, faults),
+        body.kind,
+        body.scope,
+        body.required,
+        choices,
+        tuple(body.categories),
+        dict(removed[-limits.FORMER_CHOICES_MAX :]) or None,
+    )
