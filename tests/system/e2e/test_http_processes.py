@@ -10,6 +10,7 @@ import psutil
 import pytest
 
 from tests.support.e2e.running import Platform, key_of, person, until
+from veltrix.domain import limits
 
 PEOPLE = 40
 STREAMS = 12
@@ -57,11 +58,9 @@ async def test_several_http_processes_are_one_platform(platform: Platform) -> No
     await until(lambda: len(platform.mails()) == PEOPLE, "the mails, from another process")
     async with asyncio.timeout(90):
         await asyncio.gather(*streams)
-        opened = 0
-        while opened < STREAMS // 2:  # a busy process needs a moment to notice that the first ones have ended
-            while await _metric(platform, "veltrix_http_stream_clients"):  # noqa: ASYNC110 - no signal comes
-                await asyncio.sleep(1)  # each look counts as a request of this address
-            opened = await _streams_opened(platform, event, STREAMS + 1)
+        while (opened := await _streams_opened(platform, event, STREAMS + 1)) < STREAMS // 2:  # noqa: ASYNC110
+            # A process frees a closed stream at its next heartbeat. Meanwhile the rate limit recovers too.
+            await asyncio.sleep(limits.STREAM_HEARTBEAT_S + 1)
     assert opened <= STREAMS
 
     assert await _metric(platform, REGISTERED) == PEOPLE
