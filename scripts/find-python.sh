@@ -27,7 +27,7 @@ try() {
     command -v "$1" >/dev/null 2>&1 || return 1
     if found=$("$1" -c "$probe" 2>&1) && [ -n "$found" ]; then
         us=${found%% *}
-        if [ -z "$best" ] || [ $((us * 4)) -lt $((best_us * 3)) ]; then
+        if [ -z "$best" ] || [ $((us * 8)) -lt $((best_us * 7)) ]; then
             best=${found#* }
             best_us=$us
         fi
