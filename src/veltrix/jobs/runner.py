@@ -170,12 +170,10 @@ class JobKind(Generic[_Params, _Progress]):
             context.job.state = unknown | msgspec.to_builtins(context.progress)
 
 
-def delete_search_terms(context: AnyJobContext) -> None:
-    """Remove the search terms from the params of a finished job, because they may contain a name."""
-    filters = context.job.order.get("people", {})
-    context.job.order["people"] = {
-        name: text for name, text in filters.items() if name not in _PERSONAL_FILTERS
-    }
+def _delete_search_terms(job: Job) -> None:
+    """Remove the search terms from the params of a job that has ended, because they may contain a name."""
+    if filters := job.order.get("people"):
+        job.order["people"] = {name: text for name, text in filters.items() if name not in _PERSONAL_FILTERS}
 
 
 class JobRunner:
@@ -490,6 +488,8 @@ class JobRunner:
         """Save a job that has ended or waits in preview: it is no longer due, and expires."""
         now_ms, previewed = self._ports.clock.now_ms(), status is JobStatus.PREVIEW
         job.status, job.ended_ms = status, 0 if previewed else now_ms
+        if not previewed:
+            _delete_search_terms(job)
         expires_ms = now_ms + (limits.JOB_PREVIEW_DAYS if previewed else limits.JOB_KEPT_DAYS) * limits.DAY_MS
         return await self.records.change(record, job, due_ms=0, expires_ms=expires_ms)
 

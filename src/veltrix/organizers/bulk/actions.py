@@ -28,7 +28,7 @@ from veltrix.domain.registration import ACTIVE, PaymentState, Registration, Regi
 from veltrix.domain.rules.version_7 import VERSION_7
 from veltrix.events.operations import load_own_event
 from veltrix.jobs.api_requests import JobApiClient
-from veltrix.jobs.runner import PREVIEWED, JobContext, JobKind, JobRunner, delete_search_terms
+from veltrix.jobs.runner import PREVIEWED, JobContext, JobKind, JobRunner
 from veltrix.messaging.message_schemas import Texts, validate_message_texts
 from veltrix.organizers.bulk import ticket_discontinuation
 from veltrix.organizers.bulk.job_operations import JobOut, job_out
@@ -308,7 +308,6 @@ class BulkActions:
 
             await self._reports.add(context, await asyncio.gather(*map(execute_limited, plans)))
         if context.job.done >= context.job.total:
-            delete_search_terms(context)
             return None
         if not batched:
             progress.plan = await self._plan_chunk(context)

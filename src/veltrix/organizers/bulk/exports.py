@@ -17,7 +17,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.registration import Registration
 from veltrix.events.operations import load_own_event
 from veltrix.jobs.files import FileProgress, TemporaryFiles
-from veltrix.jobs.runner import JobContext, JobKind, JobRunner, delete_search_terms
+from veltrix.jobs.runner import JobContext, JobKind, JobRunner
 from veltrix.organizers.bulk.actions import read_registrations
 from veltrix.organizers.bulk.job_operations import JobOut, job_out
 from veltrix.ports.access import Scope
@@ -151,5 +151,4 @@ class ExportJobs:
                 entry, pages(), body.by, body.format, metadata_keys, context.job.language
             ),
         )
-        delete_search_terms(context)
         return None

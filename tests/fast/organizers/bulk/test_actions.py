@@ -214,3 +214,14 @@ async def test_only_one_kind_is_exchanged_for_another():
             answer = await house.organizer.post(f"/v1/events/{event}/actions", json=order)
             assert answer.status_code == 422, answer.text
             assert answer.json()["errors"][0]["field"] == field
+
+
+async def test_a_stopped_job_keeps_no_search_terms():
+    """They may be a name, which an erasure would not find there."""
+    async with a_house() as house:
+        event = await house.open_event(**PAID)
+        await registered(house, event, "Ada")
+        path = f"/v1/jobs/{(await previewed(house, event, 'cancel', q='ada'))['id']}"
+        await house.organizer.delete(path)
+        job = (await house.organizer.get(path)).json()
+        assert (job["status"], job["order"]["people"]) == ("stopped", {})
