@@ -8,7 +8,6 @@ import veltrix.app.embedded
 import veltrix.app.serving
 import veltrix.cli.app
 import veltrix.cli.serve
-import veltrix.console.service
 import veltrix.server.service  # noqa: F401 - that they are loaded is all
 from veltrix.cli.app import app
 from veltrix.formatting.qr_codes import prepare_ticket_qr_codes

@@ -33,13 +33,13 @@ class AccessCodeLookup:
     def __init__(self, guesses: RateLimiter) -> None:
         self._guesses = guesses
 
-    def find(self, call: HttpRequest, entry: CachedEvent, text: str) -> AccessCode | None:
+    def find(self, request: HttpRequest, entry: CachedEvent, text: str) -> AccessCode | None:
         """The event's access code for this text, or None. Raises `Problem` too_many_codes."""
         name = resolve_code_name(entry, text)
         code = find_code(entry.event.spec, name)
         if code is not None and entry.event.spec.access_code(name) is None:
             return code
-        event, address = entry.event.id, self._guesses.address(call.scope, call.headers)
+        event, address = entry.event.id, self._guesses.address(request.scope, request.headers)
         if code is not None:
             wait_s = self._guesses.wait_s(address, event)
         else:

@@ -52,11 +52,11 @@ class DecisionOperations:
         problems=("unknown_decision", "key_reused", *Refusal),
         answers={200: BodySchema((Registered, Changed, EventOut, CheckedIn, Erased), meaning="The decision")},
     )
-    async def read(self, call: HttpRequest) -> HttpResponse:
+    async def read(self, request: HttpRequest) -> HttpResponse:
         """The decision, or 202 with the queue position if there is none when the wait times out."""
-        receipt, fingerprint = self.receipt(call)
-        await wait_for_consistency(self._queries, call.query("consistency"))
-        preferred = parse_prefer(call.headers.get(b"prefer"))
+        receipt, fingerprint = self.receipt(request)
+        await wait_for_consistency(self._queries, request.query("consistency"))
+        preferred = parse_prefer(request.headers.get(b"prefer"))
         wait_s = self._submitter.gateway.wait_default_s if preferred.wait_s is None else preferred.wait_s
         settled = await self.wait_for_decision(receipt, fingerprint, wait_s)
         if settled is None:
@@ -64,16 +64,16 @@ class DecisionOperations:
             queued = QueuedCommand(receipt.partition, receipt.offset, progress.queue_position(receipt.offset))
             response = self._submitter.undecided(queued, receipt.command, fingerprint)
         else:
-            response = await self._submitter.decided(call, settled)
+            response = await self._submitter.decided(request, settled)
             response.status = 200
         if preferred.applied:
             response.headers.append((b"preference-applied", preferred.applied))
         return response
 
-    def receipt(self, call: HttpRequest) -> tuple[Receipt, str]:
+    def receipt(self, request: HttpRequest) -> tuple[Receipt, str]:
         """The receipt in the path, and the prefix of the request's fingerprint. Raises `Problem`
         unknown_decision."""
-        parsed = self._links.read_receipt(call.params["token"])
+        parsed = self._links.read_receipt(request.params["token"])
         if parsed is None or parsed[0].partition >= len(self._submitter.gateway.progress):
             raise Problem("unknown_decision")
         return parsed

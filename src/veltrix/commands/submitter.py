@@ -92,14 +92,14 @@ class CommandSubmitter:
         self._links = links
         self._clock = clock
 
-    def request(self, call: HttpRequest, route: str, link: str | None = None) -> RequestIdentity:
+    def request(self, request: HttpRequest, route: str, link: str | None = None) -> RequestIdentity:
         """The request's identity. Without an Idempotency-Key one is generated, and returned in the
         response."""
-        key, made = call.idempotency_key(), False
+        key, made = request.idempotency_key(), False
         if key is None:
             key, made = base64.urlsafe_b64encode(self.random_bytes.token(18)).decode(), True
-        if call.key is not None:
-            return RequestIdentity(route, call.key.id, key, made, Actor.ORGANIZER)
+        if request.key is not None:
+            return RequestIdentity(route, request.key.id, key, made, Actor.ORGANIZER)
         if not made and not is_strong_key(key):
             raise Problem("weak_key")
         return RequestIdentity(route, link or PUBLIC, key, made, Actor.REGISTRANT)
@@ -140,8 +140,8 @@ class CommandSubmitter:
 
     async def submit(
         self,
-        call: HttpRequest,
-        request: RequestIdentity,
+        request: HttpRequest,
+        identity: RequestIdentity,
         envelope: Envelope,
         partition: int,
         location: str = "",
@@ -152,11 +152,11 @@ class CommandSubmitter:
         `location`: the URL to poll for a client that may not see the decision, which shows a whole
         registration. `standing` receives the position of the command in the log.
         """
-        preferred = parse_prefer(call.headers.get(b"prefer"))
+        preferred = parse_prefer(request.headers.get(b"prefer"))
         wait_s = self.gateway.wait_default_s if preferred.wait_s is None else preferred.wait_s
-        generated_key = request.key if request.generated_key else None
+        generated_key = identity.key if identity.generated_key else None
         try:
-            outcome = await self.gateway.append_and_wait(envelope, partition, wait_s, call.trace, standing)
+            outcome = await self.gateway.append_and_wait(envelope, partition, wait_s, request.trace, standing)
         except Problem as problem:
             if problem.code == "outcome_unknown" and generated_key is not None:
                 problem.members["idempotency_key"] = generated_key
@@ -168,7 +168,7 @@ class CommandSubmitter:
         if isinstance(outcome, QueuedCommand):
             response = self.undecided(outcome, envelope.id, envelope.fingerprint, generated_key, location)
         else:
-            response = await self.decided(call, outcome, generated_key)
+            response = await self.decided(request, outcome, generated_key)
         if preferred.applied:
             response.headers.append((b"preference-applied", preferred.applied))
         return response
@@ -196,32 +196,32 @@ class CommandSubmitter:
         return json_response(body, 202, [(b"location", path.encode()), (b"retry-after", b"1")])
 
     async def decided(
-        self, call: HttpRequest, decided_command: DecidedCommand, generated_key: str | None = None
+        self, request: HttpRequest, decided_command: DecidedCommand, generated_key: str | None = None
     ) -> HttpResponse:
         """The response to a decision; always the same for the same decision. Raises `Problem` for a
         refusal."""
         decision = decided_command.decision
         if decision.outcome is not Outcome.ACCEPTED:
-            raise self.refused(call, decided_command, generated_key)
+            raise self.refused(request, decided_command, generated_key)
         response = await self._responses.build(decided_command, generated_key)
         if decided_command.replayed:
             response.headers.append(_REPLAYED)
         return response
 
     def refused(
-        self, call: HttpRequest, decided_command: DecidedCommand, generated_key: str | None = None
+        self, request: HttpRequest, decided_command: DecidedCommand, generated_key: str | None = None
     ) -> Problem:
         """The problem for a refusal."""
         decision = decided_command.decision
         refusal = decision.refusal or Refusal.QUARANTINED
         members: dict[str, object] = {"refusal": refusal.value, "decision": decision_ref(decision)}
-        if call.key is not None and decision.detail:
+        if request.key is not None and decision.detail:
             members["explanation"] = decision.detail
         if generated_key is not None:
             members["idempotency_key"] = generated_key
         headers = [_REPLAYED] if decided_command.replayed else []
         status = STATUS[refusal]
-        if refusal is Refusal.VERSION_CONFLICT and b"if-match" not in call.headers:
+        if refusal is Refusal.VERSION_CONFLICT and b"if-match" not in request.headers:
             status = 409
         return Problem(refusal.value, status=status, headers=headers, members=members)
 

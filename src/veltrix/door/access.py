@@ -198,8 +198,8 @@ class DoorAccess:
         answers={200: BodySchema(DoorsOut, meaning="Links, devices and conflicts, the newest first")},
         problems=("unknown_event",),
     )
-    async def list_doors(self, call: HttpRequest) -> HttpResponse:
-        cached_event = await load_own_event(self._event_cache, call)
+    async def list_doors(self, request: HttpRequest) -> HttpResponse:
+        cached_event = await load_own_event(self._event_cache, request)
         organizer, event = cached_event.event.organizer, cached_event.event.id
         now_ms = self._ports.clock.now_ms()
         links = await self.links.page(organizer, limits.DOOR_LINKS_MAX, event=event)
@@ -226,9 +226,9 @@ class DoorAccess:
         by_event=True,
         answers={200: BodySchema(DoorLinkList, meaning="The links that are valid")},
     )
-    async def list_all_links(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        key, now_ms = call.organizer_key, self._ports.clock.now_ms()
+    async def list_all_links(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        key, now_ms = request.organizer_key, self._ports.clock.now_ms()
         links = await self.links.page(key.organizer, limits.PAGE_MAX_ROWS)
         valid = [link for link in links if link.value.until_ms > now_ms and key.sees(link.document.event)]
         return json_response(DoorLinkList([self._link_out(link) for link in valid]))
@@ -246,16 +246,16 @@ class DoorAccess:
         answers={201: BodySchema(DoorLinkOut, meaning="The link")},
         problems=("unknown_event", "too_many_doors"),
     )
-    async def create(self, call: HttpRequest) -> HttpResponse:
-        body = await call.json(_decoder, self._settings.current.body_max_bytes, b"{}")
-        cached_event = await load_own_event(self._event_cache, call)
+    async def create(self, request: HttpRequest) -> HttpResponse:
+        body = await request.json(_decoder, self._settings.current.body_max_bytes, b"{}")
+        cached_event = await load_own_event(self._event_cache, request)
         event, now_ms = cached_event.event, self._ports.clock.now_ms()
         until_ms = _validated_expiry_ms(body, cached_event, now_ms)
         existing = await self.links.page(event.organizer, limits.DOOR_LINKS_MAX, event=event.id)
         if len(existing) == limits.DOOR_LINKS_MAX:
             raise Problem("too_many_doors", params={"most": limits.DOOR_LINKS_MAX})
         secret = self._new_secret()
-        creator = await self._actors.name(call.organizer_key.id)
+        creator = await self._actors.name(request.organizer_key.id)
         link = DoorLink(body.label, body.lists, until_ms, secret, creator)
         record = self.links.new(
             event.organizer,
@@ -281,10 +281,14 @@ class DoorAccess:
         answers={204: None},
         problems=("unknown_event", "unknown_door"),
     )
-    async def remove(self, call: HttpRequest) -> HttpResponse:
+    async def remove(self, request: HttpRequest) -> HttpResponse:
         """Revoke one device, or delete a link and revoke all its devices."""
-        cached_event = await load_own_event(self._event_cache, call)
-        organizer, event, door_id = cached_event.event.organizer, cached_event.event.id, call.params["door"]
+        cached_event = await load_own_event(self._event_cache, request)
+        organizer, event, door_id = (
+            cached_event.event.organizer,
+            cached_event.event.id,
+            request.params["door"],
+        )
         devices = await self.devices.page(organizer, limits.DOOR_DEVICES_MAX, event=event)
         link = await self.links.get(organizer, door_id) if door_id.startswith(DOOR_LINK_PREFIX) else None
         affected = [device for device in devices if door_id in (device.id, device.value.link)]

@@ -108,19 +108,19 @@ class DoorPaymentOperations:
             Refusal.PAYMENT_REFUSED,
         ),
     )
-    async def record(self, call: HttpRequest) -> HttpResponse:
-        body = await call.json(_decoder, self._settings.current.body_max_bytes)
+    async def record(self, request: HttpRequest) -> HttpResponse:
+        body = await request.json(_decoder, self._settings.current.body_max_bytes)
         faults = list(check_line("/scan_id", body.scan_id))
         if faults:
             raise invalid_body(*faults)
-        cached_event = await load_own_event(self._event_cache, call)
+        cached_event = await load_own_event(self._event_cache, request)
         event = cached_event.event
         await self._submitter.rules.require(cached_event.partition, MONEY_SOURCES)
         registration = await self._reads.find(lambda: self._queries.registration(body.registration))
         if registration is None or registration.event != event.id:
             raise Problem("unknown_registration")
         if body.all_dates:
-            return json_response(await self._record_for_booking(call, cached_event, registration, body))
+            return json_response(await self._record_for_booking(request, cached_event, registration, body))
         scan_command_id = command_id((event.organizer, _ROUTE, event.id, "scan", body.scan_id))
         if not (body.offline or _is_amount_allowed(event.spec, registration, body)) and (
             await self._queries.decision(scan_command_id) is None
@@ -134,14 +134,14 @@ class DoorPaymentOperations:
             await self._submitter.rules.require(cached_event.partition, VERSION_7)
             payment = replace(payment, mistaken=True)
         await self._submitter.announcer.announce(event.organizer, registration, payment)
-        request = self._submitter.request(call, _ROUTE)
+        identity = self._submitter.request(request, _ROUTE)
         # `offline` is not part of the fingerprint: a phone that lost its network retries the same payment
         # with it.
         content = fingerprint_content((_ROUTE, registration.id, str(amount_minor)))
-        envelope = self._submitter.envelope(request, cached_event, payment, content, scan_command_id)
+        envelope = self._submitter.envelope(identity, cached_event, payment, content, scan_command_id)
         try:
             settled = await self._submitter.gateway.append_and_wait(
-                envelope, cached_event.partition, self._submitter.gateway.wait_default_s, call.trace
+                envelope, cached_event.partition, self._submitter.gateway.wait_default_s, request.trace
             )
         except Problem as problem:
             if problem.code == "key_reused":
@@ -150,7 +150,7 @@ class DoorPaymentOperations:
         if isinstance(settled, QueuedCommand):
             raise Problem("overloaded").retry_after(5)
         if settled.decision.outcome is not Outcome.ACCEPTED:
-            raise self._submitter.refused(call, settled)
+            raise self._submitter.refused(request, settled)
         own_fact = settled.own
         updated = (
             registration
@@ -160,14 +160,14 @@ class DoorPaymentOperations:
         return json_response(_payment_out(updated))
 
     async def _record_for_booking(
-        self, call: HttpRequest, cached_event: CachedEvent, registration: Registration, body: DoorPaymentIn
+        self, request: HttpRequest, cached_event: CachedEvent, registration: Registration, body: DoorPaymentIn
     ) -> DoorPaymentOut:
         """Record cash for all occurrences of the registration's booking."""
         terms, idempotency_key = cached_event.event.spec.payment, f"scan {body.scan_id}"
         amount_minor = -body.amount_minor if body.undo else body.amount_minor
         payment = SharedPayment("recordDoorPayment", amount_minor, source=MoneySource.AT_DOOR, undo=body.undo)
         if not body.offline and not await self._all_dates.was_requested(
-            call.organizer_key, registration, idempotency_key
+            request.organizer_key, registration, idempotency_key
         ):
             occurrences = await self._all_dates.dates.occurrences_of(registration)
             max_minor = total_reversible_cash(occurrences) if body.undo else total_amount_due(occurrences)
@@ -175,7 +175,7 @@ class DoorPaymentOperations:
             if not offered or max_minor < body.amount_minor:
                 raise Problem(Refusal.PAYMENT_REFUSED.value)
         try:
-            await self._all_dates.pay(call.organizer_key, registration, payment, idempotency_key)
+            await self._all_dates.pay(request.organizer_key, registration, payment, idempotency_key)
         except Problem as problem:
             raise Problem("scan_reused") if problem.code == "key_reused" else problem from None
         return _payment_out(await self._queries.registration(registration.id) or registration)

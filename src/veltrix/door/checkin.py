@@ -101,16 +101,16 @@ class CheckInOperations:
             Refusal.NOT_CHECKED_IN,
         ),
     )
-    async def check_in(self, call: HttpRequest) -> HttpResponse:
-        body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        cached_event = await load_own_event(self._event_cache, call)
+    async def check_in(self, request: HttpRequest) -> HttpResponse:
+        body = await request.json(_decoder, self._settings.current.body_max_bytes)
+        cached_event = await load_own_event(self._event_cache, request)
         scanned_at_ms = _validate_scan(body, cached_event)
-        claim = await self._verify_ticket(call, cached_event, body)
+        claim = await self._verify_ticket(request, cached_event, body)
         # The scan identifies the request, whichever scanner or key sends it.
         event = cached_event.event
         scan_command_id = command_id((event.organizer, _ROUTE, event.id, "scan", body.scan_id))
-        request = self._submitter.request(call, _ROUTE)
-        request.generated_key = False
+        identity = self._submitter.request(request, _ROUTE)
+        identity.generated_key = False
         # A repeated scan may have another time, but must have the same ticket, direction and list.
         content = [_ROUTE, str(claim.seat), str(claim.holder), str(body.undo)]
         if body.list:
@@ -123,13 +123,13 @@ class CheckInOperations:
             scanned_at_ms,
             body.undo,
             body.list or UNSET,
-            await self._device_id(call, cached_event),
+            await self._device_id(request, cached_event),
         )
         envelope = self._submitter.envelope(
-            request, cached_event, check_in, fingerprint_content(content), scan_command_id
+            identity, cached_event, check_in, fingerprint_content(content), scan_command_id
         )
         try:
-            return await self._submitter.submit(call, request, envelope, cached_event.partition)
+            return await self._submitter.submit(request, identity, envelope, cached_event.partition)
         except Problem as problem:
             if problem.code == "key_reused":
                 raise Problem("scan_reused") from None
@@ -137,22 +137,22 @@ class CheckInOperations:
                 _add_earlier_check_in(problem)
             raise
 
-    async def _device_id(self, call: HttpRequest, cached_event: CachedEvent) -> str | UnsetType:
+    async def _device_id(self, request: HttpRequest, cached_event: CachedEvent) -> str | UnsetType:
         """The id of the device or member that scanned. UNSET for scanners with an API key, which are not
         distinguished."""
-        actor_id = call.organizer_key.id
+        actor_id = request.organizer_key.id
         is_recorded = not actor_id.startswith(KEY) and await self._submitter.rules.adopted(
             cached_event.partition, CHECK_IN_LISTS
         )
         return actor_id if is_recorded else UNSET
 
     async def _verify_ticket(
-        self, call: HttpRequest, cached_event: CachedEvent, body: CheckInBody
+        self, request: HttpRequest, cached_event: CachedEvent, body: CheckInBody
     ) -> TicketClaim:
         """The scanned seat and its holder version. Raises `Problem` invalid_ticket, which names the other
         event if the ticket is for one of the same organizer."""
         if body.ticket is UNSET:
-            require_scope(call.key, Scope.DOOR)  # other scopes must present the ticket code
+            require_scope(request.key, Scope.DOOR)  # other scopes must present the ticket code
             assert body.seat is not UNSET and body.holder is not UNSET, "checked before"
             return TicketClaim(body.seat, body.holder)
         links, scan = self._links, parse_scan(body.ticket)
@@ -176,7 +176,7 @@ class CheckInOperations:
                 other_event.organizer == organizer
                 and links.verify_ticket(other_event.id, scan.ticket) is not None
             ):
-                problem.members["other_event"] = OtherEvent.of(other_event, call.language)
+                problem.members["other_event"] = OtherEvent.of(other_event, request.language)
                 break
         raise problem
 

@@ -179,10 +179,10 @@ class DoorListOperations:
         answers={200: BodySchema(DoorList, meaning="New and changed tickets")},
         problems=("unknown_event", "bad_cursor"),
     )
-    async def list_tickets(self, call: HttpRequest) -> HttpResponse:
+    async def list_tickets(self, request: HttpRequest) -> HttpResponse:
         """A page of tickets, or those that changed since the last request."""
-        query = call.query("cursor", "limit")
-        cached_event = await load_own_event(self._event_cache, call)
+        query = request.query("cursor", "limit")
+        cached_event = await load_own_event(self._event_cache, request)
         event, limit = cached_event.event.id, page_size(query)
         cache = self._cache_for(event)
         await cache.initialize()

@@ -118,18 +118,18 @@ class WalkInOperations:
             Refusal.FULL,
         ),
     )
-    async def sell(self, call: HttpRequest) -> HttpResponse:
-        body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        cached_event = await load_own_event(self._event_cache, call)
+    async def sell(self, request: HttpRequest) -> HttpResponse:
+        body = await request.json(_decoder, self._settings.current.body_max_bytes)
+        cached_event = await load_own_event(self._event_cache, request)
         self._validate(body, cached_event)
         await self._submitter.rules.require(cached_event.partition, CHECK_IN_LISTS)
         terms = cached_event.event.spec.payment
         if body.paid and not body.undo and terms is not None and not terms.cash_at_door:
             raise Problem(Refusal.PAYMENT_REFUSED.value)
-        sale = _WalkInSale(self._queries, self._submitter, call, cached_event, body)
+        sale = _WalkInSale(self._queries, self._submitter, request, cached_event, body)
         if body.undo:
             await self._submitter.rules.require(cached_event.partition, VERSION_7)
-            return await self._submitter.decided(call, await sale.undo())
+            return await self._submitter.decided(request, await sale.undo())
         registration = await sale.register()
         due_minor = 0
         if registration.payment is not UNSET:
@@ -141,7 +141,7 @@ class WalkInOperations:
             await sale.submit("pay", command)
         elif registration.status is RegistrationStatus.HELD:  # a walk-in is confirmed immediately
             await sale.submit("confirm", ConfirmHold(registration.id))
-        return await self._submitter.decided(call, await sale.check_in(registration))
+        return await self._submitter.decided(request, await sale.check_in(registration))
 
     def _validate(self, body: WalkInBody, cached_event: CachedEvent) -> None:
         """Raise `Problem` for an invalid body. Hidden categories need an access code and are not sold at the
@@ -171,16 +171,16 @@ class _WalkInSale:
         self,
         queries: Queries,
         submitter: CommandSubmitter,
-        call: HttpRequest,
+        request: HttpRequest,
         cached_event: CachedEvent,
         body: WalkInBody,
     ) -> None:
         self._queries = queries
         self._submitter = submitter
-        self._call = call
+        self._call = request
         self._entry = cached_event
         self._body = body
-        self._request = submitter.request(call, _ROUTE)
+        self._request = submitter.request(request, _ROUTE)
 
     async def register(self) -> Registration:
         """Create the registration. Raises `Problem`; a waitlisted registration is cancelled again and

@@ -93,13 +93,13 @@ class AccessCodeOperations:
         answers={200: BodySchema(SingleUseCodes, meaning="The codes")},
         problems=("unknown_event", "unknown_batch"),
     )
-    async def list_batch(self, call: HttpRequest) -> HttpResponse:
-        cached_event = await load_own_event(self._event_cache, call)
+    async def list_batch(self, request: HttpRequest) -> HttpResponse:
+        cached_event = await load_own_event(self._event_cache, request)
         batch = next(
             (
                 candidate
                 for candidate in cached_event.event.spec.code_batches
-                if candidate.batch == call.params["batch"]
+                if candidate.batch == request.params["batch"]
             ),
             None,
         )
@@ -129,12 +129,12 @@ class AccessCodeOperations:
             "too_many_codes",
         ),
     )
-    async def check(self, call: HttpRequest) -> HttpResponse:
-        body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        cached_event = await self._event_cache.find(call.params["event"])
+    async def check(self, request: HttpRequest) -> HttpResponse:
+        body = await request.json(_decoder, self._settings.current.body_max_bytes)
+        cached_event = await self._event_cache.find(request.params["event"])
         if cached_event.event.status is EventStatus.DRAFT:
             raise Problem("unknown_event")
-        code = self.find_valid_code(call, cached_event, body.code)
+        code = self.find_valid_code(request, cached_event, body.code)
         seats_left = (
             None
             if code.uses is None
@@ -152,10 +152,10 @@ class AccessCodeOperations:
                 prices.append(CodePrice(category.key, Price(price_minor, category.currency)))
         return json_response(CodeOut(prices, seats_left))
 
-    def find_valid_code(self, call: HttpRequest, cached_event: CachedEvent, text: str) -> AccessCode:
+    def find_valid_code(self, request: HttpRequest, cached_event: CachedEvent, text: str) -> AccessCode:
         """The access code that a buyer entered. Raises `Problem` if it is unknown or not valid now, or if the
         client's address has tried too many wrong codes."""
-        code = self._typed_codes.find(call, cached_event, text)
+        code = self._typed_codes.find(request, cached_event, text)
         now_ms = self._clock.now_ms()
         if code is None or (code.valid is not None and not code.valid.contains(now_ms)):
             raise Problem(Refusal.ACCESS_CODE_INVALID.value)

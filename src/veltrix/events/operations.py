@@ -174,23 +174,23 @@ class EventOperations:
         answers={201: BodySchema(EventOut, meaning="The draft")},
         problems=(Refusal.SLUG_TAKEN, Refusal.INVALID_CHANGE, "upgrade_in_progress"),
     )
-    async def create(self, call: HttpRequest) -> HttpResponse:
-        body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        request = self._submitter.request(call, _CREATE_ROUTE)
-        organizer = call.organizer_key.organizer
-        create_id = command_id((organizer, _CREATE_ROUTE, "", request.credential, request.key))
+    async def create(self, request: HttpRequest) -> HttpResponse:
+        body = await request.json(_decoder, self._settings.current.body_max_bytes)
+        identity = self._submitter.request(request, _CREATE_ROUTE)
+        organizer = request.organizer_key.organizer
+        create_id = command_id((organizer, _CREATE_ROUTE, "", identity.credential, identity.key))
         fingerprint = self._links.fingerprint(fingerprint_content((_CREATE_ROUTE,), body))
         # A retry with another slug may go to another partition, which does not know the first request.
         earlier_decision = await self._submitter.gateway.first_decision(create_id, fingerprint)
         if earlier_decision is not None:
-            return await self._submitter.decided(call, earlier_decision)
+            return await self._submitter.decided(request, earlier_decision)
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
         spec, faults = parse_event_spec(body, KeyedHashes(key))
         faults += faults_in_body(check_spec(spec), body)
         faults = faults or check_plausible(spec, self._ports.clock.now_ms())
         if faults:
             raise invalid_body(*faults)
-        spec = replace(spec, series=call.series)
+        spec = replace(spec, series=request.series)
         # An existing event with this slug decides the partition, also after partitions were added.
         same_slug = await self._ports.queries.event_by_slug(organizer, spec.slug)
         partition = (
@@ -204,11 +204,11 @@ class EventOperations:
             organizer,
             "",
             CreateEvent(spec, key_id),
-            request.actor,
+            identity.actor,
             self._ports.clock.now_ms(),
             fingerprint,
         )
-        return await self._submitter.submit(call, request, envelope, partition)
+        return await self._submitter.submit(request, identity, envelope, partition)
 
     @Operation(
         "GET",
@@ -222,36 +222,36 @@ class EventOperations:
         answers={200: BodySchema(EventPage, meaning="A page")},
         problems=("bad_cursor",),
     )
-    async def list_events(self, call: HttpRequest) -> HttpResponse:
-        query = call.query("cursor", "limit", "status", "order", "metadata", "series")
+    async def list_events(self, request: HttpRequest) -> HttpResponse:
+        query = request.query("cursor", "limit", "status", "order", "metadata", "series")
         limit = page_size(query)
-        organizer = call.organizer_key.organizer
+        organizer = request.organizer_key.organizer
         if query.keys() & {"status", "order", "metadata", "series"}:
-            return await self._list_filtered(call, query, limit)
+            return await self._list_filtered(request, query, limit)
         after_id = parse_cursor(query, "events", organizer, str) or ""
         views = await self._ports.queries.events(organizer, after_id, limit + 1)
         page = views[:limit]
         next_cursor = encode_cursor("events", organizer, page[-1].event.id) if len(views) > limit else None
         visible = [
-            self._event_out(view, full=True) for view in page if call.organizer_key.sees(view.event.id)
+            self._event_out(view, full=True) for view in page if request.organizer_key.sees(view.event.id)
         ]
         return json_response(EventPage(visible, next_cursor))
 
-    async def _list_filtered(self, call: HttpRequest, query: dict[str, str], limit: int) -> HttpResponse:
+    async def _list_filtered(self, request: HttpRequest, query: dict[str, str], limit: int) -> HttpResponse:
         """A filtered or sorted page. An organizer has few enough events to do this in memory."""
         status, order = query.get("status", ""), query.get("order", "id")
         for name, value, allowed in (("status", status, [*EventStatus, ""]), ("order", order, _SORT_ORDERS)):
             if value not in allowed:
                 raise invalid_query(name, "no_choice")
         metadata_filter = parse_metadata_filter(query)
-        organizer, series = call.organizer_key.organizer, query.get("series", "")
+        organizer, series = request.organizer_key.organizer, query.get("series", "")
         candidates = await (
-            self._load_by_series(call.organizer_key, series) if series else self._load_all(organizer)
+            self._load_by_series(request.organizer_key, series) if series else self._load_all(organizer)
         )
         views = [
             view
             for view in candidates
-            if status in ("", view.event.status) and call.organizer_key.sees(view.event.id)
+            if status in ("", view.event.status) and request.organizer_key.sees(view.event.id)
         ]
         if order != "id":
             views.sort(key=lambda view: view.event.spec.starts_ms(), reverse=order == "-start")
@@ -309,15 +309,15 @@ class EventOperations:
         answers={200: BodySchema(EventOut, meaning="The event"), 304: None},
         problems=("unknown_event",),
     )
-    async def read(self, call: HttpRequest) -> HttpResponse:
+    async def read(self, request: HttpRequest) -> HttpResponse:
         """One event; a draft is shown to its organizer only."""
-        view = await self.load_view(call)
-        is_organizer = can_read_as_organizer(call.key, view.event)
+        view = await self.load_view(request)
+        is_organizer = can_read_as_organizer(request.key, view.event)
         if view.event.status is EventStatus.DRAFT and not is_organizer:
             raise Problem("unknown_event")
         tag = etag(view.event.version)
         headers = [(b"etag", tag), (b"vary", b"Authorization"), (b"cache-control", b"no-cache")]
-        if_none_match = call.headers.get(b"if-none-match", b"")
+        if_none_match = request.headers.get(b"if-none-match", b"")
         if if_none_match == b"*" or tag in [
             part.strip().removeprefix(b"W/") for part in if_none_match.split(b",")
         ]:
@@ -353,18 +353,18 @@ class EventOperations:
             "upgrade_in_progress",
         ),
     )
-    async def change(self, call: HttpRequest) -> HttpResponse:
-        patch = whole_floats_to_int(await call.json(_patch_decoder, self._settings.current.body_max_bytes))
-        cached_event = await load_own_event(self._event_cache, call)
-        request = self._submitter.request(call, _CHANGE_ROUTE)
-        accepted_versions = call.if_match()
+    async def change(self, request: HttpRequest) -> HttpResponse:
+        patch = whole_floats_to_int(await request.json(_patch_decoder, self._settings.current.body_max_bytes))
+        cached_event = await load_own_event(self._event_cache, request)
+        identity = self._submitter.request(request, _CHANGE_ROUTE)
+        accepted_versions = request.if_match()
         content = fingerprint_content((_CHANGE_ROUTE, *map(str, sorted(accepted_versions or ()))), patch)
         earlier_decision = await self._submitter.gateway.first_decision(
-            self._submitter.command_id(request, cached_event), cached_event.hashes.request(content)
+            self._submitter.command_id(identity, cached_event), cached_event.hashes.request(content)
         )
         if earlier_decision is not None:
-            return await self._submitter.decided(call, earlier_decision)
-        view = await self.load_view(call)
+            return await self._submitter.decided(request, earlier_decision)
+        view = await self.load_view(request)
         event = view.event
         if accepted_versions is not None and event.version not in accepted_versions:
             raise Problem("precondition_failed")
@@ -376,7 +376,7 @@ class EventOperations:
         old_series = event.spec.series
         spec = replace(
             spec,
-            series=call.series
+            series=request.series
             or (None if old_series is None else _edited_occurrence(old_series, event.spec, spec)),
         )
         published = event.status is not EventStatus.DRAFT
@@ -387,28 +387,28 @@ class EventOperations:
         if faults:
             raise invalid_body(*faults)
         spec = await self._fit_rules_version(cached_event.partition, spec)
-        envelope = self._submitter.envelope(request, cached_event, ChangeEvent(spec, event.version), content)
-        response = await self._submitter.submit(call, request, envelope, cached_event.partition)
-        if old_series is not None and call.series is None:
+        envelope = self._submitter.envelope(identity, cached_event, ChangeEvent(spec, event.version), content)
+        response = await self._submitter.submit(request, identity, envelope, cached_event.partition)
+        if old_series is not None and request.series is None:
             await self._occurrences.date_changed(replace(event, spec=spec))
         return response
 
     @_status_operation("open", "Open or reopen registration")
-    async def open(self, call: HttpRequest) -> HttpResponse:
-        response = await self._submit_action(call, "open", OpenEvent())
+    async def open(self, request: HttpRequest) -> HttpResponse:
+        response = await self._submit_action(request, "open", OpenEvent())
         if response.status == 200:
-            await self._occurrences.date_changed((await load_own_event(self._event_cache, call)).event)
+            await self._occurrences.date_changed((await load_own_event(self._event_cache, request)).event)
         return response
 
     @_status_operation("close", "Close registration")
-    async def close(self, call: HttpRequest) -> HttpResponse:
-        return await self._submit_action(call, "close", CloseEvent())
+    async def close(self, request: HttpRequest) -> HttpResponse:
+        return await self._submit_action(request, "close", CloseEvent())
 
     @_status_operation("cancel", "Cancel the event and notify everybody")
-    async def cancel(self, call: HttpRequest) -> HttpResponse:
-        response = await self._submit_action(call, "cancel", CancelEvent())
+    async def cancel(self, request: HttpRequest) -> HttpResponse:
+        response = await self._submit_action(request, "cancel", CancelEvent())
         if response.status == 200:
-            event = (await load_own_event(self._event_cache, call)).event
+            event = (await load_own_event(self._event_cache, request)).event
             await self._occurrences.date_changed(replace(event, status=EventStatus.CANCELLED))
         return response
 
@@ -425,10 +425,10 @@ class EventOperations:
         answers={204: None},
         problems=("unknown_event", Refusal.NOT_DELETABLE, "upgrade_in_progress"),
     )
-    async def delete(self, call: HttpRequest) -> HttpResponse:
-        cached_event = await load_own_event(self._event_cache, call)
+    async def delete(self, request: HttpRequest) -> HttpResponse:
+        cached_event = await load_own_event(self._event_cache, request)
         await self._submitter.rules.require(cached_event.partition, VERSION_7)
-        return await self._submit_action(call, "delete", DeleteEvent())
+        return await self._submit_action(request, "delete", DeleteEvent())
 
     @Operation(
         "GET",
@@ -443,31 +443,31 @@ class EventOperations:
         answers={200: BodySchema(Seats, meaning="Free seats, as of a position in the log")},
         problems=("unknown_event",),
     )
-    async def seats(self, call: HttpRequest) -> HttpResponse:
-        view = await self.load_view(call)
-        seats, is_organizer = seats_out(view), can_read_as_organizer(call.key, view.event)
+    async def seats(self, request: HttpRequest) -> HttpResponse:
+        view = await self.load_view(request)
+        seats, is_organizer = seats_out(view), can_read_as_organizer(request.key, view.event)
         if view.event.status is EventStatus.DRAFT and not is_organizer:
             raise Problem("unknown_event")
         if is_organizer:
             seats.in_line = max(0, self._submitter.gateway.progress[view.partition].undecided)
         return json_response(seats)
 
-    async def load_view(self, call: HttpRequest) -> EventView:
+    async def load_view(self, request: HttpRequest) -> EventView:
         """The event as it is in the ledger. Raises `Problem` unknown_event."""
-        event_id = call.params["event"]
-        await wait_for_consistency(self._ports.queries, call.query("consistency"))
+        event_id = request.params["event"]
+        await wait_for_consistency(self._ports.queries, request.query("consistency"))
         view = await self._ports.queries.event(event_id) if is_id(EVENT, event_id) else None
         if view is None:
             raise Problem("unknown_event")
         return view
 
-    async def _submit_action(self, call: HttpRequest, name: str, command: Command) -> HttpResponse:
-        cached_event = await load_own_event(self._event_cache, call)
-        await call.discard_body(self._settings.current.body_max_bytes)
+    async def _submit_action(self, request: HttpRequest, name: str, command: Command) -> HttpResponse:
+        cached_event = await load_own_event(self._event_cache, request)
+        await request.discard_body(self._settings.current.body_max_bytes)
         route = f"POST /v1/events/{{event}}/{name}"
-        request = self._submitter.request(call, route)
-        envelope = self._submitter.envelope(request, cached_event, command, fingerprint_content((route,)))
-        return await self._submitter.submit(call, request, envelope, cached_event.partition)
+        identity = self._submitter.request(request, route)
+        envelope = self._submitter.envelope(identity, cached_event, command, fingerprint_content((route,)))
+        return await self._submitter.submit(request, identity, envelope, cached_event.partition)
 
     def _event_out(self, view: EventView, *, full: bool) -> Any:
         url = self._links.event_page(view.event.id)
@@ -515,11 +515,11 @@ class EventOperations:
         return int.from_bytes(digest, "big") % self._ports.log.identity.partitions
 
 
-async def load_own_event(event_cache: EventCache, call: HttpRequest) -> CachedEvent:
+async def load_own_event(event_cache: EventCache, request: HttpRequest) -> CachedEvent:
     """The up-to-date event named in the path. Raises `Problem` unknown_event if it belongs to another
     organizer."""
-    cached_event = await event_cache.latest(call.params["event"])
-    if cached_event.event.organizer != call.organizer_key.organizer:
+    cached_event = await event_cache.latest(request.params["event"])
+    if cached_event.event.organizer != request.organizer_key.organizer:
         raise Problem("unknown_event")
     return cached_event
 

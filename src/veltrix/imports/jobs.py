@@ -151,14 +151,16 @@ class ImportJobs:
         answers={201: BodySchema(UploadOut, meaning="The list's columns")},
         problems=("unknown_event",),
     )
-    async def upload(self, call: HttpRequest) -> HttpResponse:
+    async def upload(self, request: HttpRequest) -> HttpResponse:
         """Store a file and detect its columns."""
-        organizer = call.organizer_key.organizer
-        media_type = require_media_type(call.headers.get(b"content-type"), _TYPES)
-        event = (await load_own_event(self._event_cache, call)).event
-        raw = await call.body(self._settings.current.import_max_bytes, _BODY_TIMEOUT_S)
+        organizer = request.organizer_key.organizer
+        media_type = require_media_type(request.headers.get(b"content-type"), _TYPES)
+        event = (await load_own_event(self._event_cache, request)).event
+        raw = await request.body(self._settings.current.import_max_bytes, _BODY_TIMEOUT_S)
         read_options = build_read_options(event.spec, self._settings.current.import_max_rows)
-        overview = await cancel_on_disconnect(call, inspect_spreadsheet(self._isolation, raw, read_options))
+        overview = await cancel_on_disconnect(
+            request, inspect_spreadsheet(self._isolation, raw, read_options)
+        )
 
         async def content() -> AsyncIterator[bytes]:
             yield raw
@@ -183,10 +185,10 @@ class ImportJobs:
         answers={200: BodySchema(UploadOut, meaning="The list's columns")},
         problems=("unknown_event", "unknown_file"),
     )
-    async def read(self, call: HttpRequest) -> HttpResponse:
-        event = (await load_own_event(self._event_cache, call)).event
-        upload = await self._load_upload(event.organizer, event.id, call.params["upload"])
-        return json_response(_upload_out(call.params["upload"], upload.seen, event))
+    async def read(self, request: HttpRequest) -> HttpResponse:
+        event = (await load_own_event(self._event_cache, request)).event
+        upload = await self._load_upload(event.organizer, event.id, request.params["upload"])
+        return json_response(_upload_out(request.params["upload"], upload.seen, event))
 
     @Operation(
         "POST",
@@ -204,21 +206,23 @@ class ImportJobs:
         answers={201: BodySchema(JobOut, meaning="The job, with the status `preview` when it is ready")},
         problems=("unknown_event", "unknown_file"),
     )
-    async def preview(self, call: HttpRequest) -> HttpResponse:
+    async def preview(self, request: HttpRequest) -> HttpResponse:
         """Start a job that does a dry run and then waits until the organizer begins it."""
-        body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        event = (await load_own_event(self._event_cache, call)).event
-        upload_id = call.params["upload"]
+        body = await request.json(_decoder, self._settings.current.body_max_bytes)
+        event = (await load_own_event(self._event_cache, request)).event
+        upload_id = request.params["upload"]
         upload = await self._load_upload(event.organizer, event.id, upload_id)
         if faults := list(_mapping_faults(body, event, upload.seen)):
             raise invalid_body(*faults)
         params = ImportParams(**msgspec.structs.asdict(body), upload=upload_id)
         started = await self._jobs.start(
-            call.organizer_key, self.job_kind, params,
-            event=event.id, total=upload.seen.rows, once=call.idempotency_key() or "", language=call.language,
+            request.organizer_key, self.job_kind, params, event=event.id, total=upload.seen.rows,
+            once=request.idempotency_key() or "", language=request.language,
         )  # fmt: skip
         job = await self._jobs.wait_for(started, limits.JOB_PREVIEW_WAIT_S)
-        return json_response(job_out(job, call.language), 201, [(b"location", f"/v1/jobs/{job.id}".encode())])
+        return json_response(
+            job_out(job, request.language), 201, [(b"location", f"/v1/jobs/{job.id}".encode())]
+        )
 
     async def step(self, context: _Context) -> int | None:
         """Process all rows from the start: as a dry run until the job is begun, then for real."""

@@ -129,14 +129,14 @@ class ImportOperations:
         ),
         answers={200: BodySchema(RowReport, "application/x-ndjson", "The report")},
     )
-    async def run(self, call: HttpRequest) -> StreamingResponse:
+    async def run(self, request: HttpRequest) -> StreamingResponse:
         settings = self._settings.current
-        options = _parse_options(call)
+        options = _parse_options(request)
         media_type = require_media_type(
-            call.headers.get(b"content-type"), (*IMPORT_MEDIA_TYPES, _NDJSON_ALIAS)
+            request.headers.get(b"content-type"), (*IMPORT_MEDIA_TYPES, _NDJSON_ALIAS)
         )
-        cached_event = await load_own_event(self._event_cache, call)
-        request = self._submitter.request(call, IMPORT_ROUTE)
+        cached_event = await load_own_event(self._event_cache, request)
+        identity = self._submitter.request(request, IMPORT_ROUTE)
         organizer, slots = cached_event.event.organizer, settings.imports_at_once
         # One organizer cannot use all slots.
         if self._running.total() >= slots or (slots > 1 and self._running[organizer] >= slots - 1):
@@ -150,17 +150,17 @@ class ImportOperations:
                 del self._running[organizer]
 
         try:
-            raw = await call.body(settings.import_max_bytes, _BODY_TIMEOUT_S)
-            import_list = await self._parse_file(call, raw, media_type, cached_event, options)
+            raw = await request.body(settings.import_max_bytes, _BODY_TIMEOUT_S)
+            import_list = await self._parse_file(request, raw, media_type, cached_event, options)
         except BaseException:
             release_slot()
             raise
-        import_run = self._importer.prepare(ImportSpec(call, cached_event, request, import_list, options))
+        import_run = self._importer.prepare(ImportSpec(request, cached_event, identity, import_list, options))
         return StreamingResponse(import_run.report, NDJSON.encode(), closed=release_slot)
 
     async def _parse_file(
         self,
-        call: HttpRequest,
+        request: HttpRequest,
         raw: bytes,
         media_type: str,
         cached_event: CachedEvent,
@@ -170,13 +170,13 @@ class ImportOperations:
         if is_ndjson(raw, labelled=media_type in (NDJSON, _NDJSON_ALIAS)):
             return read_ndjson(raw, rows_max)
         read_options = build_read_options(
-            cached_event.event.spec, rows_max, _charset(call), options.unknown_columns, options.dates
+            cached_event.event.spec, rows_max, _charset(request), options.unknown_columns, options.dates
         )
-        return await cancel_on_disconnect(call, read_spreadsheet(self._isolation, raw, read_options))
+        return await cancel_on_disconnect(request, read_spreadsheet(self._isolation, raw, read_options))
 
 
-def _parse_options(call: HttpRequest) -> ImportOptions:
-    query = call.query(*_QUERY_VALUES)
+def _parse_options(request: HttpRequest) -> ImportOptions:
+    query = request.query(*_QUERY_VALUES)
     for name, value in query.items():
         if value not in _QUERY_VALUES[name]:
             raise invalid_query(name, "wrong_value", expected=", ".join(_QUERY_VALUES[name]))
@@ -190,8 +190,8 @@ def _parse_options(call: HttpRequest) -> ImportOptions:
     )
 
 
-def _charset(call: HttpRequest) -> str:
+def _charset(request: HttpRequest) -> str:
     """The encoding in the Content-Type, if any."""
     header = Message()
-    header["content-type"] = call.headers.get(b"content-type", b"").decode("latin-1")
+    header["content-type"] = request.headers.get(b"content-type", b"").decode("latin-1")
     return header.get_content_charset("")

@@ -92,18 +92,20 @@ class AccountingExport:
         body=(BodySchema(BooksBody, example={"month": "2027-05"}),),
         answers={201: BodySchema(JobOut, meaning="The job")},
     )
-    async def start(self, call: HttpRequest) -> HttpResponse:
+    async def start(self, request: HttpRequest) -> HttpResponse:
         """Start the job."""
-        body = await call.json(_decoder, self._settings.current.body_max_bytes)
+        body = await request.json(_decoder, self._settings.current.body_max_bytes)
         started = await self._jobs.start(
-            call.organizer_key,
+            request.organizer_key,
             self.job_kind,
             body,
-            once=call.idempotency_key() or "",
-            language=call.language,
+            once=request.idempotency_key() or "",
+            language=request.language,
         )
         job = await self._jobs.wait_for(started, limits.JOB_PREVIEW_WAIT_S)
-        return json_response(job_out(job, call.language), 201, [(b"location", f"/v1/jobs/{job.id}".encode())])
+        return json_response(
+            job_out(job, request.language), 201, [(b"location", f"/v1/jobs/{job.id}".encode())]
+        )
 
     async def step(self, context: _Context) -> int | None:
         """Write the whole file. If the process dies, another begins again."""

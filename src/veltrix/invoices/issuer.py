@@ -108,10 +108,10 @@ class InvoiceDetailsOperations:
         answers=_SHOWN,
         problems=("no_invoice_details",),
     )
-    async def read(self, call: HttpRequest) -> HttpResponse:
+    async def read(self, request: HttpRequest) -> HttpResponse:
         """The details."""
-        call.query()
-        return json_response(await self.of(call.organizer_key.organizer))
+        request.query()
+        return json_response(await self.of(request.organizer_key.organizer))
 
     @Operation(
         "PUT",
@@ -124,13 +124,13 @@ class InvoiceDetailsOperations:
         body=(BodySchema(InvoiceDetails, example=_EXAMPLE),),
         answers=_SHOWN,
     )
-    async def save(self, call: HttpRequest) -> HttpResponse:
+    async def save(self, request: HttpRequest) -> HttpResponse:
         """Replace the details."""
-        body = await call.json(_decoder, self._settings.current.body_max_bytes)
+        body = await request.json(_decoder, self._settings.current.body_max_bytes)
         if faults := [*check_postal_address("", body), *_missing(body)]:
             raise invalid_body(*faults)
         body.vat_id = parse_vat_id(body.vat_id, body.country) or ""
-        organizer, now_ms = call.organizer_key.organizer, self._ports.clock.now_ms()
+        organizer, now_ms = request.organizer_key.organizer, self._ports.clock.now_ms()
         known = await self._records.get(organizer, _ID)
         if not await self._records.put(organizer, _ID, known, body, now_ms):
             raise Problem(Refusal.VERSION_CONFLICT.value, status=409)

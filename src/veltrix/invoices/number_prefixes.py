@@ -63,10 +63,10 @@ class InvoicePrefixOperations:
         answers=_SHOWN,
         problems=("unknown_event",),
     )
-    async def read(self, call: HttpRequest) -> HttpResponse:
+    async def read(self, request: HttpRequest) -> HttpResponse:
         """The prefix; without one, the event takes one that is free."""
-        call.query()
-        return json_response(Prefix(await self.of((await load_own_event(self._event_cache, call)).event)))
+        request.query()
+        return json_response(Prefix(await self.of((await load_own_event(self._event_cache, request)).event)))
 
     @Operation(
         "PUT",
@@ -80,15 +80,15 @@ class InvoicePrefixOperations:
         answers=_SHOWN,
         problems=("unknown_event",),
     )
-    async def save(self, call: HttpRequest) -> HttpResponse:
+    async def save(self, request: HttpRequest) -> HttpResponse:
         """Take another prefix, and give back the old one."""
         try:
-            body = await call.json(_decoder, self._settings.current.body_max_bytes)
+            body = await request.json(_decoder, self._settings.current.body_max_bytes)
         except Problem as problem:
             if [each.code for each in problem.errors] != ["wrong_form"]:
                 raise
             raise invalid_body(FieldFault("/prefix", "invoice_prefix_form")) from None
-        event = (await load_own_event(self._event_cache, call)).event
+        event = (await load_own_event(self._event_cache, request)).event
         before = await self.of(event)
         if body.prefix == before:
             return json_response(body)

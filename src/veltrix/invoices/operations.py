@@ -146,17 +146,17 @@ class InvoiceOperations:
             "upgrade_in_progress",
         ),
     )
-    async def write(self, call: HttpRequest) -> HttpResponse:
+    async def write(self, request: HttpRequest) -> HttpResponse:
         """Write an invoice."""
-        body = await call.json(_decoder, self._settings.current.body_max_bytes, empty=b"{}")
-        subject = await self._subject(call)
+        body = await request.json(_decoder, self._settings.current.body_max_bytes, empty=b"{}")
+        subject = await self._subject(request)
 
         async def submit(command: IssueInvoice) -> None:
-            answer = await self._registrations.submit_action(call, "invoices", subject, command, body)
+            answer = await self._registrations.submit_action(request, "invoices", subject, command, body)
             if answer.status == HTTPStatus.ACCEPTED:  # it is not decided yet
                 raise Problem("unavailable").retry_after(1)
 
-        await self._invoices.write(subject, body.buyer, call.language, submit)
+        await self._invoices.write(subject, body.buyer, request.language, submit)
         after = await self._queries.registration(subject.registration.id)
         subject.registration = after or subject.registration
         return json_response(await self._list(subject))
@@ -172,10 +172,10 @@ class InvoiceOperations:
         answers=_LIST,
         problems=BY_REF,
     )
-    async def list(self, call: HttpRequest) -> HttpResponse:
+    async def list(self, request: HttpRequest) -> HttpResponse:
         """The invoices."""
-        call.query()
-        return json_response(await self._list(await self._subject(call)))
+        request.query()
+        return json_response(await self._list(await self._subject(request)))
 
     @Operation(
         "GET",
@@ -189,17 +189,17 @@ class InvoiceOperations:
         answers={200: BodySchema(None, PDF, "The invoice")},
         problems=(*BY_REF, "unknown_file", "overloaded"),
     )
-    async def printed(self, call: HttpRequest) -> HttpResponse:
+    async def printed(self, request: HttpRequest) -> HttpResponse:
         """The PDF. Only some are drawn at once, so that a rush leaves room for registrations."""
-        call.query()
-        subject, invoice, texts = await self._found(call)
+        request.query()
+        subject, invoice, texts = await self._found(request)
         if self._drawing >= limits.TICKET_FILES_AT_ONCE:
             raise Problem("overloaded").retry_after(5)
         self._drawing += 1
         try:
             sheets = [sheet_of(invoice, texts)]
             looks = await self.looks(subject.entry.event, sheets)
-            (drawn,) = await cancel_on_disconnect(call, draw(self._isolation, looks, sheets))
+            (drawn,) = await cancel_on_disconnect(request, draw(self._isolation, looks, sheets))
         finally:
             self._drawing -= 1
         return pdf_response(drawn, invoice.name)
@@ -216,10 +216,10 @@ class InvoiceOperations:
         answers={200: BodySchema(None, _XML, "The electronic invoice")},
         problems=(*BY_REF, "unknown_file", "no_electronic_invoice"),
     )
-    async def electronic(self, call: HttpRequest) -> HttpResponse:
+    async def electronic(self, request: HttpRequest) -> HttpResponse:
         """The electronic invoice."""
-        call.query()
-        _, invoice, texts = await self._found(call)
+        request.query()
+        _, invoice, texts = await self._found(request)
         written = electronic_of(invoice, texts)
         if written is None:
             raise Problem("no_electronic_invoice")
@@ -249,15 +249,15 @@ class InvoiceOperations:
             details is not None and details.receipts,
         )
 
-    async def _subject(self, call: HttpRequest) -> RegistrationAccess:
+    async def _subject(self, request: HttpRequest) -> RegistrationAccess:
         """The registration of the request, or the one that has the invoice for it."""
-        return await self._invoices.together.first(await self._registrations.resolve(call), call.key)
+        return await self._invoices.together.first(await self._registrations.resolve(request), request.key)
 
-    async def _found(self, call: HttpRequest) -> tuple[RegistrationAccess, Invoice, InvoiceTexts]:
+    async def _found(self, request: HttpRequest) -> tuple[RegistrationAccess, Invoice, InvoiceTexts]:
         """The invoice in the path, which is still kept. Raises `Problem`."""
-        subject = await self._subject(call)
+        subject = await self._subject(request)
         for invoice, texts in await self._visible(subject):
-            if str(invoice.number) == call.params["invoice"] and texts is not None:
+            if str(invoice.number) == request.params["invoice"] and texts is not None:
                 return subject, invoice, texts
         raise Problem("unknown_file")
 

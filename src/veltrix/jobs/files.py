@@ -122,9 +122,9 @@ class JobFileOperations:
         answers={200: BodySchema(None, "application/octet-stream", "The file, with its own content type")},
         problems=("unknown_job", "unknown_file"),
     )
-    async def download(self, call: HttpRequest) -> StreamingResponse:
-        organizer = call.organizer_key.organizer
-        record = await self._jobs.find(call.organizer_key, call.params["job"])
+    async def download(self, request: HttpRequest) -> StreamingResponse:
+        organizer = request.organizer_key.organizer
+        record = await self._jobs.find(request.organizer_key, request.params["job"])
         file = msgspec.convert(record.value.state, FileProgress).file
         if file is None or not await self._files.exists(organizer, file):
             raise Problem("unknown_file")

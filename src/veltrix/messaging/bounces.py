@@ -95,12 +95,12 @@ class BounceHandler:
         answers={200: BodySchema(Taken, meaning="What the report says, and what was done")},
         problems=("unknown_notice",),
     )
-    async def report(self, call: HttpRequest) -> HttpResponse:
-        if b"content-type" in call.headers:
-            require_media_type(call.headers[b"content-type"], REPORT_MEDIA_TYPES)
-        raw = await call.body(limits.REPORT_MAX_BYTES)
+    async def report(self, request: HttpRequest) -> HttpResponse:
+        if b"content-type" in request.headers:
+            require_media_type(request.headers[b"content-type"], REPORT_MEDIA_TYPES)
+        raw = await request.body(limits.REPORT_MAX_BYTES)
         try:
-            return json_response(await self.process(raw, call.organizer_key.organizer))
+            return json_response(await self.process(raw, request.organizer_key.organizer))
         except UnusableReport as error:
             raise invalid_body(FieldFault("", REPORT_FAULT_CODES[error.fault])) from None
 

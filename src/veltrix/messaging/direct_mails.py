@@ -14,7 +14,7 @@ from veltrix.formatting.formats import language_of
 from veltrix.messaging.direct_mail_rendering import DirectMail, render_mail
 from veltrix.messaging.suppressions import email_hashes
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind, one_off_mail_id
-from veltrix.ports.notification.notices import EMAIL, LETTER, NoticeStatus, Wanted
+from veltrix.ports.notification.notices import EMAIL, TRANSACTIONAL, NoticeStatus, Wanted
 from veltrix.ports.notification.previews import Letter
 from veltrix.ports.registration import NotificationPorts, Ports
 from veltrix.records.brandings import BrandingStore
@@ -55,7 +55,7 @@ class DirectMailer:
         rendered = render_mail(mail, name, await self._brandings.find(organizer, ""))
         address = email_hashes(self._signer, organizer, email)[0]
         request = f"{once} {organizer} {address}" if once else ""
-        return await self.queue(organizer, email, rendered, LETTER, "ltr", address, request)
+        return await self.queue(organizer, email, rendered, TRANSACTIONAL, "ltr", address, request)
 
     async def queue(
         self,
@@ -83,11 +83,11 @@ class DirectMailer:
             self._notification.secret_key,
             self._random_bytes.token(NONCE_BYTES),
             organizer,
-            AdminActionKind.TEST_MAIL,
+            AdminActionKind.DIRECT_MAIL,
         )
         return await self._notification.notification_settings.add_action(
             AdminAction(
-                AdminActionKind.TEST_MAIL,
+                AdminActionKind.DIRECT_MAIL,
                 organizer,
                 now_ms,
                 target=kind,

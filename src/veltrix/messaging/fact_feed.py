@@ -84,10 +84,10 @@ class FactFeedOperations:
         answers={200: BodySchema(FactPage, meaning="A page")},
         problems=("bad_cursor",),
     )
-    async def list_facts(self, call: HttpRequest) -> HttpResponse:
+    async def list_facts(self, request: HttpRequest) -> HttpResponse:
         """A page of the organizer's facts. Only a limited number of facts is scanned, so a page may be empty
         although more follow."""
-        query = call.query("after", "limit")
+        query = request.query("after", "limit")
         limit = page_size(query)
         position = decode_feed_cursor(query.get("after"))
         partitions = self._log.identity.partitions
@@ -102,7 +102,7 @@ class FactFeedOperations:
                 position.turn, more = partition, True
                 break
             read_count, has_more = await self._read_partition(
-                call, partition, position, items, limit, scanned
+                request, partition, position, items, limit, scanned
             )
             scanned += read_count
             more = more or has_more
@@ -110,7 +110,7 @@ class FactFeedOperations:
 
     async def _read_partition(
         self,
-        call: HttpRequest,
+        request: HttpRequest,
         partition: int,
         position: FeedPosition,
         items: list[CloudEvent],
@@ -121,7 +121,7 @@ class FactFeedOperations:
 
         Only published facts are shown: a committed one may not have reached every replica yet.
         """
-        queries, key = self._queries, call.organizer_key
+        queries, key = self._queries, request.organizer_key
         head = await queries.head(partition)
         last = 0 if head is None else head.relayed_seq
         read_count = 0

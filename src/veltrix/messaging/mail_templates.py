@@ -158,10 +158,10 @@ class MailTemplateOperations:
         scope=Scope.READ,
         answers={200: BodySchema(TemplateList, meaning="All of them")},
     )
-    async def list_templates(self, call: HttpRequest) -> HttpResponse:
-        call.query()
+    async def list_templates(self, request: HttpRequest) -> HttpResponse:
+        request.query()
         templates = await self._notification_ports.notification_settings.templates(
-            call.organizer_key.organizer
+            request.organizer_key.organizer
         )
         heads = [
             TemplateHead(
@@ -190,9 +190,9 @@ class MailTemplateOperations:
         answers=_TEMPLATE_RESPONSE,
         problems=("unknown_template",),
     )
-    async def read(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        return self._response(await self._load(call))
+    async def read(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        return self._response(await self._load(request))
 
     @Operation(
         "PUT",
@@ -209,14 +209,14 @@ class MailTemplateOperations:
         answers=_TEMPLATE_RESPONSE,
         problems=("too_many_templates",),
     )
-    async def save(self, call: HttpRequest) -> HttpResponse:
+    async def save(self, request: HttpRequest) -> HttpResponse:
         """Save a template after checking that it renders for every kind of recipient."""
-        call.query()
-        body = await call.json(_template_decoder, self._settings.current.body_max_bytes)
-        draft = self._valid_draft(call, body.subject, body.text, body.html)
-        organizer = call.organizer_key.organizer
+        request.query()
+        body = await request.json(_template_decoder, self._settings.current.body_max_bytes)
+        draft = self._valid_draft(request, body.subject, body.text, body.html)
+        organizer = request.organizer_key.organizer
         notification_settings = self._notification_ports.notification_settings
-        accepted = call.if_match()
+        accepted = request.if_match()
         for _ in range(_SAVE_ATTEMPTS):
             latest = await notification_settings.template(organizer, draft.kind, draft.locale)
             if accepted is not None and (latest.version if latest else 0) not in accepted:
@@ -251,9 +251,9 @@ class MailTemplateOperations:
         answers={204: None},
         problems=("unknown_template",),
     )
-    async def remove(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        organizer, (kind, locale) = call.organizer_key.organizer, _kind_and_locale(call)
+    async def remove(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        organizer, (kind, locale) = request.organizer_key.organizer, _kind_and_locale(request)
         if not await self._notification_ports.notification_settings.drop_template(organizer, kind, locale):
             raise Problem("unknown_template")
         return HttpResponse(204)
@@ -271,12 +271,12 @@ class MailTemplateOperations:
         problems=("unknown_event",),
         answers={200: BodySchema(Preview, meaning="Subject, text and HTML, with sample data")},
     )
-    async def preview(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        body = await call.json(_preview_decoder, self._settings.current.body_max_bytes, b"{}")
-        draft, source = await self._draft_to_preview(call, body)
-        event = await self._event(call, body)
-        preview = self._previews.preview(draft, event, await self._branding(call, event))
+    async def preview(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        body = await request.json(_preview_decoder, self._settings.current.body_max_bytes, b"{}")
+        draft, source = await self._draft_to_preview(request, body)
+        event = await self._event(request, body)
+        preview = self._previews.preview(draft, event, await self._branding(request, event))
         warnings = self._previews.warnings(draft) if draft.text else []
         return json_response(Preview(source, preview.subject, preview.text, preview.html, warnings))
 
@@ -293,48 +293,50 @@ class MailTemplateOperations:
         body=(BodySchema(TestBody, example={"to": "me@example.org"}),),
         answers={200: BodySchema(Ordered, meaning="The request was accepted")},
     )
-    async def test(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        body = await call.json(_test_decoder, self._settings.current.body_max_bytes)
+    async def test(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        body = await request.json(_test_decoder, self._settings.current.body_max_bytes)
         faults = list(check_email("/to", body.to, self._settings.current.private_domains))
         recipient = mailable_email(body.to)
         if faults or recipient is None:
             raise invalid_body(*faults)
-        draft, _ = await self._draft_to_preview(call, body)
-        event = await self._event(call, body)
-        organizer = call.organizer_key.organizer
-        request = self._submitter.request(call, f"POST /v1/templates/{draft.kind}/{draft.locale}/test")
-        identity = request_id(organizer, request)
+        draft, _ = await self._draft_to_preview(request, body)
+        event = await self._event(request, body)
+        organizer = request.organizer_key.organizer
+        request_identity = self._submitter.request(
+            request, f"POST /v1/templates/{draft.kind}/{draft.locale}/test"
+        )
+        identity = request_id(organizer, request_identity)
         message = self._previews.mail(
-            draft, event, recipient, identity.replace("cmd_", "tst_"), await self._branding(call, event)
+            draft, event, recipient, identity.replace("cmd_", "tst_"), await self._branding(request, event)
         )
         number = await send_test_mail(
             self._clock,
             self._signer,
             self._submitter.random_bytes,
             self._notification_ports,
-            call.organizer_key,
+            request.organizer_key,
             recipient,
             message,
             identity,
         )
-        return action_response(Ordered(number), request)
+        return action_response(Ordered(number), request_identity)
 
-    async def _draft_to_preview(self, call: HttpRequest, body: PreviewBody) -> tuple[Draft, str]:
+    async def _draft_to_preview(self, request: HttpRequest, body: PreviewBody) -> tuple[Draft, str]:
         """The draft to render, and its source: the request (`draft`), the saved template (`yours`), or
         `standard`."""
         if isinstance(body.text, str) or isinstance(body.subject, str) or isinstance(body.html, str):
             parts = [part if isinstance(part, str) else "" for part in (body.subject, body.text, body.html)]
-            return self._valid_draft(call, *parts), "draft"
-        organizer, (kind, locale) = call.organizer_key.organizer, _kind_and_locale(call)
+            return self._valid_draft(request, *parts), "draft"
+        organizer, (kind, locale) = request.organizer_key.organizer, _kind_and_locale(request)
         saved = await self._notification_ports.notification_settings.template(organizer, kind, locale)
         if saved is not None:
             return Draft(kind, locale, saved.subject, saved.text, saved.html), "yours"
         self._validate(Draft(kind, locale, "-", "-"))
         return Draft(kind, locale, "", ""), "standard"
 
-    def _valid_draft(self, call: HttpRequest, subject: str, text: str, html: str) -> Draft:
-        draft = Draft(*_kind_and_locale(call), subject, text, html)
+    def _valid_draft(self, request: HttpRequest, subject: str, text: str, html: str) -> Draft:
+        draft = Draft(*_kind_and_locale(request), subject, text, html)
         self._validate(draft)
         return draft
 
@@ -343,14 +345,14 @@ class MailTemplateOperations:
         if faults:
             raise invalid_body(*(FieldFault(f"/{fault.field}", fault.code, fault.params) for fault in faults))
 
-    async def _branding(self, call: HttpRequest, event: Event | None) -> Branding:
-        return await self._brandings.find(call.organizer_key.organizer, event.id if event else "")
+    async def _branding(self, request: HttpRequest, event: Event | None) -> Branding:
+        return await self._brandings.find(request.organizer_key.organizer, event.id if event else "")
 
-    async def _event(self, call: HttpRequest, body: PreviewBody) -> Event | None:
+    async def _event(self, request: HttpRequest, body: PreviewBody) -> Event | None:
         if not isinstance(body.event, str):
             return None
         event = (await self._event_cache.find(body.event)).event
-        if event.organizer != call.organizer_key.organizer:
+        if event.organizer != request.organizer_key.organizer:
             raise Problem("unknown_event")
         return event
 
@@ -361,10 +363,10 @@ class MailTemplateOperations:
         ):
             raise Problem("too_many_templates", params={"most": limits.TEMPLATES_PER_ORGANIZER_MAX})
 
-    async def _load(self, call: HttpRequest) -> NoticeTemplate:
-        organizer = call.organizer_key.organizer
+    async def _load(self, request: HttpRequest) -> NoticeTemplate:
+        organizer = request.organizer_key.organizer
         template = await self._notification_ports.notification_settings.template(
-            organizer, *_kind_and_locale(call)
+            organizer, *_kind_and_locale(request)
         )
         if template is None:
             raise Problem("unknown_template")
@@ -401,10 +403,10 @@ async def send_test_mail(
         notification.secret_key,
         random_bytes.token(NONCE_BYTES),
         key.organizer,
-        AdminActionKind.TEST_MAIL,
+        AdminActionKind.DIRECT_MAIL,
     )
     action = AdminAction(
-        AdminActionKind.TEST_MAIL,
+        AdminActionKind.DIRECT_MAIL,
         key.organizer,
         clock.now_ms(),
         addresses=tuple(email_hashes(signer, key.organizer, recipient)[:1]),
@@ -415,6 +417,6 @@ async def send_test_mail(
     return await notification.notification_settings.add_action(action)
 
 
-def _kind_and_locale(call: HttpRequest) -> tuple[str, str]:
+def _kind_and_locale(request: HttpRequest) -> tuple[str, str]:
     """The kind and the normalized locale from the request's path."""
-    return call.params["kind"], spelled(call.params["locale"])
+    return request.params["kind"], spelled(request.params["locale"])

@@ -140,16 +140,18 @@ class MessageOperations:
         answers={201: _MESSAGE_RESPONSE},
         problems=("unknown_event", "too_many_messages", "upgrade_in_progress"),
     )
-    async def create(self, call: HttpRequest) -> HttpResponse:
+    async def create(self, request: HttpRequest) -> HttpResponse:
         """Save a message, and schedule it if it has a time."""
-        call.query()
-        body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        entry = await load_own_event(self._event_cache, call)
+        request.query()
+        body = await request.json(_decoder, self._settings.current.body_max_bytes)
+        entry = await load_own_event(self._event_cache, request)
         body_hash = hashlib.blake2b(canonical_json(body), digest_size=16).hexdigest()
-        event, request = entry.event, self._submitter.request(call, f"{_CREATE} {entry.event.id}")
-        message_id = MESSAGE + request_id(event.organizer, request).partition("_")[2]
+        event, request_identity = entry.event, self._submitter.request(request, f"{_CREATE} {entry.event.id}")
+        message_id = MESSAGE + request_id(event.organizer, request_identity).partition("_")[2]
         if await self._records.get(event.organizer, message_id) is None:
-            message = await self._validate_and_schedule(call, entry, message_id, Message(body, 0, body_hash))
+            message = await self._validate_and_schedule(
+                request, entry, message_id, Message(body, 0, body_hash)
+            )
             most = limits.MESSAGES_PER_EVENT_MAX
             if len(await self._records.page(event.organizer, most, event=event.id)) == most:
                 raise Problem("too_many_messages", params={"most": most})
@@ -158,7 +160,7 @@ class MessageOperations:
                     event.organizer, message_id, message, message.changed_ms, event=event.id, about=event.id
                 )
             )
-        record = await self._load(call, message_id)
+        record = await self._load(request, message_id)
         if record.value.request != body_hash:
             raise Problem("key_reused")
         return await self._response(record, event, 201)
@@ -174,9 +176,9 @@ class MessageOperations:
         answers={200: BodySchema(MessagePage, meaning="A page, the newest first")},
         problems=("unknown_event", "bad_cursor"),
     )
-    async def list_messages(self, call: HttpRequest) -> HttpResponse:
-        query = call.query("cursor", "limit")
-        event = (await load_own_event(self._event_cache, call)).event
+    async def list_messages(self, request: HttpRequest) -> HttpResponse:
+        query = request.query("cursor", "limit")
+        event = (await load_own_event(self._event_cache, request)).event
         limit = page_size(query)
         cursor, before = parse_cursor(query, "messages", event.id, str), None
         if cursor is not None:
@@ -203,10 +205,10 @@ class MessageOperations:
         answers={200: _MESSAGE_RESPONSE},
         problems=("unknown_event", "unknown_message"),
     )
-    async def read(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        event = (await load_own_event(self._event_cache, call)).event
-        return await self._response(await self._sender.sync_with_job(await self._load(call)), event)
+    async def read(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        event = (await load_own_event(self._event_cache, request)).event
+        return await self._response(await self._sender.sync_with_job(await self._load(request)), event)
 
     @Operation(
         "PUT",
@@ -222,16 +224,16 @@ class MessageOperations:
         answers={200: _MESSAGE_RESPONSE},
         problems=("unknown_event", "unknown_message", "message_sent", "upgrade_in_progress"),
     )
-    async def change(self, call: HttpRequest) -> HttpResponse:
+    async def change(self, request: HttpRequest) -> HttpResponse:
         """Replace a draft or a scheduled message."""
-        call.query()
-        body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        entry = await load_own_event(self._event_cache, call)
-        record = await self._load_if_match(call)
+        request.query()
+        body = await request.json(_decoder, self._settings.current.body_max_bytes)
+        entry = await load_own_event(self._event_cache, request)
+        record = await self._load_if_match(request)
         if record.value.status not in _EDITABLE_STATUSES:
             raise Problem("message_sent")
         changed = msgspec.structs.replace(record.value, body=body, turn=record.value.turn + 1, job="")
-        message = await self._validate_and_schedule(call, entry, record.id, changed)
+        message = await self._validate_and_schedule(request, entry, record.id, changed)
         saved = await self._records.change(record, message)
         if saved is None:
             raise Problem("overloaded").retry_after(1)  # it was just changed, or is being sent
@@ -251,11 +253,11 @@ class MessageOperations:
         answers={204: None},
         problems=("unknown_event", "unknown_message"),
     )
-    async def stop(self, call: HttpRequest) -> HttpResponse:
+    async def stop(self, request: HttpRequest) -> HttpResponse:
         """Stop a message that is being sent; delete a message in any other state."""
-        call.query()
-        event = (await load_own_event(self._event_cache, call)).event
-        record = await self._load_if_match(call)
+        request.query()
+        event = (await load_own_event(self._event_cache, request)).event
+        record = await self._load_if_match(request)
         status_counts = await self._notification.deliveries.statuses(MESSAGE_PARTITION, record.value.number)
         waiting = deliveries_out(status_counts).waiting
         sending = record.value.status is MessageStatus.SENDING
@@ -288,17 +290,17 @@ class MessageOperations:
         answers={200: BodySchema(MessagePreview, meaning="The mail")},
         problems=("unknown_event", "unknown_registration", "person_erased"),
     )
-    async def preview(self, call: HttpRequest) -> HttpResponse:
+    async def preview(self, request: HttpRequest) -> HttpResponse:
         """Render a message as one recipient would get it, and count the recipients."""
-        call.query()
-        body = await call.json(_preview_decoder, self._settings.current.body_max_bytes)
-        entry = await load_own_event(self._event_cache, call)
+        request.query()
+        body = await request.json(_preview_decoder, self._settings.current.body_max_bytes)
+        entry = await load_own_event(self._event_cache, request)
         event = entry.event
         self._validate(event, body.texts, body.to)
         drafts = message_drafts(body.texts)
         if body.earlier:
             past_events = await self._sender.past_attendees.load_events(
-                call.organizer_key, event, body.earlier
+                request.organizer_key, event, body.earlier
             )
             branding = await self._brandings.find(event.organizer, event.id)
             draft = draft_for_past_attendees(event, self._links.event_page(event.id), drafts[0])
@@ -329,17 +331,17 @@ class MessageOperations:
         answers={200: BodySchema(Ordered, meaning="The request was accepted")},
         problems=("unknown_event",),
     )
-    async def test(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        body = await call.json(_test_decoder, self._settings.current.body_max_bytes)
-        event = (await load_own_event(self._event_cache, call)).event
+    async def test(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        body = await request.json(_test_decoder, self._settings.current.body_max_bytes)
+        event = (await load_own_event(self._event_cache, request)).event
         faults = list(check_email("/email", body.email, self._settings.current.private_domains))
         recipient = mailable_email(body.email)
         if faults or recipient is None:
             raise invalid_body(*faults)
         self._validate(event, body.texts, {})
-        request = self._submitter.request(call, f"POST /v1/events/{event.id}/message-test")
-        identity = request_id(event.organizer, request)
+        request_identity = self._submitter.request(request, f"POST /v1/events/{event.id}/message-test")
+        identity = request_id(event.organizer, request_identity)
         branding = await self._brandings.find(event.organizer, event.id)
         mail = self._previews.mail(
             message_drafts(body.texts)[0], event, recipient, identity.replace("cmd_", "tst_"), branding
@@ -349,12 +351,12 @@ class MessageOperations:
             self._links.signer,
             self._submitter.random_bytes,
             self._notification,
-            call.organizer_key,
+            request.organizer_key,
             recipient,
             mail,
             identity,
         )
-        return action_response(Ordered(number), request)
+        return action_response(Ordered(number), request_identity)
 
     async def _preview_for_registration(
         self, registration_id: str, event: Event, body: MessagePreviewBody
@@ -372,13 +374,13 @@ class MessageOperations:
         return self._previews.message(message_drafts(body.texts), event, registration, reader, branding)
 
     async def _validate_and_schedule(
-        self, call: HttpRequest, entry: CachedEvent, message_id: str, message: Message
+        self, request: HttpRequest, entry: CachedEvent, message_id: str, message: Message
     ) -> Message:
         """Validate a message, schedule it if it has a time, and return it ready to be stored. Raises
         `Problem`."""
         body, now_ms = message.body, self._ports.clock.now_ms()
         self._validate(entry.event, body.texts, body.to, *validate_send_time(body.send, entry.event, now_ms))
-        await self._sender.past_attendees.load_events(call.organizer_key, entry.event, body.earlier or ())
+        await self._sender.past_attendees.load_events(request.organizer_key, entry.event, body.earlier or ())
         if body.send is not None:
             await self._submitter.rules.require_ticketing(entry.partition)
         status = MessageStatus.DRAFT if body.send is None else MessageStatus.SCHEDULED
@@ -386,7 +388,7 @@ class MessageOperations:
         message = msgspec.structs.replace(
             message, status=status, changed_ms=now_ms, after_cancellation=cancelled
         )
-        return await self._sender.schedule(call.organizer_key, message_id, message, entry.event)
+        return await self._sender.schedule(request.organizer_key, message_id, message, entry.event)
 
     def _validate(self, event: Event, texts: Texts, to: Group, *other_faults: FieldFault) -> None:
         """Raise `Problem` if the texts or the recipient filter are invalid, or further faults are given."""
@@ -400,16 +402,18 @@ class MessageOperations:
         if faults:
             raise invalid_body(*faults)
 
-    async def _load_if_match(self, call: HttpRequest) -> Record[Message]:
+    async def _load_if_match(self, request: HttpRequest) -> Record[Message]:
         """Load the message and check the If-Match header. Raises `Problem`."""
-        record, accepted = await self._load(call), call.if_match()
+        record, accepted = await self._load(request), request.if_match()
         if accepted is not None and record.document.version not in accepted:
             raise Problem("precondition_failed")
         return record
 
-    async def _load(self, call: HttpRequest, message_id: str = "") -> Record[Message]:
-        record = await self._records.get(call.organizer_key.organizer, message_id or call.params["message"])
-        if record is None or record.document.event != call.params["event"]:
+    async def _load(self, request: HttpRequest, message_id: str = "") -> Record[Message]:
+        record = await self._records.get(
+            request.organizer_key.organizer, message_id or request.params["message"]
+        )
+        if record is None or record.document.event != request.params["event"]:
             raise Problem("unknown_message")
         return record
 

@@ -161,9 +161,9 @@ class NoticeOperations:
         answers={200: BodySchema(NoticePage, meaning="A page, newest first")},
         problems=("bad_cursor",),
     )
-    async def list_notices(self, call: HttpRequest) -> HttpResponse:
-        query = call.query(*_FILTERS, "cursor", "limit")
-        organizer = call.organizer_key.organizer
+    async def list_notices(self, request: HttpRequest) -> HttpResponse:
+        query = request.query(*_FILTERS, "cursor", "limit")
+        organizer = request.organizer_key.organizer
         notice_filter = _filter_from_query(organizer, query)
         limit = page_size(query)
         cursor_scope = "&".join(f"{name}={query.get(name, '')}" for name in _FILTERS) + organizer
@@ -174,7 +174,7 @@ class NoticeOperations:
             encode_cursor("notices", cursor_scope, page[-1].place) if len(deliveries) > limit else None
         )
         visible = [
-            notice_out(delivery) for delivery in page if call.organizer_key.sees(delivery.notice.event)
+            notice_out(delivery) for delivery in page if request.organizer_key.sees(delivery.notice.event)
         ]
         return json_response(NoticePage(visible, next_cursor))
 
@@ -191,10 +191,10 @@ class NoticeOperations:
         answers=_ACCEPTED_RESPONSE,
         body=(BodySchema(NoticesChosen, example={"statuses": ["dead"]}),),
     )
-    async def replay(self, call: HttpRequest) -> HttpResponse:
+    async def replay(self, request: HttpRequest) -> HttpResponse:
         """Send notices again, with the same ids and a new retry schedule."""
-        body = await call.json(_replay_decoder, self._settings.current.body_max_bytes)
-        return await self._queue_action(call, AdminActionKind.REPLAY, body)
+        body = await request.json(_replay_decoder, self._settings.current.body_max_bytes)
+        return await self._queue_action(request, AdminActionKind.REPLAY, body)
 
     @Operation(
         "POST",
@@ -210,10 +210,10 @@ class NoticeOperations:
         answers=_ACCEPTED_RESPONSE,
         body=(BodySchema(HeldChosen, example={"statuses": ["unknown"], "send": True}),),
     )
-    async def release(self, call: HttpRequest) -> HttpResponse:
-        body = await call.json(_release_decoder, self._settings.current.body_max_bytes)
+    async def release(self, request: HttpRequest) -> HttpResponse:
+        body = await request.json(_release_decoder, self._settings.current.body_max_bytes)
         return await self._queue_action(
-            call, AdminActionKind.RELEASE if body.send else AdminActionKind.DROP, body
+            request, AdminActionKind.RELEASE if body.send else AdminActionKind.DROP, body
         )
 
     @Operation(
@@ -227,14 +227,14 @@ class NoticeOperations:
         answers={200: BodySchema(NoticeView, meaning="The notice")},
         problems=("unknown_notice",),
     )
-    async def read(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        notice_id = call.params["notice"]
+    async def read(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        notice_id = request.params["notice"]
         deliveries = []
         if is_id(NOTICE, notice_id):
-            notice_filter = Wanted(organizer=call.organizer_key.organizer, ids=(notice_id,))
+            notice_filter = Wanted(organizer=request.organizer_key.organizer, ids=(notice_id,))
             deliveries = await self._notification_ports.deliveries.search(notice_filter, None, 1)
-        if not deliveries or not call.organizer_key.sees(deliveries[0].notice.event):
+        if not deliveries or not request.organizer_key.sees(deliveries[0].notice.event):
             raise Problem("unknown_notice")
         attempts = await self._notification_ports.deliveries.attempts(notice_id)
         return json_response(
@@ -242,24 +242,24 @@ class NoticeOperations:
         )
 
     async def _queue_action(
-        self, call: HttpRequest, kind: AdminActionKind, body: NoticesChosen
+        self, request: HttpRequest, kind: AdminActionKind, body: NoticesChosen
     ) -> HttpResponse:
-        call.query()
-        organizer = call.organizer_key.organizer
-        request = self._submitter.request(call, f"POST /v1/notices/{kind}")
+        request.query()
+        organizer = request.organizer_key.organizer
+        identity = self._submitter.request(request, f"POST /v1/notices/{kind}")
         notice_filter = notice_filter_from_body(organizer, body)
-        if not call.organizer_key.sees(notice_filter.event or ""):
+        if not request.organizer_key.sees(notice_filter.event or ""):
             raise Problem("single_events_only")
         action = build_notice_action(
             kind,
             organizer,
             notice_filter,
             self._clock.now_ms(),
-            by=call.organizer_key.id,
-            request=request_id(organizer, request),
+            by=request.organizer_key.id,
+            request=request_id(organizer, identity),
         )
         number = await self._notification_ports.notification_settings.add_action(action)
-        return action_response(Ordered(number), request)
+        return action_response(Ordered(number), identity)
 
 
 def build_notice_action(

@@ -62,20 +62,20 @@ class PastAttendeeOperations:
         answers={200: BodySchema(EarlierReach, meaning="The events and the number of people")},
         problems=("unknown_event",),
     )
-    async def read_reach(self, call: HttpRequest) -> HttpResponse:
-        query, entry = call.query("events"), await load_own_event(self._event_cache, call)
+    async def read_reach(self, request: HttpRequest) -> HttpResponse:
+        query, entry = request.query("events"), await load_own_event(self._event_cache, request)
         ids = list(filter(None, query.get("events", "").split(",")))
         try:
-            chosen = await self._past_attendees.load_events(call.organizer_key, entry.event, ids)
+            chosen = await self._past_attendees.load_events(request.organizer_key, entry.event, ids)
         except Problem:
             raise invalid_query("events", "no_earlier_event") from None
         people, complete = await self._past_attendees.count(entry, chosen) if chosen else (0, True)
         return json_response(
-            EarlierReach(await self._selectable_events(call, entry.event.id), people, complete)
+            EarlierReach(await self._selectable_events(request, entry.event.id), people, complete)
         )
 
-    async def _selectable_events(self, call: HttpRequest, current_event: str) -> list[EarlierEvent]:
-        key, after, events = call.organizer_key, "", []
+    async def _selectable_events(self, request: HttpRequest, current_event: str) -> list[EarlierEvent]:
+        key, after, events = request.organizer_key, "", []
         for _ in range(limits.EARLIER_SEARCHED_MAX // _PAGE):
             page = await self._queries.events(key.organizer, after, _PAGE)
             events += [

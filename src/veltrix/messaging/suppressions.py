@@ -182,10 +182,10 @@ class SuppressionOperations:
         answers={200: BodySchema(SuppressionPage, meaning="A page")},
         problems=("bad_cursor",),
     )
-    async def list_suppressions(self, call: HttpRequest) -> HttpResponse:
+    async def list_suppressions(self, request: HttpRequest) -> HttpResponse:
         """A page of an organizer's suppressions, or those of one address."""
-        query = call.query("email", "cursor", "limit")
-        organizer, limit = call.organizer_key.organizer, page_size(query)
+        query = request.query("email", "cursor", "limit")
+        organizer, limit = request.organizer_key.organizer, page_size(query)
         cursor_scope = f"{organizer}?{query.get('email', '')}"
         position = parse_cursor(query, "suppressions", cursor_scope, str)
         address, _, category = (position or "").partition(" ")
@@ -217,9 +217,9 @@ class SuppressionOperations:
         ),
         answers={200: BodySchema(SuppressionOut, meaning="The suppression")},
     )
-    async def add(self, call: HttpRequest) -> HttpResponse:
-        body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        suppression, _ = await self._service.add(call.organizer_key.organizer, body)
+    async def add(self, request: HttpRequest) -> HttpResponse:
+        body = await request.json(_decoder, self._settings.current.body_max_bytes)
+        suppression, _ = await self._service.add(request.organizer_key.organizer, body)
         return json_response(suppression_out(suppression))
 
     @Operation(
@@ -234,9 +234,9 @@ class SuppressionOperations:
         answers={204: None},
         problems=("unknown_suppression",),
     )
-    async def remove(self, call: HttpRequest) -> HttpResponse:
-        category, key = call.query("category").get("category", EVERY_CATEGORY), call.organizer_key
-        await self._service.remove(key.organizer, call.params["address"], category, key.id)
+    async def remove(self, request: HttpRequest) -> HttpResponse:
+        category, key = request.query("category").get("category", EVERY_CATEGORY), request.organizer_key
+        await self._service.remove(key.organizer, request.params["address"], category, key.id)
         return HttpResponse(204)
 
     @Operation(
@@ -251,10 +251,10 @@ class SuppressionOperations:
         answers={200: BodySchema(BouncePage, meaning="A page")},
         problems=("bad_cursor",),
     )
-    async def list_bounces(self, call: HttpRequest) -> HttpResponse:
+    async def list_bounces(self, request: HttpRequest) -> HttpResponse:
         """A page of addresses that bounced while mail was sent."""
-        query = call.query("cursor", "limit")
-        organizer, limit = call.organizer_key.organizer, page_size(query)
+        query = request.query("cursor", "limit")
+        organizer, limit = request.organizer_key.organizer, page_size(query)
         after = parse_cursor(query, "bounces", organizer, str) or ""
         bounces = await self._notification_ports.deliveries.bounces(organizer, after, limit + 1)
         page = bounces[:limit]

@@ -89,14 +89,14 @@ class WebhookOperations:
         answers={201: _SECRET_RESPONSE},
         problems=("too_many_endpoints", "too_many_secrets"),
     )
-    async def create(self, call: HttpRequest) -> HttpResponse:
-        body = await call.json(_create_decoder, self._settings.current.body_max_bytes)
-        organizer = call.organizer_key.organizer
-        request = self._submitter.request(call, _CREATE)
-        identity = request_id(organizer, request)
+    async def create(self, request: HttpRequest) -> HttpResponse:
+        body = await request.json(_create_decoder, self._settings.current.body_max_bytes)
+        organizer = request.organizer_key.organizer
+        request_identity = self._submitter.request(request, _CREATE)
+        identity = request_id(organizer, request_identity)
         fingerprint = self._links.fingerprint(fingerprint_content((_CREATE,), body))
         return await self._response_with_secret(
-            await self._service.create(organizer, identity, fingerprint, body), request
+            await self._service.create(organizer, identity, fingerprint, body), request_identity
         )
 
     @Operation(
@@ -108,10 +108,10 @@ class WebhookOperations:
         scope=Scope.READ,
         answers={200: BodySchema(EndpointPage, meaning="All of them")},
     )
-    async def list_endpoints(self, call: HttpRequest) -> HttpResponse:
-        call.query()
+    async def list_endpoints(self, request: HttpRequest) -> HttpResponse:
+        request.query()
         endpoints = await self._notification_ports.notification_settings.endpoints(
-            call.organizer_key.organizer
+            request.organizer_key.organizer
         )
         return json_response(EndpointPage(await self._service.responses(endpoints)))
 
@@ -125,9 +125,9 @@ class WebhookOperations:
         answers=_ENDPOINT_RESPONSE,
         problems=("unknown_endpoint",),
     )
-    async def read(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        return await self._response(await self._load(call))
+    async def read(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        return await self._response(await self._load(request))
 
     @Operation(
         "PATCH",
@@ -141,9 +141,9 @@ class WebhookOperations:
         body=(BodySchema(EndpointChange, example={"description": "The CRM", "on_unknown": "hold"}),),
         problems=("unknown_endpoint",),
     )
-    async def change(self, call: HttpRequest) -> HttpResponse:
-        body = await call.json(_change_decoder, self._settings.current.body_max_bytes)
-        return await self._response(await self._service.change(await self._load(call), body))
+    async def change(self, request: HttpRequest) -> HttpResponse:
+        body = await request.json(_change_decoder, self._settings.current.body_max_bytes)
+        return await self._response(await self._service.change(await self._load(request), body))
 
     @Operation(
         "DELETE",
@@ -156,10 +156,10 @@ class WebhookOperations:
         answers={204: None},
         problems=("unknown_endpoint",),
     )
-    async def remove(self, call: HttpRequest) -> HttpResponse:
+    async def remove(self, request: HttpRequest) -> HttpResponse:
         """Remove an endpoint with its secrets. Unsent notices to it are dropped."""
-        call.query()
-        endpoint = await self._load(call)
+        request.query()
+        endpoint = await self._load(request)
         await self._notification_ports.notification_settings.remove_endpoint(endpoint.id)
         return HttpResponse(204)
 
@@ -177,12 +177,12 @@ class WebhookOperations:
         answers={201: _SECRET_RESPONSE},
         problems=("unknown_endpoint", "too_many_secrets"),
     )
-    async def rotate(self, call: HttpRequest) -> HttpResponse:
-        body = await call.json(_rotate_decoder, self._settings.current.body_max_bytes, b"{}")
-        endpoint = await self._load(call)
-        request = self._submitter.request(call, f"{_ROTATE} {endpoint.id}")
+    async def rotate(self, request: HttpRequest) -> HttpResponse:
+        body = await request.json(_rotate_decoder, self._settings.current.body_max_bytes, b"{}")
+        endpoint = await self._load(request)
+        identity = self._submitter.request(request, f"{_ROTATE} {endpoint.id}")
         return await self._response_with_secret(
-            await self._service.rotate(endpoint, request_id(endpoint.organizer, request), body), request
+            await self._service.rotate(endpoint, request_id(endpoint.organizer, identity), body), identity
         )
 
     @Operation(
@@ -195,31 +195,31 @@ class WebhookOperations:
         answers=_ENDPOINT_RESPONSE,
         problems=("unknown_endpoint", "unknown_secret", "last_secret"),
     )
-    async def end_secret(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        endpoint = await self._load(call)
-        await self._service.end_secret(endpoint, call.params["secret"])
+    async def end_secret(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        endpoint = await self._load(request)
+        await self._service.end_secret(endpoint, request.params["secret"])
         return await self._response(endpoint)
 
     @_admin_operation("ping", "Send a test webhook")
-    async def ping(self, call: HttpRequest) -> HttpResponse:
-        return await self._queue_action(call, AdminActionKind.PING)
+    async def ping(self, request: HttpRequest) -> HttpResponse:
+        return await self._queue_action(request, AdminActionKind.PING)
 
     @_admin_operation("enable", "Re-enable a disabled or paused endpoint")
-    async def enable(self, call: HttpRequest) -> HttpResponse:
-        return await self._queue_action(call, AdminActionKind.ENABLE)
+    async def enable(self, request: HttpRequest) -> HttpResponse:
+        return await self._queue_action(request, AdminActionKind.ENABLE)
 
-    async def _queue_action(self, call: HttpRequest, kind: AdminActionKind) -> HttpResponse:
-        await read_empty_body(self._settings, call)
-        endpoint = await self._load(call)
-        request = self._submitter.request(call, f"POST /v1/endpoints/{endpoint.id}/{kind}")
+    async def _queue_action(self, request: HttpRequest, kind: AdminActionKind) -> HttpResponse:
+        await read_empty_body(self._settings, request)
+        endpoint = await self._load(request)
+        identity = self._submitter.request(request, f"POST /v1/endpoints/{endpoint.id}/{kind}")
         accepted = await self._service.queue_action(
-            endpoint, kind, call.organizer_key.id, request_id(endpoint.organizer, request)
+            endpoint, kind, request.organizer_key.id, request_id(endpoint.organizer, identity)
         )
-        return action_response(accepted, request)
+        return action_response(accepted, identity)
 
-    async def _load(self, call: HttpRequest) -> Endpoint:
-        return await self._service.find(call.organizer_key.organizer, call.params["endpoint"])
+    async def _load(self, request: HttpRequest) -> Endpoint:
+        return await self._service.find(request.organizer_key.organizer, request.params["endpoint"])
 
     async def _response(self, endpoint: Endpoint) -> HttpResponse:
         return json_response((await self._service.responses([endpoint]))[0])
@@ -246,7 +246,7 @@ def action_response(accepted: Ordered, request: RequestIdentity) -> HttpResponse
     return json_response(accepted)
 
 
-async def read_empty_body(settings: LiveSettings, call: HttpRequest) -> None:
+async def read_empty_body(settings: LiveSettings, request: HttpRequest) -> None:
     """Read the body of a request that needs none. If there is one, it must be JSON."""
-    call.query()
-    await call.discard_body(settings.current.body_max_bytes)
+    request.query()
+    await request.discard_body(settings.current.body_max_bytes)

@@ -160,7 +160,7 @@ class AdminActionRunner:
         """The notices that an action itself creates."""
         if action.kind is AdminActionKind.MESSAGE:
             return list(self._messages(action))
-        if action.kind is AdminActionKind.TEST_MAIL:
+        if action.kind is AdminActionKind.DIRECT_MAIL:
             return [notice_for_test_mail(action, channel) for channel in self.mail_channels]
         if action.kind is not AdminActionKind.PING:
             return ()

@@ -64,9 +64,9 @@ class ApiKeyOperations:
         scope=Scope.ADMIN,
         answers={200: BodySchema(ApiKeyPage, meaning="All of them")},
     )
-    async def list_keys(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        return json_response(ApiKeyPage([_api_key_out(key) for key in await self._keys(call)]))
+    async def list_keys(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        return json_response(ApiKeyPage([_api_key_out(key) for key in await self._keys(request)]))
 
     @Operation(
         "POST",
@@ -80,13 +80,13 @@ class ApiKeyOperations:
         answers={200: BodySchema(NewApiKey, meaning="The key with its secret")},
         problems=("too_many_api_keys",),
     )
-    async def create(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        if len(await self._keys(call)) >= limits.API_KEYS_PER_ORGANIZER_MAX:
+    async def create(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        body = await request.json(_decoder, self._settings.current.body_max_bytes)
+        if len(await self._keys(request)) >= limits.API_KEYS_PER_ORGANIZER_MAX:
             raise Problem("too_many_api_keys", params={"most": limits.API_KEYS_PER_ORGANIZER_MAX})
         ports = self._ports
-        organizer = call.organizer_key.organizer
+        organizer = request.organizer_key.organizer
         stored, secret = new_api_key(organizer, body.scopes, ports.entropy, ports.clock, body.label)
         await ports.access.add(stored)
         return json_response(NewApiKey(_api_key_out(stored), secret))
@@ -102,16 +102,16 @@ class ApiKeyOperations:
         answers={204: None},
         problems=("unknown_api_key",),
     )
-    async def revoke(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        key_id = call.params["key"]
-        if all(key.id != key_id for key in await self._keys(call)):
+    async def revoke(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        key_id = request.params["key"]
+        if all(key.id != key_id for key in await self._keys(request)):
             raise Problem("unknown_api_key")
         await self._ports.access.revoke(key_id)
         return HttpResponse(204)
 
-    async def _keys(self, call: HttpRequest) -> list[ApiKey]:
-        organizer = call.organizer_key.organizer
+    async def _keys(self, request: HttpRequest) -> list[ApiKey]:
+        organizer = request.organizer_key.organizer
         return [key for key in await self._ports.access.keys() if key.organizer == organizer]
 
 

@@ -75,15 +75,15 @@ class AuditLogOperations:
         answers={200: BodySchema(AuditPage, meaning="A page")},
         problems=("bad_cursor",),
     )
-    async def list_entries(self, call: HttpRequest) -> HttpResponse:
+    async def list_entries(self, request: HttpRequest) -> HttpResponse:
         """A page of entries. Only a limited number is scanned, so a filtered page may be short although more
         follow."""
-        query = call.query(*_FILTERS, "cursor", "limit")
-        limit, organizer = page_size(query), call.organizer_key.organizer
+        query = request.query(*_FILTERS, "cursor", "limit")
+        limit, organizer = page_size(query), request.organizer_key.organizer
         cursor_scope = repr([organizer, *(query.get(name, "") for name in _FILTERS)])[:200]
         before = parse_time_cursor(query, "audit", cursor_scope)
         await self._audit_log.flush()  # flush this process's buffered entries
-        records, resume_after = await self._find(call.organizer_key, query, before, limit + 1)
+        records, resume_after = await self._find(request.organizer_key, query, before, limit + 1)
         if len(records) > limit:
             resume_after = records[limit - 1]
         next_cursor = None

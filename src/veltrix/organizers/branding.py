@@ -109,9 +109,9 @@ class BrandingOperations:
         scope=Scope.READ,
         answers=_BRANDING_RESPONSE,
     )
-    async def read(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        return await self._response(call, "")
+    async def read(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        return await self._response(request, "")
 
     @Operation(
         "PUT",
@@ -124,8 +124,8 @@ class BrandingOperations:
         body=(BodySchema(BrandingIn, example=_EXAMPLE),),
         answers=_BRANDING_RESPONSE,
     )
-    async def save(self, call: HttpRequest) -> HttpResponse:
-        return await self._save(call, "")
+    async def save(self, request: HttpRequest) -> HttpResponse:
+        return await self._save(request, "")
 
     @Operation(
         "GET",
@@ -137,9 +137,9 @@ class BrandingOperations:
         answers=_BRANDING_RESPONSE,
         problems=("unknown_event",),
     )
-    async def read_event(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        return await self._response(call, (await load_own_event(self._event_cache, call)).event.id)
+    async def read_event(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        return await self._response(request, (await load_own_event(self._event_cache, request)).event.id)
 
     @Operation(
         "PUT",
@@ -153,8 +153,8 @@ class BrandingOperations:
         answers=_BRANDING_RESPONSE,
         problems=("unknown_event",),
     )
-    async def save_event(self, call: HttpRequest) -> HttpResponse:
-        return await self._save(call, (await load_own_event(self._event_cache, call)).event.id)
+    async def save_event(self, request: HttpRequest) -> HttpResponse:
+        return await self._save(request, (await load_own_event(self._event_cache, request)).event.id)
 
     @Operation(
         "GET",
@@ -164,9 +164,9 @@ class BrandingOperations:
         documented=False,
         open_to=Audience.EVERYBODY,
     )
-    async def style_sheet(self, call: HttpRequest) -> HttpResponse:
+    async def style_sheet(self, request: HttpRequest) -> HttpResponse:
         """Serve CSS with readable shades of the colour in the path. The response never changes."""
-        sheet_match = _SHEET.fullmatch(call.params["sheet"])
+        sheet_match = _SHEET.fullmatch(request.params["sheet"])
         if sheet_match is None:
             raise Problem("not_found")
         text = _STYLE.format_map(shades_of(f"#{sheet_match[1]}")._asdict())
@@ -176,10 +176,10 @@ class BrandingOperations:
         ]
         return HttpResponse(200, text.encode(), headers, b"text/css; charset=utf-8", private=False)
 
-    async def _save(self, call: HttpRequest, event: str) -> HttpResponse:
-        call.query()
-        body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        organizer = call.organizer_key.organizer
+    async def _save(self, request: HttpRequest, event: str) -> HttpResponse:
+        request.query()
+        body = await request.json(_decoder, self._settings.current.body_max_bytes)
+        organizer = request.organizer_key.organizer
         body.colour = body.colour.lower()
         faults = list(_validate(body, self._settings.current.private_domains))
         for name in ("logo", "picture"):
@@ -191,10 +191,10 @@ class BrandingOperations:
         stored = StoredBranding(**msgspec.structs.asdict(body))
         if not await self._brandings.save(organizer, event, stored):
             raise Problem("overloaded").retry_after(1)
-        return await self._response(call, event)
+        return await self._response(request, event)
 
-    async def _response(self, call: HttpRequest, event: str) -> HttpResponse:
-        organizer = call.organizer_key.organizer
+    async def _response(self, request: HttpRequest, event: str) -> HttpResponse:
+        organizer = request.organizer_key.organizer
         branding = await self._brandings.stored(organizer, event)
         logo, picture = (
             self._links.file(image_path(organizer, name)) if name else None

@@ -69,9 +69,9 @@ class DraftOperations:
         scope=Scope.WRITE,
         answers={200: BodySchema(DraftList, meaning="The newest drafts")},
     )
-    async def list_drafts(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        records = await self._records.page(call.organizer_key.organizer, limits.DRAFTS_SHOWN)
+    async def list_drafts(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        records = await self._records.page(request.organizer_key.organizer, limits.DRAFTS_SHOWN)
         return json_response(DraftList([_draft_out(record) for record in records]))
 
     @Operation(
@@ -84,9 +84,9 @@ class DraftOperations:
         answers=_DRAFT_RESPONSE,
         problems=("not_found",),
     )
-    async def read(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        record = await self._records.get(call.organizer_key.organizer, call.params["draft"])
+    async def read(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        record = await self._records.get(request.organizer_key.organizer, request.params["draft"])
         if record is None:
             raise Problem("not_found")
         return json_response(_draft_out(record))
@@ -105,11 +105,11 @@ class DraftOperations:
         answers=_DRAFT_RESPONSE,
         problems=("not_found",),
     )
-    async def save(self, call: HttpRequest) -> HttpResponse:
+    async def save(self, request: HttpRequest) -> HttpResponse:
         """Create or replace a draft; the last write wins."""
-        call.query()
-        body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        organizer, draft_id = call.organizer_key.organizer, call.params["draft"]
+        request.query()
+        body = await request.json(_decoder, self._settings.current.body_max_bytes)
+        organizer, draft_id = request.organizer_key.organizer, request.params["draft"]
         if not _ID.fullmatch(draft_id):
             raise Problem("not_found")
         now_ms = self._ports.clock.now_ms()
@@ -134,9 +134,9 @@ class DraftOperations:
         scope=Scope.WRITE,
         answers={204: None},
     )
-    async def remove(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        await self._records.remove(call.organizer_key.organizer, call.params["draft"])
+    async def remove(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        await self._records.remove(request.organizer_key.organizer, request.params["draft"])
         return HttpResponse(204)
 
 

@@ -92,14 +92,14 @@ class ImageOperations:
         body=tuple(BodySchema(None, media_type, "The image") for media_type in _TYPES),
         answers={201: BodySchema(ImageOut, meaning="The image")},
     )
-    async def upload(self, call: HttpRequest) -> HttpResponse:
+    async def upload(self, request: HttpRequest) -> HttpResponse:
         """Store an image. Uploading the same image again stores no copy."""
-        use = call.query("use").get("use", "logo")
+        use = request.query("use").get("use", "logo")
         if use not in _ENCODERS:
             raise invalid_query("use", "wrong_value", expected=", ".join(_ENCODERS))
-        require_media_type(call.headers.get(b"content-type"), _TYPES)
-        raw = await call.body(limits.IMAGE_MAX_BYTES)
-        organizer = call.organizer_key.organizer
+        require_media_type(request.headers.get(b"content-type"), _TYPES)
+        raw = await request.body(limits.IMAGE_MAX_BYTES)
+        organizer = request.organizer_key.organizer
         kind, width, height, content = await self._encode(raw, _ENCODERS[use])
         name = f"{hashlib.sha256(content).hexdigest()[:24]}-{width}x{height}.{kind}"
         await self._evict_unused(organizer, name)
@@ -116,12 +116,12 @@ class ImageOperations:
         documented=False,
         open_to=Audience.EVERYBODY,
     )
-    async def serve(self, call: HttpRequest) -> HttpResponse:
+    async def serve(self, request: HttpRequest) -> HttpResponse:
         """Serve an image. Its URL changes with its content, so browsers may cache it."""
-        name = call.params["image"]
+        name = request.params["image"]
         record = None
         if _NAME.fullmatch(name):
-            record = await self._records.get(call.params["organizer"], name)
+            record = await self._records.get(request.params["organizer"], name)
         if record is None:
             raise Problem("not_found")
         headers = [

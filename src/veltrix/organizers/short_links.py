@@ -66,8 +66,8 @@ class ShortLinkOperations:
         self._cache = RecordCache(self._records, ports.clock, ShortLinkTarget())
 
     @html_page("GET", "/s/{word}", "shortAddress", Audience.EVERYBODY)
-    async def redirect(self, call: HttpRequest) -> HttpResponse:
-        word = call.params["word"].lower()
+    async def redirect(self, request: HttpRequest) -> HttpResponse:
+        word = request.params["word"].lower()
         target = await self._cache.get(_SHARED_NAMESPACE, word) if _is_word(word) else ShortLinkTarget()
         if not target.event:
             raise Problem("unknown_event")
@@ -84,9 +84,11 @@ class ShortLinkOperations:
         answers=_LINK_RESPONSE,
         problems=("unknown_event",),
     )
-    async def read(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        return json_response(await self.for_event((await load_own_event(self._event_cache, call)).event.id))
+    async def read(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        return json_response(
+            await self.for_event((await load_own_event(self._event_cache, request)).event.id)
+        )
 
     @Operation(
         "PUT",
@@ -100,10 +102,10 @@ class ShortLinkOperations:
         answers=_LINK_RESPONSE,
         problems=("unknown_event",),
     )
-    async def save(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        event, word = (await load_own_event(self._event_cache, call)).event, body.word.strip().lower()
+    async def save(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        body = await request.json(_decoder, self._settings.current.body_max_bytes)
+        event, word = (await load_own_event(self._event_cache, request)).event, body.word.strip().lower()
         if not _is_word(word):
             raise invalid_body(
                 FieldFault("/word", "no_short_address", {"most": limits.SHORT_ADDRESS_MAX_CHARS})

@@ -59,9 +59,9 @@ class WebsiteOperations:
         scope=Scope.READ,
         answers=_SETTINGS_RESPONSE,
     )
-    async def read(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        record = await self._records.get(call.organizer_key.organizer, _RECORD_ID)
+    async def read(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        record = await self._records.get(request.organizer_key.organizer, _RECORD_ID)
         return json_response(Website() if record is None else record.value)
 
     @Operation(
@@ -75,9 +75,9 @@ class WebsiteOperations:
         body=(BodySchema(Website, example={"sites": ["https://www.example.org"]}),),
         answers=_SETTINGS_RESPONSE,
     )
-    async def save(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        body = await call.json(_decoder, self._settings.current.body_max_bytes)
+    async def save(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        body = await request.json(_decoder, self._settings.current.body_max_bytes)
         sites = [origin_of(site) for site in body.sites]
         faults = [
             FieldFault(f"/sites/{index}", "no_web_address") for index, site in enumerate(sites) if not site
@@ -85,7 +85,7 @@ class WebsiteOperations:
         if faults:
             raise invalid_body(*faults)
         website = Website(list(dict.fromkeys(sites)), list(dict.fromkeys(body.unlisted)))
-        organizer = call.organizer_key.organizer
+        organizer = request.organizer_key.organizer
         existing = await self._records.get(organizer, _RECORD_ID)
         now_ms = self._ports.clock.now_ms()
         saved = await self._records.put(organizer, _RECORD_ID, existing, website, now_ms)

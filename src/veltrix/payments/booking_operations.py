@@ -121,10 +121,10 @@ class BookingPaymentOperations:
         problems=BY_REF,
         answers={200: _BODY},
     )
-    async def read(self, call: HttpRequest) -> HttpResponse:
+    async def read(self, request: HttpRequest) -> HttpResponse:
         """The dates that belong to a registration."""
-        call.query()
-        return json_response(await self._shown(call, await self._registrations.resolve(call)))
+        request.query()
+        return json_response(await self._shown(request, await self._registrations.resolve(request)))
 
     @Operation(
         "POST",
@@ -140,17 +140,17 @@ class BookingPaymentOperations:
         answers={200: BodySchema(DatesTogetherOut, meaning="The dates after the payment")},
         problems=(*BY_REF, Refusal.PAYMENT_REFUSED, "organizers_only", "upgrade_in_progress", "overloaded"),
     )
-    async def pay(self, call: HttpRequest) -> HttpResponse:
+    async def pay(self, request: HttpRequest) -> HttpResponse:
         """Record a payment, or a refund."""
-        body = await read_payment(call, self._settings.current.body_max_bytes)
-        subject = await self._registrations.resolve(call)
-        await self._check_sees_all(call, subject)
+        body = await read_payment(request, self._settings.current.body_max_bytes)
+        subject = await self._registrations.resolve(request)
+        await self._check_sees_all(request, subject)
         day = earlier_day(self._ports.clock, subject, body.day) if body.day else ""
         payment = SharedPayment(
             "recordPayment", body.amount_minor, body.reference, body.source, body.accept_less, day=day
         )
-        await self._all.pay(call.organizer_key, subject.registration, payment, self._once(call))
-        return json_response(await self._shown(call, subject))
+        await self._all.pay(request.organizer_key, subject.registration, payment, self._once(request))
+        return json_response(await self._shown(request, subject))
 
     @Operation(
         "POST",
@@ -171,13 +171,13 @@ class BookingPaymentOperations:
             "overloaded",
         ),
     )
-    async def cancel(self, call: HttpRequest) -> HttpResponse:
+    async def cancel(self, request: HttpRequest) -> HttpResponse:
         """Give everything back."""
-        subject = await self._registrations.resolve(call)
-        await self._check_sees_all(call, subject)
-        key = None if subject.link is not None else call.organizer_key
-        await self._all.cancel(key, subject.registration, self._once(call))
-        return json_response(await self._shown(call, subject))
+        subject = await self._registrations.resolve(request)
+        await self._check_sees_all(request, subject)
+        key = None if subject.link is not None else request.organizer_key
+        await self._all.cancel(key, subject.registration, self._once(request))
+        return json_response(await self._shown(request, subject))
 
     @Operation(
         "POST",
@@ -193,33 +193,33 @@ class BookingPaymentOperations:
         answers={200: BodySchema(DatesTogetherOut, meaning="The dates after the decision")},
         problems=(*BY_REF, "organizers_only", "upgrade_in_progress", "overloaded"),
     )
-    async def decide(self, call: HttpRequest) -> HttpResponse:
+    async def decide(self, request: HttpRequest) -> HttpResponse:
         """Keep the money, or let it go back."""
-        body = await call.json(_return, self._settings.current.body_max_bytes, empty=b"{}")
-        subject = await self._registrations.resolve(call)
-        await self._check_sees_all(call, subject)
+        body = await request.json(_return, self._settings.current.body_max_bytes, empty=b"{}")
+        subject = await self._registrations.resolve(request)
+        await self._check_sees_all(request, subject)
         await self._all.decide_refund(
-            call.organizer_key, subject.registration, self._once(call), keep=body.keep
+            request.organizer_key, subject.registration, self._once(request), keep=body.keep
         )
-        return json_response(await self._shown(call, subject))
+        return json_response(await self._shown(request, subject))
 
-    def _once(self, call: HttpRequest) -> str:
-        return call.idempotency_key() or self._random_bytes.token(16).hex()
+    def _once(self, request: HttpRequest) -> str:
+        return request.idempotency_key() or self._random_bytes.token(16).hex()
 
-    async def _check_sees_all(self, call: HttpRequest, subject: RegistrationAccess) -> None:
+    async def _check_sees_all(self, request: HttpRequest, subject: RegistrationAccess) -> None:
         """Raise `Problem` if a key is only for some of the dates."""
-        if subject.link is None and call.key is not None:
+        if subject.link is None and request.key is not None:
             dates = await self._all.dates.occurrences_of(subject.registration)
-            if not all(call.key.sees(each.event.id) for each in dates):
+            if not all(request.key.sees(each.event.id) for each in dates):
                 raise Problem("forbidden", params={"scope": Scope.WRITE.value})
 
-    async def _shown(self, call: HttpRequest, subject: RegistrationAccess) -> DatesTogetherOut:
+    async def _shown(self, request: HttpRequest, subject: RegistrationAccess) -> DatesTogetherOut:
         """The dates that whoever asks may see, as they are now."""
         signer, queries = self._signer, self._ports.queries
         own = await queries.registration(subject.registration.id) or subject.registration
         found = theirs = await self._all.dates.occurrences_of(own)
-        if subject.link is None and call.key is not None:
-            found = [each for each in found if call.key.sees(each.event.id)]
+        if subject.link is None and request.key is not None:
+            found = [each for each in found if request.key.sees(each.event.id)]
         dates = []
         for each in found:
             registration, spec = each.registration, each.event.spec

@@ -65,10 +65,10 @@ class PaymentListOperations:
         answers={200: BodySchema(PaymentPage, meaning="A page, the newest first")},
         problems=("unknown_event", "bad_cursor"),
     )
-    async def listed(self, call: HttpRequest) -> HttpResponse:
+    async def listed(self, request: HttpRequest) -> HttpResponse:
         """A page of an event's payments."""
-        query = call.query("cursor", "limit", "consistency")
-        event = (await load_own_event(self._event_cache, call)).event
+        query = request.query("cursor", "limit", "consistency")
+        event = (await load_own_event(self._event_cache, request)).event
         await wait_for_consistency(self._ports.queries, query)
         offset, limit = parse_cursor(query, "payments", event.id, int) or 0, page_size(query)
         found = await self._people.money(event.id, offset, limit)

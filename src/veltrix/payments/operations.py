@@ -65,9 +65,9 @@ _payment = msgspec.json.Decoder(PaymentBody)
 _return = msgspec.json.Decoder(ReturnBody)
 
 
-async def read_payment(call: HttpRequest, max_bytes: int) -> PaymentBody:
+async def read_payment(request: HttpRequest, max_bytes: int) -> PaymentBody:
     """The payment in a request. Raises `Problem`."""
-    body = await call.json(_payment, max_bytes)
+    body = await request.json(_payment, max_bytes)
     faults = list(check_line("/reference", body.reference)) if body.reference else []
     if not body.amount_minor and not body.accept_less:
         faults.append(FieldFault("/amount_minor", "zero_amount"))
@@ -142,10 +142,10 @@ class ManualPaymentOperations:
         answers={200: BodySchema(Changed, meaning="The registration after the payment")},
         problems=(*BY_REF_CHANGING, Refusal.PAYMENT_REFUSED, "organizers_only", "upgrade_in_progress"),
     )
-    async def record(self, call: HttpRequest) -> HttpResponse:
+    async def record(self, request: HttpRequest) -> HttpResponse:
         """Record one payment."""
-        body = await read_payment(call, self._settings.current.body_max_bytes)
-        subject = await self._registrations.resolve(call)
+        body = await read_payment(request, self._settings.current.body_max_bytes)
+        subject = await self._registrations.resolve(request)
         if body.accept_less:
             await self._submitter.rules.require(subject.entry.partition, MONEY_SOURCES)
         await self._submitter.rules.require_ticketing(subject.entry.partition)
@@ -159,19 +159,19 @@ class ManualPaymentOperations:
             await self._submitter.rules.require(subject.entry.partition, VERSION_8)
         if body.mistaken:
             await self._submitter.rules.require(subject.entry.partition, VERSION_7)
-            await self._check_mistake(call, subject, command, body)
-        return await self._registrations.submit_action(call, "payments", subject, command, body)
+            await self._check_mistake(request, subject, command, body)
+        return await self._registrations.submit_action(request, "payments", subject, command, body)
 
     async def _check_mistake(
-        self, call: HttpRequest, subject: RegistrationAccess, command: RecordPayment, body: PaymentBody
+        self, request: HttpRequest, subject: RegistrationAccess, command: RecordPayment, body: PaymentBody
     ) -> None:
         """Raise `Problem` if so much was not recorded last, unless this request took it back already."""
         payment = subject.registration.payment
         if payment is not UNSET and payment.last_typed_minor() >= -body.amount_minor:
             return
-        request = self._registrations.build_request(call, "POST", "payments", subject)
-        content = fingerprint_content((request.route, subject.registration.id), body)
-        envelope = self._submitter.envelope(request, subject.entry, command, content)
+        request_identity = self._registrations.build_request(request, "POST", "payments", subject)
+        content = fingerprint_content((request_identity.route, subject.registration.id), body)
+        envelope = self._submitter.envelope(request_identity, subject.entry, command, content)
         if await self._submitter.gateway.first_decision(envelope.id, envelope.fingerprint) is None:
             raise Problem(Refusal.PAYMENT_REFUSED.value)
 
@@ -195,10 +195,10 @@ class ManualPaymentOperations:
         answers={200: BodySchema(Changed, meaning="The registration after the decision")},
         problems=(*BY_REF_CHANGING, "organizers_only", "upgrade_in_progress"),
     )
-    async def give_back(self, call: HttpRequest) -> HttpResponse:
+    async def give_back(self, request: HttpRequest) -> HttpResponse:
         """Decide that nothing is kept."""
-        body = await call.json(_return, self._settings.current.body_max_bytes, empty=b"{}")
-        subject = await self._registrations.resolve(call)
+        body = await request.json(_return, self._settings.current.body_max_bytes, empty=b"{}")
+        subject = await self._registrations.resolve(request)
         await self._submitter.rules.require(subject.entry.partition, VERSION_7)
         command = ReturnMoney(subject.registration.id, body.percent or UNSET, body.keep or UNSET)
-        return await self._registrations.submit_action(call, "money-returns", subject, command, body)
+        return await self._registrations.submit_action(request, "money-returns", subject, command, body)

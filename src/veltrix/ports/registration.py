@@ -37,9 +37,9 @@ class Ports:
 
 @dataclass(frozen=True, slots=True)
 class NotificationPorts:
-    """Ports beside those of registering. `secret_key` (32 bytes) seals what organizers entrust
-    (`sealing.seal_secret`); notification opens it with the same. Without `previews` nobody has texts of their
-    own. `carried_out` belongs to the store of `deliveries`; without it nobody writes messages."""
+    """What registration needs to manage notifications. `secret_key` (32 bytes) encrypts secrets and mails for
+    the notification service. Custom mail templates need `previews`, and organizers' messages need
+    `carried_out`, which belongs to the store of `deliveries`."""
 
     notification_settings: NotificationSettingsStore
     deliveries: Deliveries

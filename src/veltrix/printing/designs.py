@@ -100,10 +100,10 @@ class PrintDesigns:
         scope=Scope.READ,
         answers=_RESPONSES,
     )
-    async def read(self, call: HttpRequest) -> HttpResponse:
-        call.query()
+    async def read(self, request: HttpRequest) -> HttpResponse:
+        request.query()
         return json_response(
-            await self._load(call.organizer_key.organizer, _DEFAULT_RECORD_ID) or PrintDesign()
+            await self._load(request.organizer_key.organizer, _DEFAULT_RECORD_ID) or PrintDesign()
         )
 
     @Operation(
@@ -117,8 +117,8 @@ class PrintDesigns:
         body=(BodySchema(PrintDesign, example=_EXAMPLE),),
         answers=_RESPONSES,
     )
-    async def save(self, call: HttpRequest) -> HttpResponse:
-        return await self._save(call, "")
+    async def save(self, request: HttpRequest) -> HttpResponse:
+        return await self._save(request, "")
 
     @Operation(
         "GET",
@@ -131,9 +131,9 @@ class PrintDesigns:
         answers=_RESPONSES,
         problems=("unknown_event",),
     )
-    async def read_event(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        return json_response(await self.find((await load_own_event(self._event_cache, call)).event))
+    async def read_event(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        return json_response(await self.find((await load_own_event(self._event_cache, request)).event))
 
     @Operation(
         "PUT",
@@ -147,8 +147,8 @@ class PrintDesigns:
         answers=_RESPONSES,
         problems=("unknown_event",),
     )
-    async def save_event(self, call: HttpRequest) -> HttpResponse:
-        return await self._save(call, (await load_own_event(self._event_cache, call)).event.id)
+    async def save_event(self, request: HttpRequest) -> HttpResponse:
+        return await self._save(request, (await load_own_event(self._event_cache, request)).event.id)
 
     async def find(self, event: Event) -> PrintDesign:
         """The event's own design, else the organizer's, else the built-in default."""
@@ -159,11 +159,11 @@ class PrintDesigns:
         record = await self._records.get(organizer, record_id)
         return None if record is None else record.value
 
-    async def _save(self, call: HttpRequest, event: str) -> HttpResponse:
-        call.query()
-        design = await call.json(_decoder, self._settings.current.body_max_bytes)
+    async def _save(self, request: HttpRequest, event: str) -> HttpResponse:
+        request.query()
+        design = await request.json(_decoder, self._settings.current.body_max_bytes)
         validate_design(design)
-        organizer, record_id = call.organizer_key.organizer, event or _DEFAULT_RECORD_ID
+        organizer, record_id = request.organizer_key.organizer, event or _DEFAULT_RECORD_ID
         existing, now_ms = await self._records.get(organizer, record_id), self._ports.clock.now_ms()
         if not await self._records.put(organizer, record_id, existing, design, now_ms, event=event):
             raise Problem("overloaded").retry_after(1)

@@ -74,11 +74,14 @@ class PrintPreviewOperations:
         answers={200: BodySchema(None, _PNG, "A picture")},
         problems=("unknown_event",),
     )
-    async def preview(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        body = await call.json(_decoder, self._settings.current.body_max_bytes)
+    async def preview(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        body = await request.json(_decoder, self._settings.current.body_max_bytes)
         validate_design(body.design, "/design")
-        cached_event, language = await load_own_event(self._event_cache, call), language_of(call.language)
+        cached_event, language = (
+            await load_own_event(self._event_cache, request),
+            language_of(request.language),
+        )
         kind = body.kind
         data = await getattr(self, f"_{kind.value}")(cached_event, body.design, language)
         template = "attendance" if kind is PrintKind.LISTS else kind.value

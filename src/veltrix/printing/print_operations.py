@@ -88,13 +88,13 @@ class PrintOperations:
         answers={200: BodySchema(None, PDF, "The badges")},
         problems=("unknown_event",),
     )
-    async def badges(self, call: HttpRequest) -> Sendable:
-        query = call.query("labels", "codes", "skip", *SELECTION)
+    async def badges(self, request: HttpRequest) -> Sendable:
+        query = request.query("labels", "codes", "skip", *SELECTION)
         skip = query.get("skip", "0")
         if not (skip.isascii() and skip.isdigit() and int(skip[:9]) <= limits.LABELS_SKIPPED_MAX):
             raise invalid_query("skip", "wrong_value", expected=f"0 … {limits.LABELS_SKIPPED_MAX}")
-        cached_event = await load_own_event(self._event_cache, call)
-        return await self._render_badges(call, cached_event, query, int(skip))
+        cached_event = await load_own_event(self._event_cache, request)
+        return await self._render_badges(request, cached_event, query, int(skip))
 
     @Operation(
         "GET",
@@ -114,13 +114,13 @@ class PrintOperations:
         answers={200: BodySchema(None, PDF, "The badge")},
         problems=("unknown_event", "invalid_ticket"),
     )
-    async def badge(self, call: HttpRequest) -> Sendable:
-        query = call.query("ticket", "labels", "codes")
-        cached_event = await load_own_event(self._event_cache, call)
+    async def badge(self, request: HttpRequest) -> Sendable:
+        query = request.query("ticket", "labels", "codes")
+        cached_event = await load_own_event(self._event_cache, request)
         ticket = parse_scan(query.pop("ticket", "")).ticket
         if self._links.verify_ticket(cached_event.event.id, ticket) is None:
             raise Problem("invalid_ticket")
-        return await self._render_badges(call, cached_event, query | {"q": ticket}, 0, ticket)
+        return await self._render_badges(request, cached_event, query | {"q": ticket}, 0, ticket)
 
     @Operation(
         "GET",
@@ -134,12 +134,12 @@ class PrintOperations:
         answers={200: BodySchema(None, PDF, "The certificates")},
         problems=("unknown_event",),
     )
-    async def certificates(self, call: HttpRequest) -> Sendable:
-        query = {"checked_in": "true"} | call.query("paper", *SELECTION)
+    async def certificates(self, request: HttpRequest) -> Sendable:
+        query = {"checked_in": "true"} | request.query("paper", *SELECTION)
         paper, cached_event, language = (
             parse_paper(query),
-            await load_own_event(self._event_cache, call),
-            language_of(call.language),
+            await load_own_event(self._event_cache, request),
+            language_of(request.language),
         )
         design = (await self._designs.find(cached_event.event)).certificates
         data = await self._layouts.certificates(cached_event.event, design, paper, language)
@@ -148,7 +148,7 @@ class PrintOperations:
         if query["checked_in"] == "true":  # others of the same registration may not have come
             people = [person for person in people if person["present"]]
         return await self._render_response(
-            call, cached_event, "certificates", people, data, limits.BADGES_TOGETHER, give_way
+            request, cached_event, "certificates", people, data, limits.BADGES_TOGETHER, give_way
         )
 
     @Operation(
@@ -164,12 +164,12 @@ class PrintOperations:
         answers={200: BodySchema(None, PDF, "The list")},
         problems=("unknown_event",),
     )
-    async def attendance(self, call: HttpRequest) -> Sendable:
-        query = call.query("paper", *SELECTION)
+    async def attendance(self, request: HttpRequest) -> Sendable:
+        query = request.query("paper", *SELECTION)
         paper, cached_event, language = (
             parse_paper(query),
-            await load_own_event(self._event_cache, call),
-            language_of(call.language),
+            await load_own_event(self._event_cache, request),
+            language_of(request.language),
         )
         design = (await self._designs.find(cached_event.event)).lists
         data = self._layouts.lists(cached_event.event, design, paper, language)
@@ -178,14 +178,19 @@ class PrintOperations:
             cached_event, query, PrintedFields(design.question), language, give_way
         )
         return await self._render_response(
-            call, cached_event, "attendance", people, data, limits.LISTED_TOGETHER, give_way
+            request, cached_event, "attendance", people, data, limits.LISTED_TOGETHER, give_way
         )
 
     async def _render_badges(
-        self, call: HttpRequest, cached_event: CachedEvent, query: dict[str, str], skip: int, ticket: str = ""
+        self,
+        request: HttpRequest,
+        cached_event: CachedEvent,
+        query: dict[str, str],
+        skip: int,
+        ticket: str = "",
     ) -> Sendable:
         """Render badges with the event's design and the query's overrides; with a `ticket`, only that one."""
-        language = language_of(call.language)
+        language = language_of(request.language)
         design = _override_design(query, (await self._designs.find(cached_event.event)).badges)
         sheet = find_label_sheet(design.labels)
         assert sheet is not None, "the design was checked"
@@ -202,11 +207,11 @@ class PrintOperations:
         per_sheet = sheet.columns * sheet.rows
         part_size = -(-limits.BADGES_TOGETHER // per_sheet) * per_sheet
         data["skip"] = skip % per_sheet
-        return await self._render_response(call, cached_event, "badges", people, data, part_size, give_way)
+        return await self._render_response(request, cached_event, "badges", people, data, part_size, give_way)
 
     async def _render_response(
         self,
-        call: HttpRequest,
+        request: HttpRequest,
         cached_event: CachedEvent,
         template: str,
         people: list[dict[str, Any]],
@@ -218,7 +223,7 @@ class PrintOperations:
         name = f"{cached_event.event.spec.slug}-{template}"
         if len(people) <= part_size:
             content = await cancel_on_disconnect(
-                call, render_pdf(self._isolation, template, data | {"people": people})
+                request, render_pdf(self._isolation, template, data | {"people": people})
             )
             return pdf_response(content, name)
         skip = data.get("skip", 0)

@@ -52,12 +52,12 @@ class ReportFileOperations:
         answers={200: BodySchema(None, xlsx_export.XLSX, "The workbook")},
         problems=("unknown_event",),
     )
-    async def workbook(self, call: HttpRequest) -> Sendable:
-        query, language = call.query("category"), language_of(call.language)
-        event = (await load_own_event(self._event_cache, call)).event
+    async def workbook(self, request: HttpRequest) -> Sendable:
+        query, language = request.query("category"), language_of(request.language)
+        event = (await load_own_event(self._event_cache, request)).event
         report = await self._reports.build_report(event, query, language)
         workbook = await cancel_on_disconnect(
-            call, xlsx_export.write_workbook(self._isolation, *_sheets(report, event, language))
+            request, xlsx_export.write_workbook(self._isolation, *_sheets(report, event, language))
         )
         disposition = f'attachment; filename="{event.spec.slug}-report.xlsx"'
         return StreamingResponse(
@@ -79,9 +79,9 @@ class ReportFileOperations:
         answers={200: BodySchema(None, PDF, "The list")},
         problems=("unknown_event",),
     )
-    async def answers(self, call: HttpRequest) -> Sendable:
-        query, language = call.query("category", "questions", "paper"), language_of(call.language)
-        paper, event = parse_paper(query), (await load_own_event(self._event_cache, call)).event
+    async def answers(self, request: HttpRequest) -> Sendable:
+        query, language = request.query("category", "questions", "paper"), language_of(request.language)
+        paper, event = parse_paper(query), (await load_own_event(self._event_cache, request)).event
         requested_keys = list(filter(None, query.pop("questions", "").split(",")))
         question_keys = [question.key for question in event.spec.form.questions]
         if not set(requested_keys) <= set(question_keys):
@@ -94,7 +94,7 @@ class ReportFileOperations:
         ]
         data = self._template_data(event, report, questions, language) | {"paper": paper}
         return pdf_response(
-            await cancel_on_disconnect(call, render_pdf(self._isolation, "answers", data)),
+            await cancel_on_disconnect(request, render_pdf(self._isolation, "answers", data)),
             f"{event.spec.slug}-answers",
         )
 

@@ -117,16 +117,16 @@ class AuditLog:
             return operation
         handler = operation.handler
 
-        async def recorded(call: HttpRequest) -> Sendable:
-            response = await handler(call)
+        async def recorded(request: HttpRequest) -> Sendable:
+            response = await handler(request)
             # Some handlers use a link instead of the key.
-            if call.key is not None and response.status < 300 and not _is_dry_run(operation, call):
-                self._add_from_response(call, operation.name, response)
+            if request.key is not None and response.status < 300 and not _is_dry_run(operation, request):
+                self._add_from_response(request, operation.name, response)
             return response
 
-        def either(call: HttpRequest) -> Awaitable[Sendable]:
+        def either(request: HttpRequest) -> Awaitable[Sendable]:
             """Public requests, by far the most frequent, bypass the wrapper."""
-            return handler(call) if call.key is None else recorded(call)
+            return handler(request) if request.key is None else recorded(request)
 
         return replace(operation, handler=either)
 
@@ -141,14 +141,14 @@ class AuditLog:
         )
         self._wake.set()
 
-    def _add_from_response(self, call: HttpRequest, operation: str, response: Sendable) -> None:
+    def _add_from_response(self, request: HttpRequest, operation: str, response: Sendable) -> None:
         body = b""
         if isinstance(response, HttpResponse):
             if any(name == _REPLAYED for name, _ in response.headers):
                 return
             body = response.body[:_HEAD_BYTES] + response.body[_HEAD_BYTES:][-_TAIL_BYTES:]
-        target = "/".join(call.params[name] for name in _TARGET_PARAMS if name in call.params)
-        self.add(operation, call.organizer_key, target, call.params.get("event", ""), body)
+        target = "/".join(request.params[name] for name in _TARGET_PARAMS if name in request.params)
+        self.add(operation, request.organizer_key, target, request.params.get("event", ""), body)
 
     async def run(self) -> None:
         """Flush the buffer after each change, until cancelled."""
@@ -203,6 +203,6 @@ class AuditLog:
         )  # fmt: skip
 
 
-def _is_dry_run(operation: Operation, call: HttpRequest) -> bool:
+def _is_dry_run(operation: Operation, request: HttpRequest) -> bool:
     has_dry_run = any(parameter.name == "dry_run" for parameter in operation.query)
-    return has_dry_run and b"dry_run=true" in call.scope["query_string"].split(b"&")
+    return has_dry_run and b"dry_run=true" in request.scope["query_string"].split(b"&")

@@ -210,9 +210,9 @@ def _move_answers_to_seat(person: Person, form: Form) -> None:
         person.answers = {key: answer for key, answer in person.answers.items() if key not in seat_keys}
 
 
-def _authorize_link(call: HttpRequest, subject: RegistrationAccess) -> RegistrationAccess:
+def _authorize_link(request: HttpRequest, subject: RegistrationAccess) -> RegistrationAccess:
     """Return `subject` if the operation is open to this kind of link. Raises `Problem`."""
-    open_to = call.operation.open_to
+    open_to = request.operation.open_to
     if not open_to:
         raise Problem("organizers_only")
     if subject.seat is not None and Audience.GUEST not in open_to:
@@ -295,9 +295,9 @@ class RegistrationOperations:
         problems=BY_REF,
         answers={200: BodySchema(RegistrationView, meaning="The registration")},
     )
-    async def read(self, call: HttpRequest) -> HttpResponse:
-        await wait_for_consistency(self._ports.queries, call.query("consistency"))
-        subject = await self.resolve(call)
+    async def read(self, request: HttpRequest) -> HttpResponse:
+        await wait_for_consistency(self._ports.queries, request.query("consistency"))
+        subject = await self.resolve(request)
         return json_response(
             await self.view(subject), headers=[(b"etag", etag(subject.registration.version))]
         )
@@ -313,9 +313,9 @@ class RegistrationOperations:
         "organizers_only",
         body_required=False,
     )
-    async def confirm(self, call: HttpRequest) -> HttpResponse:
-        body = await self._optional_body(call, _confirm_decoder)
-        subject = await self.resolve(call)
+    async def confirm(self, request: HttpRequest) -> HttpResponse:
+        body = await self._optional_body(request, _confirm_decoder)
+        subject = await self.resolve(request)
         if body.external_ref is not None:
             if subject.link is not None:
                 raise Problem("organizers_only")
@@ -323,7 +323,7 @@ class RegistrationOperations:
             if faults:
                 raise invalid_body(*faults)
         command = ConfirmHold(subject.registration.id, body.external_ref)
-        return await self.submit_action(call, "confirm", subject, command, body)
+        return await self.submit_action(request, "confirm", subject, command, body)
 
     @_change_operation(
         "cancel",
@@ -337,12 +337,12 @@ class RegistrationOperations:
         "only_together",
         body_required=False,
     )
-    async def cancel(self, call: HttpRequest) -> HttpResponse:
-        body = await self._optional_body(call, _cancel_decoder)
-        subject = await self.resolve(call)
+    async def cancel(self, request: HttpRequest) -> HttpResponse:
+        body = await self._optional_body(request, _cancel_decoder)
+        subject = await self.resolve(request)
         await self.check_cancellable_separately(subject)
         return await self.submit_action(
-            call, "cancel", subject, Cancel(subject.registration.id, body.seat), body
+            request, "cancel", subject, Cancel(subject.registration.id, body.seat), body
         )
 
     @_change_operation(
@@ -361,13 +361,13 @@ class RegistrationOperations:
         Refusal.ORGANIZER_MUST_CHANGE,
         Refusal.ACCESS_CODE_INVALID,
     )
-    async def move(self, call: HttpRequest) -> HttpResponse:
-        body = await call.json(_move_decoder, self._settings.current.body_max_bytes)
-        subject = await self.resolve(call)
+    async def move(self, request: HttpRequest) -> HttpResponse:
+        body = await request.json(_move_decoder, self._settings.current.body_max_bytes)
+        subject = await self.resolve(request)
         if subject.link is not None:
             _check_access_code(subject, body.category)
         command = Move(subject.registration.id, body.seat, body.category)
-        return await self.submit_action(call, "move", subject, command, body)
+        return await self.submit_action(request, "move", subject, command, body)
 
     @_change_operation(
         "addons",
@@ -384,12 +384,12 @@ class RegistrationOperations:
         Refusal.FULL,
         "upgrade_in_progress",
     )
-    async def choose_addon(self, call: HttpRequest) -> HttpResponse:
-        body = await call.json(_addon_decoder, self._settings.current.body_max_bytes)
-        subject = await self.resolve(call)
+    async def choose_addon(self, request: HttpRequest) -> HttpResponse:
+        body = await request.json(_addon_decoder, self._settings.current.body_max_bytes)
+        subject = await self.resolve(request)
         await self._submitter.rules.require_ticketing(subject.entry.partition)
         command = ChooseAddOn(subject.registration.id, body.seat, body.category)
-        return await self.submit_action(call, "addons", subject, command, body)
+        return await self.submit_action(request, "addons", subject, command, body)
 
     @_change_operation(
         "seats",
@@ -403,12 +403,12 @@ class RegistrationOperations:
         "organizers_only",
         "upgrade_in_progress",
     )
-    async def add_ticket(self, call: HttpRequest) -> HttpResponse:
-        body = await call.json(_ticket_decoder, self._settings.current.body_max_bytes)
-        subject = await self.resolve(call)
+    async def add_ticket(self, request: HttpRequest) -> HttpResponse:
+        body = await request.json(_ticket_decoder, self._settings.current.body_max_bytes)
+        subject = await self.resolve(request)
         await self._submitter.rules.require(subject.entry.partition, VERSION_7)
         command = AddTicket(subject.registration.id, body.category)
-        return await self.submit_action(call, "seats", subject, command, body)
+        return await self.submit_action(request, "seats", subject, command, body)
 
     @_change_operation(
         "transfer",
@@ -424,17 +424,17 @@ class RegistrationOperations:
         Refusal.ORGANIZER_MUST_CHANGE,
         Refusal.SEATS_PER_PERSON,
     )
-    async def transfer(self, call: HttpRequest) -> HttpResponse:
-        body = await call.json(_transfer_decoder, self._settings.current.body_max_bytes)
-        return await self.transfer_to(call, await self.resolve(call, former=True), body)
+    async def transfer(self, request: HttpRequest) -> HttpResponse:
+        body = await request.json(_transfer_decoder, self._settings.current.body_max_bytes)
+        return await self.transfer_to(request, await self.resolve(request, former=True), body)
 
     async def transfer_to(
-        self, call: HttpRequest, subject: RegistrationAccess, body: TransferBody
+        self, request: HttpRequest, subject: RegistrationAccess, body: TransferBody
     ) -> HttpResponse:
         """Submit a transfer to the new holder in `body`. Raises `Problem` if their data is invalid."""
-        request = self.build_request(call, "POST", "transfer", subject)
-        command = await self.transfer_command(subject, body, request, self._locale(call, subject))
-        return await self.submit(call, request, subject, command, body)
+        request_identity = self.build_request(request, "POST", "transfer", subject)
+        command = await self.transfer_command(subject, body, request_identity, self._locale(request, subject))
+        return await self.submit(request, request_identity, subject, command, body)
 
     async def transfer_command(
         self, subject: RegistrationAccess, body: TransferBody, request: RequestIdentity, locale: str
@@ -491,11 +491,11 @@ class RegistrationOperations:
         Refusal.NOT_HELD,
         "organizers_only",
     )
-    async def extend(self, call: HttpRequest) -> HttpResponse:
-        body = await call.json(_extend_decoder, self._settings.current.body_max_bytes)
-        subject = await self.resolve(call)
+    async def extend(self, request: HttpRequest) -> HttpResponse:
+        body = await request.json(_extend_decoder, self._settings.current.body_max_bytes)
+        subject = await self.resolve(request)
         return await self.submit_action(
-            call, "extend", subject, ExtendHold(subject.registration.id, body.ttl_s), body
+            request, "extend", subject, ExtendHold(subject.registration.id, body.ttl_s), body
         )
 
     @_change_operation(
@@ -507,10 +507,12 @@ class RegistrationOperations:
         Refusal.NOT_HELD,
         body_required=False,
     )
-    async def release(self, call: HttpRequest) -> HttpResponse:
-        body = await self._optional_body(call, _release_decoder)
-        subject = await self.resolve(call)
-        return await self.submit_action(call, "release", subject, ReleaseHold(subject.registration.id), body)
+    async def release(self, request: HttpRequest) -> HttpResponse:
+        body = await self._optional_body(request, _release_decoder)
+        subject = await self.resolve(request)
+        return await self.submit_action(
+            request, "release", subject, ReleaseHold(subject.registration.id), body
+        )
 
     async def view(self, subject: RegistrationAccess) -> RegistrationView:
         """The registration with its decrypted personal data, limited to what the caller may see."""
@@ -544,17 +546,17 @@ class RegistrationOperations:
             view.link, view.url = subject.link, self._links.page(subject.link)
         return view
 
-    async def resolve(self, call: HttpRequest, *, former: bool = False) -> RegistrationAccess:
+    async def resolve(self, request: HttpRequest, *, former: bool = False) -> RegistrationAccess:
         """Resolve the path's `ref`, an id or a link, and check that the caller may use the operation. Raises
         `Problem`.
 
         With a link, an API key is ignored. Registrations of other organizers are reported as unknown.
         Previous holders get link_replaced, unless `former` is set.
         """
-        ref, scope = call.params["ref"], call.operation.scope
+        ref, scope = request.params["ref"], request.operation.scope
         if ref.startswith(REGISTRATION):
             assert scope is not None, "organizers may do whatever people may do with their own registration"
-            key = require_scope(call.key, scope)
+            key = require_scope(request.key, scope)
             registration = await self._find(ref) if is_id(REGISTRATION, ref) else None
             if registration is None:
                 raise Problem("unknown_registration")
@@ -562,8 +564,8 @@ class RegistrationOperations:
             if cached_event.event.organizer != key.organizer or not key.sees(cached_event.event.id):
                 raise Problem("unknown_registration")
             return RegistrationAccess(registration, cached_event)
-        call.key = None
-        return _authorize_link(call, await self.resolve_link(ref, former=former))
+        request.key = None
+        return _authorize_link(request, await self.resolve_link(ref, former=former))
 
     async def check_cancellable_separately(self, subject: RegistrationAccess) -> None:
         """Raise `Problem` if the contact tries to cancel one occurrence of a course, which can only be
@@ -580,11 +582,11 @@ class RegistrationOperations:
         if sum(occurrence.registration.status in ACTIVE for occurrence in booking) > 1:
             raise Problem("only_together")
 
-    async def resolve_for_page(self, call: HttpRequest) -> RegistrationAccess:
+    async def resolve_for_page(self, request: HttpRequest) -> RegistrationAccess:
         """Resolve the link in the path of a web page, and limit the page to the event's languages. Raises
         `Problem`."""
-        subject = _authorize_link(call, await self.resolve_link(call.params["link"]))
-        call.use_event_languages(subject.entry.event.spec)
+        subject = _authorize_link(request, await self.resolve_link(request.params["link"]))
+        request.use_event_languages(subject.entry.event.spec)
         return subject
 
     async def _resolve_seat_link(self, text: str) -> RegistrationAccess:
@@ -652,25 +654,25 @@ class RegistrationOperations:
         )
 
     async def submit_action(
-        self, call: HttpRequest, name: str, subject: RegistrationAccess, command: Command, body: object
+        self, request: HttpRequest, name: str, subject: RegistrationAccess, command: Command, body: object
     ) -> HttpResponse:
         """Submit the command of the route POST /v1/registrations/{ref}/`name`, and respond with its
         decision."""
         return await self.submit(
-            call, self.build_request(call, "POST", name, subject), subject, command, body
+            request, self.build_request(request, "POST", name, subject), subject, command, body
         )
 
     def build_request(
-        self, call: HttpRequest, method: str, name: str, subject: RegistrationAccess
+        self, request: HttpRequest, method: str, name: str, subject: RegistrationAccess
     ) -> RequestIdentity:
         """The identity of a request about this registration, from which its command id is derived."""
         path = "/v1/registrations/{ref}" + (f"/{name}" if name else "")
-        return self._submitter.request(call, f"{method} {path}", subject.link)
+        return self._submitter.request(request, f"{method} {path}", subject.link)
 
     async def submit(
         self,
-        call: HttpRequest,
-        request: RequestIdentity,
+        request: HttpRequest,
+        identity: RequestIdentity,
         subject: RegistrationAccess,
         command: Command,
         body: object,
@@ -678,21 +680,21 @@ class RegistrationOperations:
         """Submit the command and respond with its decision. If-Match is compared with the version that was
         read."""
         registration = subject.registration
-        content = fingerprint_content((request.route, registration.id), body)
-        envelope = self._submitter.envelope(request, subject.entry, command, content)
+        content = fingerprint_content((identity.route, registration.id), body)
+        envelope = self._submitter.envelope(identity, subject.entry, command, content)
         subject.add_preconditions(envelope)
-        await self._check_if_match(call, subject, envelope)
+        await self._check_if_match(request, subject, envelope)
         await self._submitter.announcer.announce(envelope.organizer, registration, command)
         response = await self._submitter.submit(
-            call, request, envelope, subject.entry.partition, subject.location
+            request, identity, envelope, subject.entry.partition, subject.location
         )
         return response if subject.seat is None else _restrict_to_ticket(response, subject)
 
     async def _check_if_match(
-        self, call: HttpRequest, subject: RegistrationAccess, envelope: Envelope
+        self, request: HttpRequest, subject: RegistrationAccess, envelope: Envelope
     ) -> None:
         """Raise `Problem` if If-Match does not match, unless this request was already decided."""
-        accepted_versions = call.if_match()
+        accepted_versions = request.if_match()
         if accepted_versions is None or subject.holder not in (None, subject.registration.holder):
             return  # the decider refuses previous holders, who must not learn the version
         if subject.registration.version in accepted_versions:
@@ -701,8 +703,8 @@ class RegistrationOperations:
         if await self._submitter.gateway.first_decision(envelope.id, envelope.fingerprint) is None:
             raise Problem("precondition_failed")
 
-    async def _optional_body(self, call: HttpRequest, decoder: msgspec.json.Decoder[T]) -> T:
-        return await call.json(decoder, self._settings.current.body_max_bytes, empty=b"{}")
+    async def _optional_body(self, request: HttpRequest, decoder: msgspec.json.Decoder[T]) -> T:
+        return await request.json(decoder, self._settings.current.body_max_bytes, empty=b"{}")
 
-    def _locale(self, call: HttpRequest, subject: RegistrationAccess) -> str:
-        return preferred_locale(call.headers.get(b"accept-language"), subject.entry.event.spec.title)
+    def _locale(self, request: HttpRequest, subject: RegistrationAccess) -> str:
+        return preferred_locale(request.headers.get(b"accept-language"), subject.entry.event.spec.title)

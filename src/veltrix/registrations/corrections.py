@@ -168,14 +168,14 @@ class CorrectionOperations:
             "upgrade_in_progress",
         ),
     )
-    async def change(self, call: HttpRequest) -> HttpResponse:
+    async def change(self, request: HttpRequest) -> HttpResponse:
         """Apply the changes to the decrypted data, and encrypt it again."""
-        body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        subject = await self._registrations.resolve(call)
-        request = self._registrations.build_request(call, "PATCH", "", subject)
-        command = await self.build_command(body, subject, request)
-        async with self.following.propagating(call.key, subject.registration, command):
-            return await self._registrations.submit(call, request, subject, command, body)
+        body = await request.json(_decoder, self._settings.current.body_max_bytes)
+        subject = await self._registrations.resolve(request)
+        request_identity = self._registrations.build_request(request, "PATCH", "", subject)
+        command = await self.build_command(body, subject, request_identity)
+        async with self.following.propagating(request.key, subject.registration, command):
+            return await self._registrations.submit(request, request_identity, subject, command, body)
 
     async def build_command(
         self, body: ChangeBody, subject: RegistrationAccess, request: RequestIdentity

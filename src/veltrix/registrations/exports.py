@@ -108,9 +108,9 @@ class RegistrationExports:
             )
         },
     )
-    async def export(self, call: HttpRequest) -> StreamingResponse:
+    async def export(self, request: HttpRequest) -> StreamingResponse:
         """Stream the registrations that match the filters, in order of arrival."""
-        query = call.query("by", "format", *(param.name for param in FILTERS), "metadata", "consistency")
+        query = request.query("by", "format", *(param.name for param in FILTERS), "metadata", "consistency")
         by, file_format = query.get("by", "registration"), query.get("format", "ndjson")
         for name, value, allowed in (("by", by, _ROW_UNITS), ("format", file_format, _FORMATS)):
             if value not in allowed:
@@ -118,7 +118,7 @@ class RegistrationExports:
         metadata_keys = list(dict.fromkeys(filter(None, query.get("metadata", "").split(","))))
         if len(metadata_keys) > limits.METADATA_MAX_KEYS:
             raise invalid_query("metadata", "too_many", most=limits.METADATA_MAX_KEYS)
-        cached_event = await load_own_event(self._event_cache, call)
+        cached_event = await load_own_event(self._event_cache, request)
         await wait_for_consistency(self._queries, query)
         row_filter = parse_filter(cached_event.event, query)
         suffix = {"excel": "csv", "readable": "xlsx"}.get(file_format, file_format)
@@ -128,9 +128,9 @@ class RegistrationExports:
             metadata_keys = await self.metadata_keys(cached_event.event.id)
         if file_format in _WORKBOOK_FORMATS:
             sheet = self._build_sheet(
-                cached_event, self.pages(row_filter), by, file_format, metadata_keys, call.language
+                cached_event, self.pages(row_filter), by, file_format, metadata_keys, request.language
             )
-            workbook = await cancel_on_disconnect(call, xlsx_export.write_workbook(self._isolation, sheet))
+            workbook = await cancel_on_disconnect(request, xlsx_export.write_workbook(self._isolation, sheet))
             return StreamingResponse(
                 lambda: xlsx_export.chunks(workbook),
                 xlsx_export.XLSX.encode(),

@@ -124,9 +124,9 @@ class HistoryOperations:
         answers={200: BodySchema(History, meaning="What happened, the newest first")},
         problems=(*BY_REF, "organizers_only"),
     )
-    async def read(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        subject = await self._registrations.resolve(call)
+    async def read(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        subject = await self._registrations.resolve(request)
         registration, event = subject.registration, subject.entry.event
         organizer = event.organizer
         await self._audit_log.flush()  # flush this process's pending entries

@@ -87,9 +87,9 @@ class RegistrationListOperations:
         answers={200: BodySchema(RegistrationPage, meaning="A page, in order of arrival")},
         problems=("unknown_event", "bad_cursor"),
     )
-    async def list_registrations(self, call: HttpRequest) -> HttpResponse:
-        query = call.query(*SELECTION, "email", "cursor", "limit", "consistency")
-        cached_event = await load_own_event(self._event_cache, call)
+    async def list_registrations(self, request: HttpRequest) -> HttpResponse:
+        query = request.query(*SELECTION, "email", "cursor", "limit", "consistency")
+        cached_event = await load_own_event(self._event_cache, request)
         await wait_for_consistency(self._ports.queries, query)
         limit = page_size(query)
         if any(param.name in query for param in SEARCHES):

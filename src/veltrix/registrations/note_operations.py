@@ -81,9 +81,9 @@ class NoteOperations:
         answers={200: BodySchema(NoteOut, meaning="The note; empty if there is none")},
         problems=(*BY_REF, "organizers_only"),
     )
-    async def read(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        subject = await self._registrations.resolve(call)
+    async def read(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        subject = await self._registrations.resolve(request)
         return _note_response(await self._load_note(subject))
 
     @Operation(
@@ -103,14 +103,14 @@ class NoteOperations:
         answers={200: BodySchema(NoteOut, meaning="The note after the change")},
         problems=(*BY_REF, "organizers_only", "person_erased"),
     )
-    async def change(self, call: HttpRequest) -> HttpResponse:
+    async def change(self, request: HttpRequest) -> HttpResponse:
         """Change the note. Concurrent changes are preserved, unless If-Match makes the request fail."""
-        body = await call.json(_decoder, self._settings.current.body_max_bytes)
+        body = await request.json(_decoder, self._settings.current.body_max_bytes)
         faults = list(note_faults(body))
         if faults:
             raise invalid_body(*faults)
-        subject, accepted_versions = await self._registrations.resolve(call), call.if_match()
-        organizer, author = subject.entry.event.organizer, await self._actors.name(call.organizer_key.id)
+        subject, accepted_versions = await self._registrations.resolve(request), request.if_match()
+        organizer, author = subject.entry.event.organizer, await self._actors.name(request.organizer_key.id)
         for _ in range(_MAX_ATTEMPTS):
             current = await self._load_note(subject)
             if accepted_versions is not None and current.number not in accepted_versions:

@@ -184,49 +184,51 @@ class RegisterHandler:
             "forbidden",
         ),
     )
-    async def register(self, call: HttpRequest) -> HttpResponse:
-        return await self.submit_registration(call, await self.parse_body(call))
+    async def register(self, request: HttpRequest) -> HttpResponse:
+        return await self.submit_registration(request, await self.parse_body(request))
 
-    async def parse_body(self, call: HttpRequest) -> RegisterBody:
-        return await call.unsanitized_json(_decoder, self._settings.current.body_max_bytes)
+    async def parse_body(self, request: HttpRequest) -> RegisterBody:
+        return await request.unsanitized_json(_decoder, self._settings.current.body_max_bytes)
 
     async def submit_registration(
-        self, call: HttpRequest, body: RegisterBody, standing: QueueEntry | None = None
+        self, request: HttpRequest, body: RegisterBody, standing: QueueEntry | None = None
     ) -> HttpResponse:
         """Submit a parsed registration and respond with its decision. `standing` is filled in for a caller
         that tracks the request's queue position."""
         await self._submitter.gateway.intake.wait_for_turn(standing)
-        event_id = call.params["event"]
-        request = self._submitter.request(call, REGISTER)
+        event_id = request.params["event"]
+        identity = self._submitter.request(request, REGISTER)
         cached_event = self._event_cache.get_cached(event_id) or await self._event_cache.find(event_id)
-        if call.key is not None:  # organizers need no access code, and may register at any time
-            require_scope(call.key, Scope.WRITE)
-            if call.key.organizer != cached_event.event.organizer:
+        if request.key is not None:  # organizers need no access code, and may register at any time
+            require_scope(request.key, Scope.WRITE)
+            if request.key.organizer != cached_event.event.organizer:
                 raise Problem("unknown_event")
         self._submitter.gateway.admit(
             cached_event.partition, event_id, newcomer=True
         )  # before any expensive work
-        if body.access_code is not None and call.key is None:
-            self._typed_codes.find(call, cached_event, body.access_code)  # throttles guessing of codes
-        source = Source.PUBLIC if call.key is None else Source.ORGANIZER
+        if body.access_code is not None and request.key is None:
+            self._typed_codes.find(request, cached_event, body.access_code)  # throttles guessing of codes
+        source = Source.PUBLIC if request.key is None else Source.ORGANIZER
         locale = body.contact.locale or preferred_locale(
-            call.headers.get(b"accept-language"), cached_event.event.spec.title
+            request.headers.get(b"accept-language"), cached_event.event.spec.title
         )
-        envelope = await self.build_envelope(request, cached_event, body, source, locale)
-        if b"if-match" in call.headers:
-            await self._check_if_match(call, cached_event, envelope)
+        envelope = await self.build_envelope(identity, cached_event, body, source, locale)
+        if b"if-match" in request.headers:
+            await self._check_if_match(request, cached_event, envelope)
         self._demand.add(event_id, [seat.category for seat in body.seats])
         if standing is not None:
             standing.email = body.contact.email
             standing.command, standing.fingerprint = envelope.id, envelope.fingerprint
         return await self._submitter.submit(
-            call, request, envelope, cached_event.partition, standing=standing
+            request, identity, envelope, cached_event.partition, standing=standing
         )
 
-    async def _check_if_match(self, call: HttpRequest, cached_event: CachedEvent, envelope: Envelope) -> None:
+    async def _check_if_match(
+        self, request: HttpRequest, cached_event: CachedEvent, envelope: Envelope
+    ) -> None:
         """Raise `Problem` if If-Match does not match the event's version: the client may have seen other
         terms. A retry of a request that is already decided passes."""
-        accepted_versions = call.if_match()
+        accepted_versions = request.if_match()
         if accepted_versions is None or cached_event.event.version in accepted_versions:
             return
         if await self._submitter.gateway.first_decision(envelope.id, envelope.fingerprint) is None:

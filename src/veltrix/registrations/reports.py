@@ -120,11 +120,11 @@ class ReportOperations:
         answers={200: BodySchema(Report, meaning="The counts")},
         problems=("unknown_event",),
     )
-    async def report(self, call: HttpRequest) -> HttpResponse:
-        query = call.query("category", "consistency")
-        event = (await load_own_event(self._event_cache, call)).event
+    async def report(self, request: HttpRequest) -> HttpResponse:
+        query = request.query("category", "consistency")
+        event = (await load_own_event(self._event_cache, request)).event
         await wait_for_consistency(self._queries, query)
-        return json_response(await self.build_report(event, query, language_of(call.language)))
+        return json_response(await self.build_report(event, query, language_of(request.language)))
 
     async def build_report(self, event: Event, query: Mapping[str, str], language: str) -> Report:
         """The report of an event. Raises `Problem` for an unknown category."""

@@ -92,9 +92,9 @@ class SummaryOperations:
         answers={200: BodySchema(EventSummary, meaning="The totals")},
         problems=("unknown_event",),
     )
-    async def summary(self, call: HttpRequest) -> HttpResponse:
-        query = call.query("consistency")
-        cached_event = await load_own_event(self._event_cache, call)
+    async def summary(self, request: HttpRequest) -> HttpResponse:
+        query = request.query("consistency")
+        cached_event = await load_own_event(self._event_cache, request)
         await wait_for_consistency(self._queries, query)
         totals = await self._people.totals(cached_event.event.id)
         counted, categories = totals.counted, cached_event.event.spec.categories

@@ -118,9 +118,9 @@ class TransferOfferOperations:
             "upgrade_in_progress",
         ),
     )
-    async def create(self, call: HttpRequest) -> HttpResponse:
-        body = await call.json(_offer_decoder, self._settings.current.body_max_bytes)
-        subject = await self._registrations.resolve(call)
+    async def create(self, request: HttpRequest) -> HttpResponse:
+        body = await request.json(_offer_decoder, self._settings.current.body_max_bytes)
+        subject = await self._registrations.resolve(request)
         offer = await self.build_offer(subject, body.seat)
         return json_response(offer, 201, [(b"location", f"/v1/offers/{offer.offer}".encode())])
 
@@ -151,8 +151,8 @@ class TransferOfferOperations:
         answers={200: BodySchema(OfferOut, meaning="The offer")},
         problems=("offer_over",),
     )
-    async def read(self, call: HttpRequest) -> HttpResponse:
-        return json_response(await self.describe_offer(call.params["offer"], call.language))
+    async def read(self, request: HttpRequest) -> HttpResponse:
+        return json_response(await self.describe_offer(request.params["offer"], request.language))
 
     @Operation(
         "POST",
@@ -182,15 +182,15 @@ class TransferOfferOperations:
             Refusal.ORGANIZER_MUST_CHANGE,
         ),
     )
-    async def accept(self, call: HttpRequest) -> HttpResponse:
-        body = await call.json(_accept_decoder, self._settings.current.body_max_bytes)
-        call.key = None
+    async def accept(self, request: HttpRequest) -> HttpResponse:
+        body = await request.json(_accept_decoder, self._settings.current.body_max_bytes)
+        request.key = None
         try:
-            subject, seat = await self.resolve_offer(call.params["offer"])
+            subject, seat = await self.resolve_offer(request.params["offer"])
         except Problem:
-            subject, seat = await self._resolve_for_retry(call)
+            subject, seat = await self._resolve_for_retry(request)
         body.seat = seat.number
-        response = await self._registrations.transfer_to(call, subject, body)
+        response = await self._registrations.transfer_to(request, subject, body)
         if response.status != HTTPStatus.OK:
             return response
         changed = msgspec.json.decode(response.body, type=Changed)
@@ -235,12 +235,12 @@ class TransferOfferOperations:
             format_timestamp(offer.until_h * _HOUR_MS),
         )
 
-    async def _resolve_for_retry(self, call: HttpRequest) -> tuple[RegistrationAccess, Seat]:
+    async def _resolve_for_retry(self, request: HttpRequest) -> tuple[RegistrationAccess, Seat]:
         """Resolve an already accepted offer for a retry of the accepting request, which must get the same
         response. Raises `Problem` offer_over for any other request."""
-        subject, seat = await self.resolve_offer(call.params["offer"], taken=True)
-        request = self._registrations.build_request(call, "POST", "transfer", subject)
-        command_id = self._submitter.command_id(request, subject.entry)
+        subject, seat = await self.resolve_offer(request.params["offer"], taken=True)
+        request_identity = self._registrations.build_request(request, "POST", "transfer", subject)
+        command_id = self._submitter.command_id(request_identity, subject.entry)
         if await self._ports.queries.decision(command_id) is None:
             raise Problem("offer_over")
         return subject, seat

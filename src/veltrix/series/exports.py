@@ -62,12 +62,12 @@ class SeriesExportOperations:
         answers={200: BodySchema(None, xlsx_export.XLSX, "The workbook")},
         problems=("unknown_series",),
     )
-    async def export(self, call: HttpRequest) -> StreamingResponse:
+    async def export(self, request: HttpRequest) -> StreamingResponse:
         """Stream the workbook, with one page of registrations in memory at a time."""
-        key, by = call.organizer_key, call.query("by").get("by", "registration")
+        key, by = request.organizer_key, request.query("by").get("by", "registration")
         if by not in _ROW_KINDS:
             raise invalid_query("by", "wrong_value", expected=", ".join(_ROW_KINDS))
-        series = (await self._store.find(key.organizer, call.params["series"])).value
+        series = (await self._store.find(key.organizer, request.params["series"])).value
         loaded = [
             await self._queries.event(occurrence.event)
             for occurrence in sorted(series.dates, key=lambda occurrence: occurrence.starts)
@@ -77,11 +77,11 @@ class SeriesExportOperations:
         if not views:
             raise Problem("unknown_series")
         merged_spec = _merge_specs([view.event.spec for view in views])
-        readable = ReadableRows(merged_spec, by, (), language_of(call.language))
-        start_column = Column("date", ColumnType.TIME, texts(call.language, "console")["series"]["date"])
+        readable = ReadableRows(merged_spec, by, (), language_of(request.language))
+        start_column = Column("date", ColumnType.TIME, texts(request.language, "console")["series"]["date"])
         readable.sheet_spec.columns.insert(0, start_column)
         sheet = xlsx_export.Sheet(readable.sheet_spec, self._rows(views, readable))
-        workbook = await cancel_on_disconnect(call, xlsx_export.write_workbook(self._isolation, sheet))
+        workbook = await cancel_on_disconnect(request, xlsx_export.write_workbook(self._isolation, sheet))
         disposition = f'attachment; filename="{views[0].event.spec.slug}.xlsx"'
         return StreamingResponse(
             lambda: xlsx_export.chunks(workbook),

@@ -109,13 +109,16 @@ class SeriesOperations:
         answers={201: _SERIES_RESPONSE},
         problems=("unknown_event",),
     )
-    async def create(self, call: HttpRequest) -> HttpResponse:
+    async def create(self, request: HttpRequest) -> HttpResponse:
         """Store a series. Its id is derived from the request, so that a repeated request finds the same
         one."""
-        call.query()
-        body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        organizer, request = call.organizer_key.organizer, self._submitter.request(call, "POST /v1/series")
-        parts = (organizer, request.route, "", request.credential, request.key)
+        request.query()
+        body = await request.json(_decoder, self._settings.current.body_max_bytes)
+        organizer, request_identity = (
+            request.organizer_key.organizer,
+            self._submitter.request(request, "POST /v1/series"),
+        )
+        parts = (organizer, request_identity.route, "", request_identity.credential, request_identity.key)
         series_id = SERIES + command_id(parts).partition("_")[2]
         if await self._store.records.get(organizer, series_id) is None:
             await self._add(organizer, series_id, body)
@@ -169,9 +172,9 @@ class SeriesOperations:
         by_event=True,
         answers={200: BodySchema(SeriesPage, meaning="All series")},
     )
-    async def list_series(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        key = call.organizer_key
+    async def list_series(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        key = request.organizer_key
         records = [record for record in await self._store.list_all(key.organizer) if key.sees(record.id)]
         return json_response(SeriesPage([self._out(record) for record in records]))
 
@@ -186,9 +189,11 @@ class SeriesOperations:
         answers={200: _SERIES_RESPONSE},
         problems=("unknown_series",),
     )
-    async def read(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        return self._response(await self._store.find(call.organizer_key.organizer, call.params["series"]))
+    async def read(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        return self._response(
+            await self._store.find(request.organizer_key.organizer, request.params["series"])
+        )
 
     @Operation(
         "PATCH",
@@ -207,10 +212,10 @@ class SeriesOperations:
         answers={200: _SERIES_RESPONSE},
         problems=("unknown_series",),
     )
-    async def change(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        patch = whole_floats_to_int(await call.json(_patch_decoder, self._settings.current.body_max_bytes))
-        organizer, series_id = call.organizer_key.organizer, call.params["series"]
+    async def change(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        patch = whole_floats_to_int(await request.json(_patch_decoder, self._settings.current.body_max_bytes))
+        organizer, series_id = request.organizer_key.organizer, request.params["series"]
 
         def changed(series: Series) -> Series:
             try:
@@ -244,9 +249,9 @@ class SeriesOperations:
         answers={204: None},
         problems=("unknown_series",),
     )
-    async def delete(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        organizer, series_id = call.organizer_key.organizer, call.params["series"]
+    async def delete(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        organizer, series_id = request.organizer_key.organizer, request.params["series"]
         series = (await self._store.find(organizer, series_id)).value
         await self._close_pass_sale(series.card)
         if self._members is not None:
@@ -279,10 +284,10 @@ class SeriesOperations:
         answers={200: BodySchema(SeriesDatePage, meaning="A page")},
         problems=("unknown_series", "bad_cursor"),
     )
-    async def list_occurrences(self, call: HttpRequest) -> HttpResponse:
-        query = call.query("from", "to", "cursor", "limit")
-        limit, organizer = page_size(query), call.organizer_key.organizer
-        record = await self._store.find(organizer, call.params["series"])
+    async def list_occurrences(self, request: HttpRequest) -> HttpResponse:
+        query = request.query("from", "to", "cursor", "limit")
+        limit, organizer = page_size(query), request.organizer_key.organizer
+        record = await self._store.find(organizer, request.params["series"])
         series, now_ms = record.value, self._ports.clock.now_ms()
         for name in ("from", "to"):
             if name in query and not _is_day(query[name]):

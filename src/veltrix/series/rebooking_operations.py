@@ -83,19 +83,19 @@ class RebookingOperations:
         answers={200: BodySchema(OtherDatesOut, meaning="The dates, the earliest first")},
         problems=BY_REF,
     )
-    async def list_alternatives(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        subject = await self._registrations.resolve(call)
+    async def list_alternatives(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        subject = await self._registrations.resolve(request)
         registration, event = subject.registration, subject.entry.event
         items = [
             OtherDateOut(view.event.id, view.event.spec.starts_local, occupancy_of(view).free)
             for view in await self._rebookings.alternatives(registration, event) or ()
-            if _caller_sees(call, view.event.id)
+            if _caller_sees(request, view.event.id)
         ]
         replacement = await self._rebookings.find_replacement(event.organizer, registration)
         instead = (
             await self._out(subject, replacement)
-            if replacement is not None and _caller_sees(call, replacement.event)
+            if replacement is not None and _caller_sees(request, replacement.event)
             else None
         )
         return json_response(OtherDatesOut(items, instead))
@@ -113,12 +113,12 @@ class RebookingOperations:
         answers={200: BodySchema(NewDateOut, meaning="The new registration")},
         problems=(*BY_REF, "date_taken", "person_erased", "overloaded"),
     )
-    async def rebook(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        subject = await self._registrations.resolve(call)
+    async def rebook(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        body = await request.json(_decoder, self._settings.current.body_max_bytes)
+        subject = await self._registrations.resolve(request)
         registration, event = subject.registration, subject.entry.event
-        if not _caller_sees(call, body.event):
+        if not _caller_sees(request, body.event):
             raise Problem("date_taken")
         replacement = await self._rebookings.find_replacement(event.organizer, registration)
         if replacement is None or replacement.event != body.event:
@@ -135,6 +135,6 @@ class RebookingOperations:
         return NewDateOut(replacement.id, replacement.event, link, self._links.page(link))
 
 
-def _caller_sees(call: HttpRequest, event: str) -> bool:
+def _caller_sees(request: HttpRequest, event: str) -> bool:
     """Whether the caller may see an event: a member's access can be limited to some events."""
-    return call.key is None or call.key.sees(event)
+    return request.key is None or request.key.sees(event)

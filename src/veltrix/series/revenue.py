@@ -52,9 +52,9 @@ class SeriesRevenueOperations:
         answers={200: BodySchema(SeriesSums, meaning="The sums, by currency")},
         problems=("unknown_series",),
     )
-    async def sums(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        series = await self._store.find(call.organizer_key.organizer, call.params["series"])
+    async def sums(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        series = await self._store.find(request.organizer_key.organizer, request.params["series"])
         queries, sums = self._queries, dict[str, SeriesSum]()
         for occurrence in series.value.dates:
             view, after = await queries.event(occurrence.event) if occurrence.event else None, -1

@@ -99,15 +99,15 @@ class SeriesUpdateOperations:
         answers={200: BodySchema(LaterDates, meaning="The fields and the dates")},
         problems=("unknown_series",),
     )
-    async def preview(self, call: HttpRequest) -> HttpResponse:
-        query, key = call.query("event", "what"), call.organizer_key
+    async def preview(self, request: HttpRequest) -> HttpResponse:
+        query, key = request.query("event", "what"), request.organizer_key
         if not is_id(EVENT, query.get("event", "")):
             raise invalid_query("event", "no_id")
         if query.get("what", What.CHANGE) not in list(What):
             raise invalid_query("what", "no_choice")
         what, series_id, now_ms = (
             What(query.get("what", "change")),
-            call.params["series"],
+            request.params["series"],
             self._clock.now_ms(),
         )
         old_values, affected = await self.updates.find_affected(
@@ -143,17 +143,17 @@ class SeriesUpdateOperations:
         answers={201: BodySchema(JobOut, meaning="The job that does it")},
         problems=("unknown_series",),
     )
-    async def change(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        body, key = await call.json(_decoder, self._settings.current.body_max_bytes), call.organizer_key
-        once = call.idempotency_key() or self._random_bytes.token(16).hex()
-        series_id, first, job_key = call.params["series"], None, f"{key.id} {once}"
+    async def change(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        body, key = await request.json(_decoder, self._settings.current.body_max_bytes), request.organizer_key
+        once = request.idempotency_key() or self._random_bytes.token(16).hex()
+        series_id, first, job_key = request.params["series"], None, f"{key.id} {once}"
         job_id = ""
         if body.patch is not None:
             job_id = await self.updates.find_job_id(key.organizer, series_id, job_key)
             if not job_id:
                 first = await self.updates.update_first(
-                    key, series_id, body.event, body.patch, once, call.language
+                    key, series_id, body.event, body.patch, once, request.language
                 )
         job_id = job_id or await self.updates.start(
             key.organizer,
@@ -168,4 +168,6 @@ class SeriesUpdateOperations:
         job = await self._jobs.records.get(key.organizer, job_id)
         if job is None:
             raise Problem("unknown_job")
-        return json_response(job_out(job, call.language), 201, [(b"location", f"/v1/jobs/{job_id}".encode())])
+        return json_response(
+            job_out(job, request.language), 201, [(b"location", f"/v1/jobs/{job_id}".encode())]
+        )

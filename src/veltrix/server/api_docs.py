@@ -41,11 +41,11 @@ class ApiDocs:
     @Operation(
         "GET", "/openapi.json", "openapi", "The description", documented=False, open_to=Audience.EVERYBODY
     )
-    async def openapi(self, call: HttpRequest) -> HttpResponse:
+    async def openapi(self, request: HttpRequest) -> HttpResponse:
         """Return the OpenAPI description."""
         return HttpResponse(200, self._json, [(b"cache-control", b"no-cache")], private=False)
 
     @html_page("GET", "/docs", "docsPage", Audience.EVERYBODY)
-    async def docs(self, call: HttpRequest) -> HttpResponse:
+    async def docs(self, request: HttpRequest) -> HttpResponse:
         """The page to read and try the API."""
-        return self._pages.page(call, "docs.html", groups=self._groups)
+        return self._pages.page(request, "docs.html", groups=self._groups)

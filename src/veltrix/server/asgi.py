@@ -126,18 +126,18 @@ class App:
                 return normalized, endpoint, params
         return unprefixed or scope, UNKNOWN_PATH, {}
 
-    def _join_trace(self, call: HttpRequest, span_id: str) -> None:
+    def _join_trace(self, request: HttpRequest, span_id: str) -> None:
         """Join the caller's trace. Our own sampling decides whether it is recorded."""
-        caller = parse(call.headers.get(b"traceparent", b"").decode("latin-1"))
+        caller = parse(request.headers.get(b"traceparent", b"").decode("latin-1"))
         if caller is not None:
-            call.trace_id = caller.trace_id
+            request.trace_id = caller.trace_id
         # Sampled by the span id: the caller chooses the trace id.
         requested = caller is not None and caller.sampled
         recorded = self._tracer.samples(bytes.fromhex(span_id[:8]), requested)
-        call.trace = f"00-{call.trace_id}-{span_id}-{'01' if recorded else '00'}"
+        request.trace = f"00-{request.trace_id}-{span_id}-{'01' if recorded else '00'}"
 
     def _error_response(
-        self, error: Exception, operation: Operation | None, path: str, call: HttpRequest
+        self, error: Exception, operation: Operation | None, path: str, request: HttpRequest
     ) -> HttpResponse:
         """Convert an exception to a problem response, as JSON or as a page. Logs errors that are no
         `Problem`."""
@@ -150,19 +150,21 @@ class App:
             _log.exception("request_failed", route=path)
             problem = Problem("internal")
         if operation is not None and operation.page:
-            return self._page(problem, call)
-        wants_html = b"text/html" in call.headers.get(b"accept", b"") and not call.scope["path"].startswith(
-            API
-        )
-        return self._page(problem, call) if wants_html else problem_response(problem, call)
+            return self._page(problem, request)
+        wants_html = b"text/html" in request.headers.get(b"accept", b"") and not request.scope[
+            "path"
+        ].startswith(API)
+        return self._page(problem, request) if wants_html else problem_response(problem, request)
 
-    def _record_span(self, call: HttpRequest, name: str, status: int, began_s: float, ended_s: float) -> None:
+    def _record_span(
+        self, request: HttpRequest, name: str, status: int, began_s: float, ended_s: float
+    ) -> None:
         """Record the request's span, as a child of the caller's span if there is one."""
         tracer = self._tracer
-        span = tracer.place(call.trace)
+        span = tracer.place(request.trace)
         if span is None:
             return
-        caller = parse(call.headers.get(b"traceparent", b"").decode("latin-1"))
+        caller = parse(request.headers.get(b"traceparent", b"").decode("latin-1"))
         method, _, route = name.partition(" ")
         tracer.own(
             span,

@@ -58,7 +58,7 @@ class ProbeOperations:
         always=True,
         answers={200: BodySchema(Health, meaning="It is alive")},
     )
-    async def live(self, call: HttpRequest) -> HttpResponse:
+    async def live(self, request: HttpRequest) -> HttpResponse:
         return json_response(Health("live", {}))
 
     @Operation(
@@ -76,7 +76,7 @@ class ProbeOperations:
             503: BodySchema(Health, meaning="It is not ready"),
         },
     )
-    async def ready(self, call: HttpRequest) -> HttpResponse:
+    async def ready(self, request: HttpRequest) -> HttpResponse:
         checks = self.checks()
         ready = is_ready(checks | {"partitions_sound": not self._settings.current.halted})
         health = Health("ready" if ready else "not_ready", checks, diagnosed(checks, self._problems()))
@@ -112,7 +112,7 @@ class ProbeOperations:
         documented=False,
         open_to=Audience.EVERYBODY,
     )
-    async def hot_events(self, call: HttpRequest) -> HttpResponse:
+    async def hot_events(self, request: HttpRequest) -> HttpResponse:
         """The most requested events of this process."""
         load_hot_events = self._settings.current.hot_events
         if load_hot_events is None:
@@ -128,9 +128,9 @@ class ProbeOperations:
         documented=False,
         open_to=Audience.EVERYBODY,
     )
-    async def metrics(self, call: HttpRequest) -> HttpResponse:
+    async def metrics(self, request: HttpRequest) -> HttpResponse:
         render_metrics = self._settings.current.metrics_page
         if render_metrics is None:
             raise Problem("not_found")
-        body, content_type = await render_metrics(call.headers.get(b"accept", b"").decode("latin-1"))
+        body, content_type = await render_metrics(request.headers.get(b"accept", b"").decode("latin-1"))
         return HttpResponse(200, body, content_type=content_type.encode())

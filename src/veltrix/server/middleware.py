@@ -66,39 +66,39 @@ class Middleware:
                     await self._idle.wait()
         return not self.active
 
-    def admit(self, call: HttpRequest) -> None:
+    def admit(self, request: HttpRequest) -> None:
         """Refuse the request during shutdown, with too many connections, or above the rate limit. Raises
         `Problem` stopping, overloaded or too_many_requests."""
         if self._state.stopping:
             raise Problem("stopping", headers=[(b"connection", b"close")]).retry_after(_RETRY_AFTER_STOP_S)
-        if state := call.scope.get("state"):  # the server set it: there are too many connections
+        if state := request.scope.get("state"):  # the server set it: there are too many connections
             self._meters.turned_away(state["refused"])
             raise Problem(state["refused"], headers=[(b"connection", b"close")]).retry_after(
                 _RETRY_AFTER_FULL_S
             )
-        wait_s = self.rates.take(self.rates.address(call.scope, call.headers))
+        wait_s = self.rates.take(self.rates.address(request.scope, request.headers))
         if wait_s:
             self._meters.turned_away("too_many_requests")
             _log.debug("turned_away", reason="too_many_requests")
             raise Problem("too_many_requests").retry_after(wait_s)
 
-    async def identify(self, call: HttpRequest, operation: Operation) -> None:
+    async def identify(self, request: HttpRequest, operation: Operation) -> None:
         """Check the call's API key. Raises `Problem` unauthorized or forbidden."""
-        call.key = await self.authenticator.identify(call)
-        require_access(call.key, operation, call.params)
+        request.key = await self.authenticator.identify(request)
+        require_access(request.key, operation, request.params)
 
-    def end_on_revocation(self, response: Sendable, call: HttpRequest, operation: Operation) -> None:
+    def end_on_revocation(self, response: Sendable, request: HttpRequest, operation: Operation) -> None:
         """Make a stream or download end when its API key is revoked or the member loses access.
 
         Streams opened with a link check that themselves. Requests other than GET always run to completion.
         """
-        reauthorize = call.still
-        if reauthorize is None and call.key is not None:
-            reauthorize = partial(self.identify, call, operation)
-        if reauthorize is None or call.method != "GET":
+        reauthorize = request.still
+        if reauthorize is None and request.key is not None:
+            reauthorize = partial(self.identify, request, operation)
+        if reauthorize is None or request.method != "GET":
             return
         if isinstance(response, EventStreamResponse):
-            response.source = ReauthorizingSource(response.source, reauthorize, call)
+            response.source = ReauthorizingSource(response.source, reauthorize, request)
         elif isinstance(response, StreamingResponse):
             response.still = reauthorize
 
@@ -111,10 +111,10 @@ class ReauthorizingSource:
 
     __slots__ = ("_call", "_reauthorize", "_source")
 
-    def __init__(self, source: StreamSource, reauthorize: AccessCheck, call: HttpRequest) -> None:
+    def __init__(self, source: StreamSource, reauthorize: AccessCheck, request: HttpRequest) -> None:
         self._source = source
         self._reauthorize = reauthorize
-        self._call = call
+        self._call = request
 
     def join(self, client: StreamClient) -> None:
         self._source.join(client)

@@ -56,9 +56,9 @@ class Authenticator:
         self._cache: OrderedDict[str, tuple[ApiKey, float, float]] = OrderedDict()
         """By key id: the key, when the entry expires, and when the key was last read from the store."""
 
-    async def identify(self, call: HttpRequest) -> ApiKey | None:
+    async def identify(self, request: HttpRequest) -> ApiKey | None:
         """The request's API key, or None without an Authorization header. Raises `Problem` unauthorized."""
-        value = call.headers.get(b"authorization")
+        value = request.headers.get(b"authorization")
         if value is None:
             return None
         scheme, _, token = value.decode("latin-1").partition(" ")
@@ -131,11 +131,11 @@ def require_access(key: ApiKey | None, operation: Operation, params: Mapping[str
         raise Problem("single_events_only")
 
 
-async def call_as(key: ApiKey, operation: Operation, call: HttpRequest) -> Sendable:
+async def call_as(key: ApiKey, operation: Operation, request: HttpRequest) -> Sendable:
     """Call an operation in-process with this key and return its response. Raises `Problem`."""
-    call.operation, call.key = operation, key
-    require_access(key, operation, call.params)
-    return await operation.handler(call)
+    request.operation, request.key = operation, key
+    require_access(key, operation, request.params)
+    return await operation.handler(request)
 
 
 def _unauthorized() -> Problem:

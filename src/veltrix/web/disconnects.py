@@ -11,9 +11,9 @@ from veltrix.web.requests import ClientDisconnected, HttpRequest
 T = TypeVar("T")
 
 
-async def cancel_on_disconnect(call: HttpRequest, work: Coroutine[Any, Any, T]) -> T:
+async def cancel_on_disconnect(request: HttpRequest, work: Coroutine[Any, Any, T]) -> T:
     """The result of `work`. If the client disconnects first, cancels it and raises `ClientDisconnected`."""
-    work_task, disconnect_task = asyncio.create_task(work), asyncio.create_task(_wait_for_disconnect(call))
+    work_task, disconnect_task = asyncio.create_task(work), asyncio.create_task(_wait_for_disconnect(request))
     try:
         await asyncio.wait((work_task, disconnect_task), return_when=asyncio.FIRST_COMPLETED)
         if not work_task.done():
@@ -25,6 +25,6 @@ async def cancel_on_disconnect(call: HttpRequest, work: Coroutine[Any, Any, T]) 
         await asyncio.gather(work_task, disconnect_task, return_exceptions=True)
 
 
-async def _wait_for_disconnect(call: HttpRequest) -> None:
-    while (await call.receive())["type"] != "http.disconnect":
+async def _wait_for_disconnect(request: HttpRequest) -> None:
+    while (await request.receive())["type"] != "http.disconnect":
         pass

@@ -89,18 +89,18 @@ class EventStreamResponse:
     seen: str
     status: int = 200
 
-    async def send(self, call: HttpRequest, send: Send) -> None:
+    async def send(self, request: HttpRequest, send: Send) -> None:
         """Send the headers, then events until the client disconnects or the process stops."""
         headers = [
             (b"content-type", b"text/event-stream; charset=utf-8"),
             (b"cache-control", b"no-store"),
             (b"x-accel-buffering", b"no"),  # proxies must not buffer events
-            (b"x-trace-id", call.trace_id.encode()),
+            (b"x-trace-id", request.trace_id.encode()),
         ]
         try:
             await send({"type": "http.response.start", "status": 200, "headers": headers})
-            if call.method != "HEAD":
-                await self.hub.run(self.source, self.seen, call.receive, send)
+            if request.method != "HEAD":
+                await self.hub.run(self.source, self.seen, request.receive, send)
             await send({"type": "http.response.body", "body": b""})
         finally:
             self.hub.release_slot()
@@ -224,6 +224,6 @@ def event_of(name: str, data: bytes, event_id: str = "") -> bytes:
     return head.encode() + b"data: " + data + b"\n\n"
 
 
-def last_id(call: HttpRequest) -> str:
+def last_id(request: HttpRequest) -> str:
     """The Last-Event-ID header; empty if it is absent."""
-    return call.headers.get(b"last-event-id", b"").decode("latin-1")
+    return request.headers.get(b"last-event-id", b"").decode("latin-1")

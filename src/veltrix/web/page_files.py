@@ -102,13 +102,13 @@ class PageFiles:
         """The response for a static file that has a fixed URL of its own."""
         return HttpResponse(200, self._assets[name], [], self._types[name], private=False)
 
-    def asset(self, call: HttpRequest) -> HttpResponse:
+    def asset(self, request: HttpRequest) -> HttpResponse:
         """The response for the asset named in the path. Its URL has a content hash, so browsers may cache it
         forever."""
-        name = call.params["name"]
+        name = request.params["name"]
         if name not in self._assets:
             raise Problem("not_found")
-        is_current = lenient_query(call.scope).get("v") == self._content_hashes[name]
+        is_current = lenient_query(request.scope).get("v") == self._content_hashes[name]
         cache_control = b"public, max-age=31536000, immutable" if is_current else b"no-cache"
         headers = [(b"cache-control", cache_control), (b"x-content-type-options", b"nosniff")]
         return HttpResponse(200, self._assets[name], headers, self._types[name], private=False)

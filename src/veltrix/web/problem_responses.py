@@ -10,9 +10,9 @@ from veltrix.web.requests import HttpRequest, HttpResponse
 _encoder = msgspec.json.Encoder()
 
 
-def problem_response(problem: Problem, call: HttpRequest) -> HttpResponse:
+def problem_response(problem: Problem, request: HttpRequest) -> HttpResponse:
     """A problem as JSON, in the client's language."""
-    language = call.language
-    body = problem.body(language, call.trace_id)
+    language = request.language
+    body = problem.body(language, request.trace_id)
     headers = [*problem.headers, (b"content-language", language.encode()), (b"vary", b"Accept-Language")]
     return HttpResponse(problem.status, _encoder.encode(body), headers, CONTENT_TYPE)

@@ -53,7 +53,7 @@ class Sendable(Protocol):
 
     status: int
 
-    async def send(self, call: HttpRequest, send: Send) -> None: ...
+    async def send(self, request: HttpRequest, send: Send) -> None: ...
 
 
 @dataclass(slots=True)
@@ -66,11 +66,11 @@ class HttpResponse:
     content_type: bytes = JSON
     private: bool = True
 
-    async def send(self, call: HttpRequest, send: Send) -> None:
+    async def send(self, request: HttpRequest, send: Send) -> None:
         head = [
             (b"content-type", self.content_type),
             (b"content-length", b"%d" % len(self.body)),
-            (b"x-trace-id", call.trace_id.encode()),
+            (b"x-trace-id", request.trace_id.encode()),
             *self.headers,
         ]
         if self.private:
@@ -78,7 +78,7 @@ class HttpResponse:
         if self.status in (204, 304):  # these have no body, and its length is unknown here
             del head[:2]
         await send({"type": "http.response.start", "status": self.status, "headers": head})
-        body = b"" if call.method == "HEAD" else self.body
+        body = b"" if request.method == "HEAD" else self.body
         await send({"type": "http.response.body", "body": body})
 
 
@@ -98,22 +98,22 @@ class StreamingResponse:
     closed: Callable[[], None] = lambda: None
     still: AccessCheck | None = None
 
-    async def send(self, call: HttpRequest, send: Send) -> None:
+    async def send(self, request: HttpRequest, send: Send) -> None:
         """Send the body in chunks, as fast as the client reads."""
         try:
-            await self._send(call, send)
+            await self._send(request, send)
         finally:
             self.closed()
 
-    async def _send(self, call: HttpRequest, send: Send) -> None:
+    async def _send(self, request: HttpRequest, send: Send) -> None:
         head = [
             (b"content-type", self.content_type),
-            (b"x-trace-id", call.trace_id.encode()),
+            (b"x-trace-id", request.trace_id.encode()),
             (b"cache-control", b"no-store"),
             *self.headers,
         ]
         await send({"type": "http.response.start", "status": self.status, "headers": head})
-        if call.method != "HEAD":
+        if request.method != "HEAD":
             async with aclosing(self.chunks()) as chunks:
                 async for chunk in chunks:
                     if self.still is not None:

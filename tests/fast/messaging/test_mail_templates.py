@@ -157,7 +157,7 @@ async def test_a_test_mail_is_ordered_once_and_sealed(house: House):
     ]
     assert [each.json()["order"] for each in answers] == [1, 1]
     [action] = await house.notification_settings.actions(0, 10)
-    assert action.kind is AdminActionKind.TEST_MAIL
+    assert action.kind is AdminActionKind.DIRECT_MAIL
     assert b"example.org" not in action.payload
     opened = decrypt_secret(action.payload, b"t" * 32, "acme", "test_mail")
     to, raw = msgspec.msgpack.decode(opened, type=tuple[str, bytes])

@@ -18,10 +18,10 @@ KEY = b"s" * 32
 async def test_an_order_of_release_0_1_reaches_the_right_domain():
     """It holds the address as it was typed; the mail server gets the domain in ASCII."""
     content = msgspec.msgpack.encode(("me@straße.de", b"Subject: x\r\n\r\n"))
-    payload = encrypt_secret(content, KEY, b"n" * 12, "acme", AdminActionKind.TEST_MAIL)
+    payload = encrypt_secret(content, KEY, b"n" * 12, "acme", AdminActionKind.DIRECT_MAIL)
     notification_settings, action = (
         MemoryNotificationSettings(),
-        AdminAction(AdminActionKind.TEST_MAIL, "acme", 1, payload=payload),
+        AdminAction(AdminActionKind.DIRECT_MAIL, "acme", 1, payload=payload),
     )
     notice = notice_for_test_mail(
         replace(action, seq=await notification_settings.add_action(action)), "email"
@@ -33,7 +33,7 @@ async def test_an_order_of_release_0_1_reaches_the_right_domain():
 
 async def test_a_mail_to_sign_in_expires_with_its_link():
     """It is no test mail in lists, and is not sent when its link is over. Invitations last longer."""
-    action = AdminAction(AdminActionKind.TEST_MAIL, "acme", 1_000, seq=1)
+    action = AdminAction(AdminActionKind.DIRECT_MAIL, "acme", 1_000, seq=1)
     for kind, expires_ms in ((SIGN_IN, 901_000), (INVITATION, None), ("", None)):
         notice = notice_for_test_mail(replace(action, target=kind), "email")
         assert (notice.kind, notice.expires_ms) == (kind or "test", expires_ms)

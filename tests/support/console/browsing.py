@@ -68,7 +68,7 @@ def mails(house) -> list[tuple[str, EmailMessage]]:
     for action in house.notification_settings._actions:
         key = house.notification_ports.secret_key
         recipient, raw = msgspec.msgpack.decode(
-            decrypt_secret(action.payload, key, action.organizer, AdminActionKind.TEST_MAIL)
+            decrypt_secret(action.payload, key, action.organizer, AdminActionKind.DIRECT_MAIL)
         )
         found.append((recipient, BytesParser(_class=EmailMessage, policy=policy.default).parsebytes(raw)))
     return found

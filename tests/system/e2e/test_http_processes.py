@@ -58,9 +58,11 @@ async def test_several_http_processes_are_one_platform(platform: Platform) -> No
     await until(lambda: len(platform.mails()) == PEOPLE, "the mails, from another process")
     async with asyncio.timeout(90):
         await asyncio.gather(*streams)
-        while (opened := await _streams_opened(platform, event, STREAMS + 1)) < STREAMS // 2:  # noqa: ASYNC110
+        opened = await _streams_opened(platform, event, STREAMS + 1)
+        while opened < STREAMS // 2:
             # A process frees a closed stream at its next heartbeat. Meanwhile the rate limit recovers too.
             await asyncio.sleep(limits.STREAM_HEARTBEAT_S + 1)
+            opened = await _streams_opened(platform, event, STREAMS + 1)
     assert opened <= STREAMS
 
     assert await _metric(platform, REGISTERED) == PEOPLE

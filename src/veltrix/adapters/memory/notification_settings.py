@@ -166,7 +166,7 @@ class MemoryNotificationSettings:
         self._check_open()
         self._actions = [
             replace(each, payload=b"")
-            if (each.organizer, each.kind) == (organizer, AdminActionKind.TEST_MAIL)
+            if (each.organizer, each.kind) == (organizer, AdminActionKind.DIRECT_MAIL)
             and "".join(each.addresses) in addresses
             and (each.addresses or not each.target)
             else each

@@ -12,7 +12,7 @@ from veltrix.domain.event import Text
 from veltrix.formatting.formats import format_local_datetime, language_of
 from veltrix.messaging.direct_mail_rendering import DirectMail
 from veltrix.ports.members import Role
-from veltrix.ports.notification.notices import LETTER
+from veltrix.ports.notification.notices import TRANSACTIONAL
 from veltrix.ports.queries import EventView
 
 
@@ -43,4 +43,4 @@ class SeriesWarnings:
         once = f"few {series} {' '.join(each.event.id for each in dates)}"
         for member in await self._sign_ins.members.members(organizer):
             if member.role in (Role.OWNER, Role.MANAGER) and (not member.events or series in member.events):
-                await self._mails.tell(member, LETTER, mail, once)
+                await self._mails.tell(member, TRANSACTIONAL, mail, once)

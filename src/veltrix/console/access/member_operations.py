@@ -107,10 +107,10 @@ class MemberHandlers:
         scope=Scope.READ,
         answers={200: BodySchema(MemberPage, meaning="All members")},
     )
-    async def listed(self, call: HttpRequest) -> HttpResponse:
+    async def listed(self, request: HttpRequest) -> HttpResponse:
         """All members of the organizer."""
-        call.query()
-        found = await self._sign_ins.members.members(call.organizer_key.organizer)
+        request.query()
+        found = await self._sign_ins.members.members(request.organizer_key.organizer)
         return json_response(MemberPage([await self._shown(each) for each in found]))
 
     @Operation(
@@ -127,17 +127,17 @@ class MemberHandlers:
         answers={201: BodySchema(SignInLink, meaning="The member, and a link")},
         problems=("already_member", "too_many_members", "unknown_event"),
     )
-    async def invite(self, call: HttpRequest) -> HttpResponse:
+    async def invite(self, request: HttpRequest) -> HttpResponse:
         """Add a member, and invite them by mail."""
-        call.query()
-        body = await call.json(_new, self._settings.current.body_max_bytes)
+        request.query()
+        body = await request.json(_new, self._settings.current.body_max_bytes)
         faults = list(check_line("/name", body.name))
         if body.email:
             faults += check_email("/email", body.email, self._settings.current.private_domains)
         faults += _event_faults(body.role, body.events)
         if faults:
             raise invalid_body(*faults)
-        organizer = call.organizer_key.organizer
+        organizer = request.organizer_key.organizer
         await self._check_events(organizer, body.events)
         team = await self._sign_ins.members.members(organizer)
         if len(team) >= limits.MEMBERS_PER_ORGANIZER_MAX:
@@ -148,9 +148,9 @@ class MemberHandlers:
         made = replace(made, events=tuple(dict.fromkeys(body.events)))
         await self._sign_ins.members.save(made)
         if body.email:
-            await self._mails.invite(made, call.language)
+            await self._mails.invite(made, request.language)
         return json_response(
-            await self._link(call, made), 201, [(b"location", f"/v1/members/{made.id}".encode())]
+            await self._link(request, made), 201, [(b"location", f"/v1/members/{made.id}".encode())]
         )
 
     @Operation(
@@ -163,10 +163,10 @@ class MemberHandlers:
         answers={200: BodySchema(MemberOut, meaning="The member")},
         problems=("unknown_member",),
     )
-    async def read(self, call: HttpRequest) -> HttpResponse:
+    async def read(self, request: HttpRequest) -> HttpResponse:
         """One member."""
-        call.query()
-        return json_response(await self._shown(await self._member(call)))
+        request.query()
+        return json_response(await self._shown(await self._member(request)))
 
     @Operation(
         "PATCH",
@@ -179,11 +179,11 @@ class MemberHandlers:
         answers={200: BodySchema(MemberOut, meaning="The member after the change")},
         problems=("unknown_member", "unknown_event", "last_owner"),
     )
-    async def change(self, call: HttpRequest) -> HttpResponse:
+    async def change(self, request: HttpRequest) -> HttpResponse:
         """Change a member, with immediate effect."""
-        call.query()
-        body = await call.json(_change, self._settings.current.body_max_bytes)
-        member = await self._member(call)
+        request.query()
+        body = await request.json(_change, self._settings.current.body_max_bytes)
+        member = await self._member(request)
         role = member.role if body.role is UNSET else body.role
         events = list(member.events) if body.events is UNSET else body.events
         faults, most = (
@@ -212,10 +212,10 @@ class MemberHandlers:
         answers={204: None},
         problems=("unknown_member", "last_owner"),
     )
-    async def remove(self, call: HttpRequest) -> HttpResponse:
+    async def remove(self, request: HttpRequest) -> HttpResponse:
         """Remove a member with everything that signs them in."""
-        call.query()
-        member = await self._member(call)
+        request.query()
+        member = await self._member(request)
         await self._keep_an_owner(member)
         await self._sign_ins.members.remove(member.id)
         await self._mails.forget(member)
@@ -233,21 +233,21 @@ class MemberHandlers:
         answers={200: BodySchema(SignInLink, meaning="The member, and a link")},
         problems=("unknown_member",),
     )
-    async def link(self, call: HttpRequest) -> HttpResponse:
+    async def link(self, request: HttpRequest) -> HttpResponse:
         """Make a link to hand over."""
-        call.query()
-        await call.discard_body(self._settings.current.body_max_bytes)
-        return json_response(await self._link(call, await self._member(call)))
+        request.query()
+        await request.discard_body(self._settings.current.body_max_bytes)
+        return json_response(await self._link(request, await self._member(request)))
 
-    async def _link(self, call: HttpRequest, member: Member) -> SignInLink:
-        token = await self._sign_ins.link_by(call.organizer_key.id, member)
+    async def _link(self, request: HttpRequest, member: Member) -> SignInLink:
+        token = await self._sign_ins.link_by(request.organizer_key.id, member)
         expires_ms = self._ports.clock.now_ms() + limits.SIGN_IN_LINK_S * 1000
         url = f"{self._settings.current.base_url}/console/sign-in/{token}"
         return SignInLink(await self._shown(member), url, format_timestamp(expires_ms))
 
-    async def _member(self, call: HttpRequest) -> Member:
-        found = await self._sign_ins.members.member(call.params["member"])
-        if found is None or found.organizer != call.organizer_key.organizer:
+    async def _member(self, request: HttpRequest) -> Member:
+        found = await self._sign_ins.members.member(request.params["member"])
+        if found is None or found.organizer != request.organizer_key.organizer:
             raise Problem("unknown_member")
         return found
 

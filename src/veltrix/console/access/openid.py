@@ -73,14 +73,14 @@ class OpenIdPages:
         self._key = hashlib.blake2b(secret, digest_size=32, person=b"veltrix-openid").digest()
 
     @open_page("GET", "/sign-in/openid/begin", "openIdBegin", Audience.EVERYBODY)
-    async def begin(self, call: HttpRequest) -> HttpResponse:
+    async def begin(self, request: HttpRequest) -> HttpResponse:
         """Lead to the provider."""
-        return await self.lead(call)
+        return await self.lead(request)
 
     @open_page("GET", "/sign-in/openid", "openIdBack", Audience.EVERYBODY)
-    async def back(self, call: HttpRequest) -> HttpResponse:
+    async def back(self, request: HttpRequest) -> HttpResponse:
         """The browser comes back from the provider: sign in, or link the account."""
-        attempt, given = self._attempt(call), lenient_query(call.scope)
+        attempt, given = self._attempt(request), lenient_query(request.scope)
         if attempt is None or not hmac.compare_digest(
             attempt.state.encode(), given.get("state", "").encode()
         ):
@@ -90,7 +90,7 @@ class OpenIdPages:
         except Rejected as error:
             _log.warning("openid_refused", error=str(error)[: limits.DETAIL_MAX_CHARS])
             raise Problem("openid_refused") from None
-        answer = await self._enter(call, attempt, identity)
+        answer = await self._enter(request, attempt, identity)
         answer.headers.append(self.console.cookie(_COOKIE, "", 0))
         return answer
 
@@ -104,7 +104,7 @@ class OpenIdPages:
         await self._identities.unlink(visitor.member, fields.get("account", ""))
         return visitor.go("/console/account", "openid_removed")
 
-    async def lead(self, call: HttpRequest, *, member: str = "", link: str = "") -> HttpResponse:
+    async def lead(self, request: HttpRequest, *, member: str = "", link: str = "") -> HttpResponse:
         """A page that leads to the provider at once. Browsers refuse to follow a form to another site."""
         state, nonce, verifier = (self._random_bytes.token(_TOKEN_BYTES).hex() for _ in range(3))
         until_ms = self.console.clock.now_ms() + limits.SIGN_IN_LINK_S * 1000
@@ -113,15 +113,15 @@ class OpenIdPages:
         sealed = encrypt_secret(
             msgspec.json.encode(attempt), self._key, self._random_bytes.token(NONCE_BYTES), "", _COOKIE
         )
-        answer = self.console.render(call, "leave.html", address=address, name=self.provider.name)
+        answer = self.console.render(request, "leave.html", address=address, name=self.provider.name)
         cookie = self.console.cookie(_COOKIE, sealed.hex(), limits.SIGN_IN_LINK_S)
         answer.headers += [cookie, (b"refresh", f"0; url={address}".encode("ascii", "ignore"))]
         return answer
 
-    async def _enter(self, call: HttpRequest, attempt: Attempt, identity: Identity) -> HttpResponse:
+    async def _enter(self, request: HttpRequest, attempt: Attempt, identity: Identity) -> HttpResponse:
         sign_ins = self.console.sign_ins
         if attempt.member:
-            visit = await sign_ins.visit(call)
+            visit = await sign_ins.visit(request)
             if visit is None or visit.member.id != attempt.member:
                 raise Problem("openid_refused")
             await self._identities.link(visit.member, identity)
@@ -138,22 +138,22 @@ class OpenIdPages:
         if not members:
             raise Problem("openid_unknown")
         if len(members) == 1:
-            return await self.console.begin_session(call, members[0])
-        return await self._choice(call, members)
+            return await self.console.begin_session(request, members[0])
+        return await self._choice(request, members)
 
-    async def _choice(self, call: HttpRequest, members: list[Member]) -> HttpResponse:
+    async def _choice(self, request: HttpRequest, members: list[Member]) -> HttpResponse:
         """A page to choose a team. Each choice is a sign-in link."""
         links = [(each, await self.console.sign_ins.link(each.id)) for each in members]
-        return self.console.render(call, "choose_team.html", links=links)
+        return self.console.render(request, "choose_team.html", links=links)
 
     def _request(self, attempt: Attempt) -> Request:
         back_url = f"{self.console.settings.current.base_url}{_PATH}"
         return Request(back_url, attempt.state, attempt.nonce, attempt.verifier)
 
-    def _attempt(self, call: HttpRequest) -> Attempt | None:
+    def _attempt(self, request: HttpRequest) -> Attempt | None:
         """The browser's attempt, if it has not expired."""
         try:
-            sealed = bytes.fromhex(cookies_of(call).get(_COOKIE, ""))
+            sealed = bytes.fromhex(cookies_of(request).get(_COOKIE, ""))
             attempt = msgspec.json.decode(decrypt_secret(sealed, self._key, "", _COOKIE), type=Attempt)
         except (ValueError, DecryptionError):
             return None

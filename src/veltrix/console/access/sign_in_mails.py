@@ -79,12 +79,12 @@ class SignInMails:
         """Whether mail is sent at all."""
         return self._notification is not None and self._notification.previews is not None
 
-    async def ask(self, call: HttpRequest, email: str, language: str) -> None:
+    async def ask(self, request: HttpRequest, email: str, language: str) -> None:
         """Mail a sign-in link to an address, if it belongs to a member.
 
         Raises `Problem` if the address or the network asked too often, whether or not there is a member.
         """
-        network = client_network(self._code_guesses.address(call.scope, call.headers))
+        network = client_network(self._code_guesses.address(request.scope, request.headers))
         address = self._sign_ins.address(email)
         wait_s = await self._attempts.take(
             (f"network {network}", limits.SIGN_INS_PER_NETWORK),

@@ -55,22 +55,22 @@ class Welcome:
         self._mails = mails
 
     @open_page("GET", "/sign-in", "signInPage", Audience.EVERYBODY)
-    async def ask(self, call: HttpRequest) -> HttpResponse:
+    async def ask(self, request: HttpRequest) -> HttpResponse:
         """How to sign in."""
-        return await self._page(call)
+        return await self._page(request)
 
     @open_page("POST", "/sign-in", "signInMail", Audience.EVERYBODY)
-    async def mail(self, call: HttpRequest) -> HttpResponse:
+    async def mail(self, request: HttpRequest) -> HttpResponse:
         """Mail a link to an address. The answer is the same whether or not it belongs to a member."""
-        fields = await self._fields(call)
+        fields = await self._fields(request)
         email = fields.get("email", "").strip()
         faults = list(check_email("email", email, self.console.settings.current.private_domains))
         try:
             if faults:
                 raise invalid_body(*faults)
-            await self._mails.ask(call, email, self.console.language(call))
+            await self._mails.ask(request, email, self.console.language(request))
         except Problem as problem:
-            return await self._page(call, problem=problem, fields=fields)
+            return await self._page(request, problem=problem, fields=fields)
         return HttpResponse(
             303, b"", [(b"location", b"/console/sign-in?done=link_mailed"), *SECURITY_HEADERS], HTML
         )
@@ -81,42 +81,42 @@ class Welcome:
         return HttpResponse(200, self._passkeys.options_to_sign_in().encode())
 
     @open_page("POST", "/sign-in/passkey", "signInPasskey", Audience.EVERYBODY)
-    async def passkey(self, call: HttpRequest) -> HttpResponse:
+    async def passkey(self, request: HttpRequest) -> HttpResponse:
         """Sign in with a passkey."""
-        fields = await self._fields(call)
+        fields = await self._fields(request)
         try:
             member = await self._passkeys.signed_in(fields.get("credential", ""))
         except Problem as problem:
-            return await self._page(call, problem=problem)
-        return await self.console.begin_session(call, member)
+            return await self._page(request, problem=problem)
+        return await self.console.begin_session(request, member)
 
     @open_page("GET", "/sign-in/{token}", "signInLink", Audience.INVITED)
-    async def offer(self, call: HttpRequest) -> HttpResponse:
+    async def offer(self, request: HttpRequest) -> HttpResponse:
         """The page of a sign-in link. It only shows a button, because mail scanners open links."""
-        link = await self.console.sign_ins.waiting(call.params["token"])
-        answer = await self._page(call, link=link, expired=link is None)
+        link = await self.console.sign_ins.waiting(request.params["token"])
+        answer = await self._page(request, link=link, expired=link is None)
         answer.status = 410 if link is None else 200
         return answer
 
     @open_page("POST", "/sign-in/{token}", "signInForm", Audience.INVITED)
-    async def enter(self, call: HttpRequest) -> HttpResponse:
+    async def enter(self, request: HttpRequest) -> HttpResponse:
         """Sign the member in, and make the first owner if there is none."""
-        sign_ins, token = self.console.sign_ins, call.params["token"]
-        fields = await self._fields(call)
+        sign_ins, token = self.console.sign_ins, request.params["token"]
+        fields = await self._fields(request)
         link = await sign_ins.waiting(token)
         if link is None:
-            return await self.offer(call)
+            return await self.offer(request)
         if self._openid is not None and fields.get("with") == "openid":
-            return await self._openid.lead(call, link=token)
+            return await self._openid.lead(request, link=token)
         try:
             member = await self._member(link, fields)
         except Problem as problem:
-            return await self._page(call, link=link, problem=problem, fields=fields)
+            return await self._page(request, link=link, problem=problem, fields=fields)
         if member is None or not await sign_ins.use(token):
-            return await self.offer(call)
+            return await self.offer(request)
         if not link.member:
             await self._name(member.organizer, fields.get("organizer", "").strip())
-        return await self.console.begin_session(call, member)
+        return await self.console.begin_session(request, member)
 
     @console_page("POST", "/sign-out", "signOut", ANY_ROLE)
     @signed_in
@@ -163,17 +163,17 @@ class Welcome:
         with_events = await ports.queries.organizers(limits.ORGANIZERS_OFFERED_MAX)
         return [*with_events, *sorted(with_keys - {*with_events})][: limits.ORGANIZERS_OFFERED_MAX]
 
-    async def _fields(self, call: HttpRequest) -> Fields:
+    async def _fields(self, request: HttpRequest) -> Fields:
         """The fields of a form. Another site must not sign people in to an account that is not theirs."""
-        if call.headers.get(b"sec-fetch-site", b"none") not in _OWN_SITE:
+        if request.headers.get(b"sec-fetch-site", b"none") not in _OWN_SITE:
             raise Problem("form_expired")
-        require_media_type(call.headers.get(b"content-type"), FORM_MEDIA_TYPES)
-        raw = await call.body(self.console.settings.current.body_max_bytes)
+        require_media_type(request.headers.get(b"content-type"), FORM_MEDIA_TYPES)
+        raw = await request.body(self.console.settings.current.body_max_bytes)
         return dict(parse_qsl(raw.decode("latin-1"), keep_blank_values=True, max_num_fields=20))
 
     async def _page(
         self,
-        call: HttpRequest,
+        request: HttpRequest,
         *,
         link: SignIn | None = None,
         expired: bool = False,
@@ -181,10 +181,10 @@ class Welcome:
         fields: Fields | None = None,
     ) -> HttpResponse:
         console = self.console
-        language = console.language(call)
+        language = console.language(request)
         faults = {} if problem is None else faults_of(problem, language)
         answer = console.render(
-            call,
+            request,
             "sign_in.html",
             link=link,
             members=[] if link is None else await console.sign_ins.of_link(link),
@@ -193,7 +193,7 @@ class Welcome:
             by_mail=self._mails.possible,
             by_passkey=self._passkeys.possible,
             provider="" if self._openid is None else self._openid.provider.name,
-            problem=None if problem is None or faults else problem.body(language, call.trace_id),
+            problem=None if problem is None or faults else problem.body(language, request.trace_id),
             fields=fields or {},
             faults=faults,
         )

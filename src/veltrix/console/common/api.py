@@ -38,9 +38,9 @@ class MemberApi:
     `read` and `call` return the operation's response type. Prefer them to the methods that return plain JSON.
     """
 
-    def __init__(self, router: InProcessRouter, member: Member, call: HttpRequest) -> None:
+    def __init__(self, router: InProcessRouter, member: Member, request: HttpRequest) -> None:
         self._router = router
-        self._call = call
+        self._call = request
         self._key = key_of(member)
 
     def may(self, scope: Scope) -> bool:

@@ -96,14 +96,14 @@ class Visitor:
     """A signed-in request: the member, the API as they may use it, and how to answer."""
 
     def __init__(
-        self, console: ConsolePages, call: HttpRequest, visit: Visit, router: InProcessRouter
+        self, console: ConsolePages, request: HttpRequest, visit: Visit, router: InProcessRouter
     ) -> None:
         self.console = console
-        self.call = call
+        self.call = request
         self.visit = visit
         self.member = visit.member
-        self.api = MemberApi(router, visit.member, call)
-        self.language = console.language(call)
+        self.api = MemberApi(router, visit.member, request)
+        self.language = console.language(request)
         self.text = texts(self.language, "console")
 
     def check(self) -> None:
@@ -165,10 +165,10 @@ class Visitor:
         return faults_of(problem, self.language)
 
 
-async def form_of(call: HttpRequest, max_bytes: int) -> Fields:
+async def form_of(request: HttpRequest, max_bytes: int) -> Fields:
     """The fields of a submitted form. Raises `Problem`."""
-    require_media_type(call.headers.get(b"content-type"), FORM_MEDIA_TYPES)
-    raw = await call.body(max_bytes)
+    require_media_type(request.headers.get(b"content-type"), FORM_MEDIA_TYPES)
+    raw = await request.body(max_bytes)
     try:
         return dict(parse_qsl(raw.decode("ascii"), keep_blank_values=True, max_num_fields=_FIELDS_MAX))
     except ValueError:
@@ -204,26 +204,26 @@ def signed_in(
     and then goes on here."""
 
     @wraps(method)
-    async def handler(self: T, call: HttpRequest) -> Sendable:
+    async def handler(self: T, request: HttpRequest) -> Sendable:
         console: ConsolePages = self.console  # type: ignore[attr-defined] # every class of handlers has it
-        visit = await console.sign_ins.visit(call)
+        visit = await console.sign_ins.visit(request)
         if visit is None:
-            return await console.sign_in_first(call)
-        visitor = Visitor(console, call, visit, console.router)
+            return await console.sign_in_first(request)
+        visitor = Visitor(console, request, visit, console.router)
         visitor.check()
-        call.branding = await console.brandings.find(visit.member.organizer)
-        call.still = partial(_still_open, console, call)
+        request.branding = await console.brandings.find(visit.member.organizer)
+        request.still = partial(_still_open, console, request)
         return await method(self, visitor)
 
     return handler
 
 
-async def _still_open(console: ConsolePages, call: HttpRequest) -> None:
+async def _still_open(console: ConsolePages, request: HttpRequest) -> None:
     """Raise `Problem` if the member has signed out or may not open the page any more."""
-    visit = await console.sign_ins.visit(call)
+    visit = await console.sign_ins.visit(request)
     if visit is None:
         raise Problem("unauthorized")
-    Visitor(console, call, visit, console.router).check()
+    Visitor(console, request, visit, console.router).check()
 
 
 def console_page(method: str, path: str, name: str, scope: Scope | None) -> Operation:
@@ -274,32 +274,32 @@ class ConsolePages:
         return self._files.file(name)
 
     @open_page("GET", "/assets/{name}", "asset", Audience.EVERYBODY)
-    async def asset(self, call: HttpRequest) -> HttpResponse:
+    async def asset(self, request: HttpRequest) -> HttpResponse:
         """A static file. Its URL changes with its content."""
-        return self._files.asset(call)
+        return self._files.asset(request)
 
-    async def begin_session(self, call: HttpRequest, member: Member) -> HttpResponse:
+    async def begin_session(self, request: HttpRequest, member: Member) -> HttpResponse:
         """Sign a member in on this browser, and lead to the events."""
-        secret = await self.sign_ins.begin(member, call.headers.get(b"user-agent", b"").decode("latin-1"))
-        cookie, wanted = self.cookie(COOKIE, secret, SESSION_S), unquote(cookies_of(call).get(_WANTED, ""))
+        secret = await self.sign_ins.begin(member, request.headers.get(b"user-agent", b"").decode("latin-1"))
+        cookie, wanted = self.cookie(COOKIE, secret, SESSION_S), unquote(cookies_of(request).get(_WANTED, ""))
         location = wanted if _OWN_PAGE.fullmatch(wanted) else "/console"
         headers = [cookie, self.cookie(_WANTED, "", 0), (b"location", location.encode())]
         return HttpResponse(303, b"", [*headers, *SECURITY_HEADERS], HTML)
 
-    async def sign_in_first(self, call: HttpRequest) -> HttpResponse:
+    async def sign_in_first(self, request: HttpRequest) -> HttpResponse:
         """Lead to the sign-in page, and from there back to this page. A form is shown again to be sent after
         signing in, so that nobody loses what they typed."""
-        if call.scope["method"] == "POST":
+        if request.scope["method"] == "POST":
             try:
-                sent = await form_of(call, self.settings.current.body_max_bytes)
+                sent = await form_of(request, self.settings.current.body_max_bytes)
             except Problem:  # a file
                 sent = {}
-            if sent and call.headers.get(b"sec-fetch-site") == b"same-origin":
+            if sent and request.headers.get(b"sec-fetch-site") == b"same-origin":
                 shown = [(name, value) for name, value in sent.items() if name != "csrf"]
-                answer = self.render(call, "signed_out.html", action=_address(call), sent=shown)
+                answer = self.render(request, "signed_out.html", action=_address(request), sent=shown)
                 answer.status = 403
                 return answer
-        wanted = _address(call) if call.scope["method"] == "GET" else ""
+        wanted = _address(request) if request.scope["method"] == "GET" else ""
         cookie = self.cookie(_WANTED, quote(wanted), limits.SIGN_IN_LINK_S if wanted else 0)
         return HttpResponse(303, b"", [cookie, (b"location", b"/console/sign-in"), *SECURITY_HEADERS], HTML)
 
@@ -309,11 +309,11 @@ class ConsolePages:
         text = f"{name}={value}; Path={path}; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}"
         return b"set-cookie", text.encode()
 
-    def render(self, call: HttpRequest, template: str, **values: Any) -> HttpResponse:
+    def render(self, request: HttpRequest, template: str, **values: Any) -> HttpResponse:
         """Render a page in the member's language."""
-        language = self.language(call)
+        language = self.language(request)
         words = texts(language, "console")
-        given, now_ms = lenient_query(call.scope), self.clock.now_ms()
+        given, now_ms = lenient_query(request.scope), self.clock.now_ms()
         text = self._files.environment.get_template(template).render(
             {
                 "t": words,
@@ -323,7 +323,7 @@ class ConsolePages:
                 "language_names": language_names(),
                 "query": given,
                 "done": words["done"].get(given.get("done", ""), ""),
-                "path": call.scope["path"],
+                "path": request.scope["path"],
                 "money": lambda minor, currency="EUR": amount(minor, currency, language),
                 "round_money": lambda minor, currency: format_round_amount(minor, currency, language),
                 "plain_amount": lambda minor, currency: format_amount_input(minor, currency, language),
@@ -347,7 +347,7 @@ class ConsolePages:
                 "problem": None,
                 "member": None,
                 "event": None,
-                "branding": call.branding,
+                "branding": request.branding,
                 **values,
             }
         )
@@ -358,16 +358,16 @@ class ConsolePages:
         ]
         return HttpResponse(200, text.encode(), headers, HTML)
 
-    def language(self, call: HttpRequest) -> str:
+    def language(self, request: HttpRequest) -> str:
         """The member's language: from the URL or the browser."""
-        asked = lenient_query(call.scope).get("lang", "")
-        return language_of(asked, *parse_accept_language(call.headers.get(b"accept-language", b"")))
+        asked = lenient_query(request.scope).get("lang", "")
+        return language_of(asked, *parse_accept_language(request.headers.get(b"accept-language", b"")))
 
 
-def _address(call: HttpRequest) -> str:
+def _address(request: HttpRequest) -> str:
     """The path and query of a request."""
-    query = call.scope["query_string"].decode("ascii", "ignore")
-    return str(call.scope["path"]) + (f"?{query}" if query else "")
+    query = request.scope["query_string"].decode("ascii", "ignore")
+    return str(request.scope["path"]) + (f"?{query}" if query else "")
 
 
 def _ms(time: str | int) -> int:

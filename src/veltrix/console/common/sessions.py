@@ -183,9 +183,9 @@ class SignIns:
         await self.members.add_session(Session(_hash(token), member.id, now_ms, now_ms, agent[:_AGENT_CHARS]))
         return token
 
-    async def visit(self, call: HttpRequest) -> Visit | None:
+    async def visit(self, request: HttpRequest) -> Visit | None:
         """The signed-in member of a request, if there is one."""
-        token = cookies_of(call).get(COOKIE, "")
+        token = cookies_of(request).get(COOKIE, "")
         member = await self.member_in(_hash(token), used=True) if _TOKEN.fullmatch(token) else None
         return None if member is None else Visit(member, token)
 

@@ -49,34 +49,34 @@ class Devices:
         self._console = console
         self.access = access
 
-    async def helper(self, call: HttpRequest, event: str) -> Helper | None:
+    async def helper(self, request: HttpRequest, event: str) -> Helper | None:
         """The helper who sent a request; None if this browser is no door of the event."""
         entry = await self._event_cache.find(event)
-        secret = cookies_of(call).get(_name(event), "")
+        secret = cookies_of(request).get(_name(event), "")
         device = await self.access.authenticate_device(entry, secret)
         if device is None:
             return None
         organizer, created_ms = entry.event.organizer, device.document.created_ms
         member = Member(device.id, organizer, Role.DOOR, created_ms, events=(event,))
-        api = MemberApi(self._console.router, member, call)
-        return Helper(entry, device, secret, api, self._console.language(call))
+        api = MemberApi(self._console.router, member, request)
+        return Helper(entry, device, secret, api, self._console.language(request))
 
-    async def required(self, call: HttpRequest) -> Helper:
+    async def required(self, request: HttpRequest) -> Helper:
         """The same for requests of the page. Raises `Problem`, also for requests of other sites."""
-        helper = await self.helper(call, call.params["event"])
+        helper = await self.helper(request, request.params["event"])
         if helper is None:
             raise Problem("unauthorized", headers=[CLOSED])
-        if call.method == "POST":
-            sent = call.headers.get(b"x-door", b"")
+        if request.method == "POST":
+            sent = request.headers.get(b"x-door", b"")
             if not hmac.compare_digest(sent, helper.csrf.encode()):
                 raise Problem("form_expired")
         return helper
 
-    def reader(self, helper: Helper, call: HttpRequest) -> MemberApi:
+    def reader(self, helper: Helper, request: HttpRequest) -> MemberApi:
         """The API as somebody who may read this event. Its handler decides what a phone gets of it."""
         event = helper.entry.event
         member = Member(helper.device.id, event.organizer, Role.VIEWER, 0, events=(event.id,))
-        return MemberApi(self._console.router, member, call)
+        return MemberApi(self._console.router, member, request)
 
     def cookie(self, event: str, secret: str, until_ms: int) -> tuple[bytes, bytes]:
         """A header that makes the browser a door of an event."""

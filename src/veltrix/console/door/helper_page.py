@@ -99,31 +99,31 @@ class HelperPages:
         self._scanner = scanner
 
     @_page("GET", "/door/worker.js", "worker", Audience.EVERYBODY)
-    async def worker(self, call: HttpRequest) -> HttpResponse:
+    async def worker(self, request: HttpRequest) -> HttpResponse:
         """The script that keeps the page for times without a network. Its path decides what it may keep."""
         return self.console.file("door_worker.js")
 
     @_page("GET", "/door/{event}/join/{secret}", "joinPage", Audience.HELPER)
-    async def ask(self, call: HttpRequest) -> HttpResponse:
+    async def ask(self, request: HttpRequest) -> HttpResponse:
         """The page of a link for helpers, which asks for a name."""
-        return await self._join(call)
+        return await self._join(request)
 
     @_page("POST", "/door/{event}/join/{secret}", "join", Audience.HELPER)
-    async def join(self, call: HttpRequest) -> HttpResponse:
+    async def join(self, request: HttpRequest) -> HttpResponse:
         """Make this browser a door of the event."""
-        access, event = self._devices.access, call.params["event"]
-        require_media_type(call.headers.get(b"content-type"), FORM_MEDIA_TYPES)
-        raw = await call.body(self.console.settings.current.body_max_bytes)
+        access, event = self._devices.access, request.params["event"]
+        require_media_type(request.headers.get(b"content-type"), FORM_MEDIA_TYPES)
+        raw = await request.body(self.console.settings.current.body_max_bytes)
         name = dict(parse_qsl(raw.decode("latin-1"), max_num_fields=_FIELDS_MAX)).get("name", "").strip()
         entry = await self._event_cache.find(event)
-        link = await access.find_link(entry, call.params["secret"])
+        link = await access.find_link(entry, request.params["secret"])
         if link is None:
-            return await self._join(call)
-        browser = call.headers.get(b"user-agent", b"").decode("latin-1")
+            return await self._join(request)
+        browser = request.headers.get(b"user-agent", b"").decode("latin-1")
         try:
             secret = await access.join(entry, link, name, browser)
         except Problem as problem:
-            return await self._join(call, name, problem)
+            return await self._join(request, name, problem)
         return self.opened(event, secret, link.value.until_ms)
 
     def opened(self, event: str, secret: str, until_ms: int) -> HttpResponse:
@@ -133,46 +133,48 @@ class HelperPages:
             303, b"", [cookie, (b"location", f"/door/{event}".encode()), *SECURITY_HEADERS], HTML
         )
 
-    async def _join(self, call: HttpRequest, name: str = "", problem: Problem | None = None) -> HttpResponse:
-        entry = await self._event_cache.find(call.params["event"])
-        link = await self._devices.access.find_link(entry, call.params["secret"])
-        language = self.console.language(call)
+    async def _join(
+        self, request: HttpRequest, name: str = "", problem: Problem | None = None
+    ) -> HttpResponse:
+        entry = await self._event_cache.find(request.params["event"])
+        link = await self._devices.access.find_link(entry, request.params["secret"])
+        language = self.console.language(request)
         title = entry.event.spec.title.best(language)
         faults = {} if problem is None else faults_of(problem, language)
         answer = self.console.render(
-            call, "door_join.html", link=link, title=title, name=name, faults=faults, closed=False
+            request, "door_join.html", link=link, title=title, name=name, faults=faults, closed=False
         )
         answer.status = 410 if link is None else 200 if problem is None else problem.status
         return answer
 
     @_page("GET", "/door/{event}", "page", Audience.DOOR)
-    async def page(self, call: HttpRequest) -> HttpResponse:
+    async def page(self, request: HttpRequest) -> HttpResponse:
         """The check-in page. It has no names, so that it can be kept on the phone."""
-        helper = await self._devices.helper(call, call.params["event"])
+        helper = await self._devices.helper(request, request.params["event"])
         if helper is None:
             answer = self.console.render(
-                call, "door_join.html", link=None, title="", name="", faults={}, closed=True
+                request, "door_join.html", link=None, title="", name="", faults={}, closed=True
             )
             answer.status = 403
             answer.headers.append((b"x-door", b"closed"))
             return answer
-        settings = await self._settings(helper, call)
-        words = texts(self.console.language(call), "console")["doors"]
+        settings = await self._settings(helper, request)
+        words = texts(self.console.language(request), "console")["doors"]
         shown = msgspec.json.encode(settings | {"texts": words})
         return self.console.render(
-            call, "door_page.html", door=shown.decode(), title=settings["title"], camera=""
+            request, "door_page.html", door=shown.decode(), title=settings["title"], camera=""
         )
 
     @_request("GET", "settings", "settings")
-    async def settings(self, call: HttpRequest) -> HttpResponse:
+    async def settings(self, request: HttpRequest) -> HttpResponse:
         """The event's lists, and the tickets that can be sold."""
-        return json_response(await self._settings(await self._devices.required(call), call))
+        return json_response(await self._settings(await self._devices.required(request), request))
 
     @_request("GET", "tickets", "tickets")
-    async def tickets(self, call: HttpRequest) -> HttpResponse:
+    async def tickets(self, request: HttpRequest) -> HttpResponse:
         """All tickets, then what changes."""
-        helper = await self._devices.required(call)
-        event, cursor = helper.entry.event, lenient_query(call.scope).get("cursor", "")
+        helper = await self._devices.required(request)
+        event, cursor = helper.entry.event, lenient_query(request.scope).get("cursor", "")
         query = {"limit": str(limits.PAGE_MAX_ROWS)} | ({"cursor": cursor} if cursor else {})
         answer = await helper.api.send("GET", f"/v1/events/{event.id}/check-ins", query=query)
         assert isinstance(answer, HttpResponse), "a list is answered at once"
@@ -181,20 +183,22 @@ class HelperPages:
         return answer
 
     @_request("POST", "scans", "scans")
-    async def scans(self, call: HttpRequest) -> HttpResponse:
+    async def scans(self, request: HttpRequest) -> HttpResponse:
         """Check tickets in, or undo that."""
-        helper = await self._devices.required(call)
-        sent = await call.json(_scans, self.console.settings.current.body_max_bytes)
+        helper = await self._devices.required(request)
+        sent = await request.json(_scans, self.console.settings.current.body_max_bytes)
         return json_response({"results": await self._scanner.scan_all(helper, sent.scans)})
 
     @_request("POST", "find", "find")
-    async def find(self, call: HttpRequest) -> HttpResponse:
+    async def find(self, request: HttpRequest) -> HttpResponse:
         """The registrations with an e-mail address that has all these words. Phones keep no addresses. `gone`
         are the names of people in them who have no valid ticket any more, which explains what is found."""
-        helper = await self._devices.required(call)
-        words = (await call.json(_find, self.console.settings.current.body_max_bytes)).text.casefold().split()
+        helper = await self._devices.required(request)
+        words = (
+            (await request.json(_find, self.console.settings.current.body_max_bytes)).text.casefold().split()
+        )
         path = f"/v1/events/{helper.entry.event.id}/registrations"
-        page = await self._devices.reader(helper, call).get(path, q=" ".join(words), limit=_FOUND_MAX)
+        page = await self._devices.reader(helper, request).get(path, q=" ".join(words), limit=_FOUND_MAX)
         found = [each for each in page["items"] if all(word in _addresses(each) for word in words)]
         gone = {each["id"]: _without_ticket(each, words) for each in page["items"]} if words else {}
         found += [each for each in page["items"] if gone.get(each["id"]) and each not in found]
@@ -206,12 +210,12 @@ class HelperPages:
         )
 
     @_request("POST", "namesakes", "namesakes")
-    async def tell_apart(self, call: HttpRequest) -> HttpResponse:
+    async def tell_apart(self, request: HttpRequest) -> HttpResponse:
         """What tells people with the same name apart: parts of their addresses, by seat. Phones show them and
         keep none."""
-        helper = await self._devices.required(call)
-        wanted = (await call.json(_namesakes, self.console.settings.current.body_max_bytes)).registrations
-        reader, told = self._devices.reader(helper, call), {}
+        helper = await self._devices.required(request)
+        wanted = (await request.json(_namesakes, self.console.settings.current.body_max_bytes)).registrations
+        reader, told = self._devices.reader(helper, request), {}
         for each in wanted:
             found = await reader.get(f"/v1/registrations/{each}")
             for seat in found["registration"]["seats"]:
@@ -221,10 +225,10 @@ class HelperPages:
         return json_response({"seats": told})
 
     @_request("GET", "payers/{registration}", "payers")
-    async def payer(self, call: HttpRequest) -> HttpResponse:
+    async def payer(self, request: HttpRequest) -> HttpResponse:
         """The QR code with which somebody pays by phone, as a picture."""
-        helper = await self._devices.required(call)
-        identity = call.params["registration"]
+        helper = await self._devices.required(request)
+        identity = request.params["registration"]
         found = await self._queries.registration(identity) if is_id(REGISTRATION, identity) else None
         if found is None or found.event != helper.entry.event.id:
             raise Problem("unknown_registration")
@@ -233,10 +237,10 @@ class HelperPages:
         )
 
     @_request("POST", "sales", "sales")
-    async def sell(self, call: HttpRequest) -> HttpResponse:
+    async def sell(self, request: HttpRequest) -> HttpResponse:
         """Register somebody who has no ticket, and check them in; or take that back."""
-        helper = await self._devices.required(call)
-        sale = await call.json(_sale, self.console.settings.current.body_max_bytes)
+        helper = await self._devices.required(request)
+        sale = await request.json(_sale, self.console.settings.current.body_max_bytes)
         if not helper.may_use(sale.list):
             return json_response(Result(sale.scan_id, "not_on_list"))
         body = msgspec.to_builtins(sale)
@@ -247,13 +251,13 @@ class HelperPages:
         return json_response(Result(sale.scan_id, "out" if sale.undo else "in", ticket_of(made)))
 
     @_page("GET", "/t/{code}/{ticket}", "ticket", Audience.FINDER)
-    async def ticket(self, call: HttpRequest) -> HttpResponse:
+    async def ticket(self, request: HttpRequest) -> HttpResponse:
         """The page of a ticket's QR code: for helpers the check-in page, for others only event and code."""
-        ticket = call.params["ticket"].upper()
-        event = read_short_event(call.params["code"].upper())
+        ticket = request.params["ticket"].upper()
+        event = read_short_event(request.params["code"].upper())
         if event is None:
             raise Problem("invalid_ticket")
-        if await self._devices.helper(call, event) is not None:
+        if await self._devices.helper(request, event) is not None:
             return HttpResponse(
                 303, b"", [(b"location", f"/door/{event}#{ticket}".encode()), *SECURITY_HEADERS], HTML
             )
@@ -261,16 +265,16 @@ class HelperPages:
         claim = self._links.verify_ticket(event, ticket)
         if claim is None or entry.event.status is EventStatus.DRAFT:
             raise Problem("invalid_ticket")
-        spec, language = entry.event.spec, self.console.language(call)
+        spec, language = entry.event.spec, self.console.language(request)
         return self.console.render(
-            call, "ticket_link.html", ticket=ticket, number=claim.seat, title=spec.title.best(language),
+            request, "ticket_link.html", ticket=ticket, number=claim.seat, title=spec.title.best(language),
             time=format_time_span(spec.starts_ms(), spec.ends_ms(), spec.time_zone, language),
             venue="" if spec.venue is None else spec.venue.best(language),
         )  # fmt: skip
 
-    async def _settings(self, helper: Helper, call: HttpRequest) -> dict[str, Any]:
+    async def _settings(self, helper: Helper, request: HttpRequest) -> dict[str, Any]:
         """What the page needs to know about the event and its device."""
-        event, device, language = helper.entry.event, helper.device, self.console.language(call)
+        event, device, language = helper.entry.event, helper.device, self.console.language(request)
         spec = event.spec
         view = await self._queries.event(event.id)
         free = {} if view is None else {pool.key: pool.free for pool in view.pools}

@@ -13,7 +13,7 @@ from veltrix.formatting.email_addresses import mailable_email
 from veltrix.ports.notification.admin_actions import TEST_MAIL, AdminAction, AdminActionKind, one_off_mail_id
 from veltrix.ports.notification.channel import Mail
 from veltrix.ports.notification.notice_partitions import ACTION_PARTITION
-from veltrix.ports.notification.notices import INVITATION, LETTER, SIGN_IN, Notice
+from veltrix.ports.notification.notices import INVITATION, SIGN_IN, TRANSACTIONAL, Notice
 from veltrix.ports.notification.settings import NotificationSettingsStore
 
 _decoder = msgspec.msgpack.Decoder(tuple[str, bytes])
@@ -21,7 +21,12 @@ _decoder = msgspec.msgpack.Decoder(tuple[str, bytes])
 
 def is_test_mail(notice: Notice) -> bool:
     """Whether registration wrote the mail of a notice."""
-    return notice.partition == ACTION_PARTITION and notice.kind in (TEST_MAIL, SIGN_IN, INVITATION, LETTER)
+    return notice.partition == ACTION_PARTITION and notice.kind in (
+        TEST_MAIL,
+        SIGN_IN,
+        INVITATION,
+        TRANSACTIONAL,
+    )
 
 
 def notice_for_test_mail(action: AdminAction, channel: str) -> Notice:
@@ -55,7 +60,7 @@ async def ids_of_erased_mails(
     while page := await notification_settings.actions(at, limits.ACTION_PAGE):
         at = page[-1].seq
         for action in page:
-            theirs = action.kind is AdminActionKind.TEST_MAIL and action.organizer == organizer
+            theirs = action.kind is AdminActionKind.DIRECT_MAIL and action.organizer == organizer
             if theirs and not action.payload:
                 found += [one_off_mail_id(action.seq, channel) for channel in channels]
     return found
@@ -66,10 +71,10 @@ async def open_test_mail(
 ) -> Mail | None:
     """Decrypt the mail of a notice; None if that is impossible. Raises the port's errors."""
     actions = await notification_settings.actions(notice.seq - 1, 1)
-    if not actions or actions[0].seq != notice.seq or actions[0].kind is not AdminActionKind.TEST_MAIL:
+    if not actions or actions[0].seq != notice.seq or actions[0].kind is not AdminActionKind.DIRECT_MAIL:
         return None
     try:
-        opened = decrypt_secret(actions[0].payload, secret_key, notice.organizer, AdminActionKind.TEST_MAIL)
+        opened = decrypt_secret(actions[0].payload, secret_key, notice.organizer, AdminActionKind.DIRECT_MAIL)
         recipient, content = _decoder.decode(opened)
     except (DecryptionError, msgspec.DecodeError):
         return None

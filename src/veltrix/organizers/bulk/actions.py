@@ -205,10 +205,10 @@ class BulkActionOperations:
         answers={201: BodySchema(JobOut, meaning="The job, with the status `preview` when it is ready")},
         problems=("unknown_event",),
     )
-    async def preview(self, call: HttpRequest) -> HttpResponse:
+    async def preview(self, request: HttpRequest) -> HttpResponse:
         """Start a job that selects the registrations and, unless `at_once` is set, waits for `beginJob`."""
-        body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        entry, key = await load_own_event(self._event_cache, call), call.organizer_key
+        body = await request.json(_decoder, self._settings.current.body_max_bytes)
+        entry, key = await load_own_event(self._event_cache, request), request.organizer_key
         people_query(self._signer, entry.event, body.people)  # validates the filter
         if body.action in _TAG_FIELDS and (not body.tag.strip() or "," in body.tag):
             raise invalid_body(FieldFault("/tag", "comma" if body.tag.strip() else "blank"))
@@ -229,10 +229,12 @@ class BulkActionOperations:
             await self._rules.require_ticketing(entry.partition)
         started = await self._jobs.start(
             key, self._job_kind, ActionParams(**msgspec.structs.asdict(body)),
-            event=entry.event.id, once=call.idempotency_key() or "", language=call.language,
+            event=entry.event.id, once=request.idempotency_key() or "", language=request.language,
         )  # fmt: skip
         job = await self._jobs.wait_for(started, limits.JOB_PREVIEW_WAIT_S)
-        return json_response(job_out(job, call.language), 201, [(b"location", f"/v1/jobs/{job.id}".encode())])
+        return json_response(
+            job_out(job, request.language), 201, [(b"location", f"/v1/jobs/{job.id}".encode())]
+        )
 
     def _check_message(self, body: ActionBody) -> None:
         """Raise `Problem` if the message cannot be sent."""

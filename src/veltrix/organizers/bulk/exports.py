@@ -112,16 +112,18 @@ class ExportJobs:
         answers={201: BodySchema(JobOut, meaning="The job")},
         problems=("unknown_event",),
     )
-    async def start(self, call: HttpRequest) -> HttpResponse:
-        body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        entry = await load_own_event(self._event_cache, call)
+    async def start(self, request: HttpRequest) -> HttpResponse:
+        body = await request.json(_decoder, self._settings.current.body_max_bytes)
+        entry = await load_own_event(self._event_cache, request)
         people_query(self._signer, entry.event, body.people)  # validates the filter
         started = await self._jobs.start(
-            call.organizer_key, self.job_kind, body,
-            event=entry.event.id, once=call.idempotency_key() or "", language=call.language,
+            request.organizer_key, self.job_kind, body,
+            event=entry.event.id, once=request.idempotency_key() or "", language=request.language,
         )  # fmt: skip
         job = await self._jobs.wait_for(started, limits.JOB_PREVIEW_WAIT_S)
-        return json_response(job_out(job, call.language), 201, [(b"location", f"/v1/jobs/{job.id}".encode())])
+        return json_response(
+            job_out(job, request.language), 201, [(b"location", f"/v1/jobs/{job.id}".encode())]
+        )
 
     async def step(self, context: JobContext[ExportBody, FileProgress]) -> int | None:
         """Write the whole file in one step. If the process dies, another one starts over."""

@@ -178,9 +178,9 @@ class JobOperations:
         answers={200: BodySchema(JobPage, meaning="A page, the newest first")},
         problems=("bad_cursor",),
     )
-    async def list_jobs(self, call: HttpRequest) -> HttpResponse:
-        query = call.query("event", "cursor", "limit")
-        limit, organizer = page_size(query), call.organizer_key.organizer
+    async def list_jobs(self, request: HttpRequest) -> HttpResponse:
+        query = request.query("event", "cursor", "limit")
+        limit, organizer = page_size(query), request.organizer_key.organizer
         event = query.get("event", "")
         cursor_scope = f"{organizer}?{event}"
         cursor = parse_cursor(query, "jobs", cursor_scope, str)
@@ -195,8 +195,8 @@ class JobOperations:
         next_cursor = (
             None if last is None else encode_cursor("jobs", cursor_scope, f"{last.created_ms}.{last.id}")
         )
-        visible = [record for record in records[:limit] if call.organizer_key.sees(record.document.event)]
-        return json_response(JobPage([job_out(record, call.language) for record in visible], next_cursor))
+        visible = [record for record in records[:limit] if request.organizer_key.sees(record.document.event)]
+        return json_response(JobPage([job_out(record, request.language) for record in visible], next_cursor))
 
     @Operation(
         "GET",
@@ -209,9 +209,9 @@ class JobOperations:
         answers={200: BodySchema(JobOut, meaning="The job with its progress")},
         problems=("unknown_job",),
     )
-    async def read(self, call: HttpRequest) -> HttpResponse:
+    async def read(self, request: HttpRequest) -> HttpResponse:
         return json_response(
-            job_out(await self._jobs.find(call.organizer_key, call.params["job"]), call.language)
+            job_out(await self._jobs.find(request.organizer_key, request.params["job"]), request.language)
         )
 
     @Operation(
@@ -227,11 +227,11 @@ class JobOperations:
         answers={200: BodySchema(JobOut, meaning="The job")},
         problems=("unknown_job",),
     )
-    async def begin(self, call: HttpRequest) -> HttpResponse:
-        body = await call.json(_begin_decoder, self._settings.current.body_max_bytes, b"{}")
-        record = await self._jobs.find(call.organizer_key, call.params["job"])
+    async def begin(self, request: HttpRequest) -> HttpResponse:
+        body = await request.json(_begin_decoder, self._settings.current.body_max_bytes, b"{}")
+        record = await self._jobs.find(request.organizer_key, request.params["job"])
         begun = await self._jobs.begin(record.document.organizer, record.id, quiet=not body.mail)
-        return json_response(job_out(begun, call.language))
+        return json_response(job_out(begun, request.language))
 
     @Operation(
         "DELETE",
@@ -245,7 +245,7 @@ class JobOperations:
         answers={200: BodySchema(JobOut, meaning="The job; `stopping` until the last items are finished")},
         problems=("unknown_job",),
     )
-    async def stop(self, call: HttpRequest) -> HttpResponse:
-        record = await self._jobs.find(call.organizer_key, call.params["job"])
+    async def stop(self, request: HttpRequest) -> HttpResponse:
+        record = await self._jobs.find(request.organizer_key, request.params["job"])
         stopped = await self._jobs.stop(record.document.organizer, record.id)
-        return json_response(job_out(stopped, call.language))
+        return json_response(job_out(stopped, request.language))

@@ -163,11 +163,11 @@ class JobReports:
         },
         problems=("unknown_job", "bad_cursor"),
     )
-    async def read(self, call: HttpRequest) -> Sendable:
-        query = call.query("result", "format", "cursor", "limit")
+    async def read(self, request: HttpRequest) -> Sendable:
+        query = request.query("result", "format", "cursor", "limit")
         if query.get("format", "json") not in _FORMATS:
             raise invalid_query("format", "wrong_value", expected=", ".join(_FORMATS))
-        record = await self._jobs.find(call.organizer_key, call.params["job"])
+        record = await self._jobs.find(request.organizer_key, request.params["job"])
         result_filter = frozenset(filter(None, query.get("result", "").split(",")))
         if query.get("format") == "excel":
             headers = [(b"content-disposition", b'attachment; filename="report.csv"')]

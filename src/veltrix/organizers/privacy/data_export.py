@@ -223,13 +223,13 @@ class PersonalDataExportOperations:
             STRONG,
         ),
     )
-    async def by_email(self, call: HttpRequest) -> HttpResponse:
-        query = call.query("email", "event", "consistency")
+    async def by_email(self, request: HttpRequest) -> HttpResponse:
+        query = request.query("email", "event", "consistency")
         if "email" not in query:
             raise invalid_query("email", "missing")
         email = email_spellings("query:email", query["email"])[0]
         await wait_for_consistency(self._ports.queries, query)
-        organizer = call.organizer_key.organizer
+        organizer = request.organizer_key.organizer
         exports = [
             export
             async for entry in self._events(organizer, query.get("event"))
@@ -251,9 +251,9 @@ class PersonalDataExportOperations:
         answers=_EXPORT_RESPONSE,
         problems=BY_REF,
     )
-    async def by_link(self, call: HttpRequest) -> HttpResponse:
-        await wait_for_consistency(self._ports.queries, call.query("consistency"))
-        subject = await self._registrations.resolve(call)
+    async def by_link(self, request: HttpRequest) -> HttpResponse:
+        await wait_for_consistency(self._ports.queries, request.query("consistency"))
+        subject = await self._registrations.resolve(request)
         registration, entry = subject.registration, subject.entry
         (decrypted,) = await decrypt_registrations(self._ports.vault, [registration])
         export: KeptEvent | None

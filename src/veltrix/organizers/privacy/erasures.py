@@ -186,9 +186,9 @@ class ErasureOperations:
         answers={200: BodySchema(Erased, meaning="The erasure is decided")},
         problems=("unknown_event",),
     )
-    async def erase(self, call: HttpRequest) -> HttpResponse:
-        body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        entry = await load_own_event(self._event_cache, call)
+    async def erase(self, request: HttpRequest) -> HttpResponse:
+        body = await request.json(_decoder, self._settings.current.body_max_bytes)
+        entry = await load_own_event(self._event_cache, request)
         email = email_spellings("/email", body.email)[0]
         if self._notification_ports is not None:
             # Test mails of release 0.1 have no stored recipient, so any of them may have gone to this
@@ -200,14 +200,14 @@ class ErasureOperations:
             await delete_messages_mentioning(
                 self._ports, self._signer, self._notification_ports, entry.event, email
             )
-        request = self._submitter.request(call, _ERASE)
+        identity = self._submitter.request(request, _ERASE)
         person = entry.hashes.person(email)
         envelope = self._submitter.envelope(
-            request, entry, ErasePerson(person), fingerprint_content((_ERASE, person))
+            identity, entry, ErasePerson(person), fingerprint_content((_ERASE, person))
         )
         if await self._submitter.gateway.first_decision(envelope.id, envelope.fingerprint) is None:
-            envelope.body = ErasePerson(await self._attribute_keys(entry, email, call.trace))
-        response = await self._submitter.submit(call, request, envelope, entry.partition)
+            envelope.body = ErasePerson(await self._attribute_keys(entry, email, request.trace))
+        response = await self._submitter.submit(request, identity, envelope, entry.partition)
         await self._delete_files(entry.event.organizer, entry.event.id)
         if response.status != HTTPStatus.OK:
             return response

@@ -162,13 +162,13 @@ class RefundFileOperations:
         answers={200: BodySchema(TransferRefundPage, meaning="A page of refunds")},
         problems=("unknown_event", "bad_cursor"),
     )
-    async def owed(self, call: HttpRequest) -> HttpResponse:
+    async def owed(self, request: HttpRequest) -> HttpResponse:
         """Who is owed money, and the accounts that are known."""
-        query = call.query("cursor", "limit")
-        event = (await load_own_event(self._event_cache, call)).event
+        query = request.query("cursor", "limit")
+        event = (await load_own_event(self._event_cache, request)).event
         after = parse_cursor(query, "transfer-refunds", event.id, int)
         found, following = await self._files.owed(
-            event, call.organizer_key.sees, -1 if after is None else after, page_size(query)
+            event, request.organizer_key.sees, -1 if after is None else after, page_size(query)
         )
         opened = await decrypt_registrations(self._ports.vault, [each.registration for each in found])
         items = [
@@ -198,10 +198,10 @@ class RefundFileOperations:
         answers={200: BodySchema(RefundAccountOut, meaning="The account")},
         problems=(*BY_REF, "organizers_only"),
     )
-    async def account(self, call: HttpRequest) -> HttpResponse:
+    async def account(self, request: HttpRequest) -> HttpResponse:
         """Somebody's account."""
-        call.query()
-        subject = await self._registrations.resolve(call)
+        request.query()
+        subject = await self._registrations.resolve(request)
         found, _ = await self._files.account(subject.entry.event, subject.registration)
         return json_response(RefundAccountOut(_account_out(found)))
 
@@ -223,10 +223,10 @@ class RefundFileOperations:
         answers={204: None},
         problems=(*BY_REF, "person_erased", "refund_in_file"),
     )
-    async def save_account(self, call: HttpRequest) -> HttpResponse:
+    async def save_account(self, request: HttpRequest) -> HttpResponse:
         """Store somebody's account."""
-        body = await call.json(_account, self._settings.current.body_max_bytes)
-        subject = await self._registrations.resolve(call)
+        body = await request.json(_account, self._settings.current.body_max_bytes)
+        subject = await self._registrations.resolve(request)
         account = account_of(body.account_holder, body.iban)
         await self._files.enter(subject.entry.event, subject.registration, account)
         return HttpResponse(204)
@@ -245,12 +245,12 @@ class RefundFileOperations:
         answers=_FILE,
         problems=("unknown_event", "no_bank_account", "no_refund_by_file"),
     )
-    async def make(self, call: HttpRequest) -> HttpResponse:
+    async def make(self, request: HttpRequest) -> HttpResponse:
         """Make a file."""
-        await call.json(_make, self._settings.current.body_max_bytes, empty=b"{}")
-        entry = await load_own_event(self._event_cache, call)
+        await request.json(_make, self._settings.current.body_max_bytes, empty=b"{}")
+        entry = await load_own_event(self._event_cache, request)
         _sender(entry)
-        made = await self._files.make(entry.event, call.organizer_key.sees)
+        made = await self._files.make(entry.event, request.organizer_key.sees)
         if made is None:
             raise Problem("no_refund_by_file")
         return json_response(_file_out(made))
@@ -265,10 +265,10 @@ class RefundFileOperations:
         answers={200: BodySchema(RefundFileList, meaning="The files")},
         problems=("unknown_event",),
     )
-    async def list(self, call: HttpRequest) -> HttpResponse:
+    async def list(self, request: HttpRequest) -> HttpResponse:
         """The files of an event."""
-        call.query()
-        event = (await load_own_event(self._event_cache, call)).event
+        request.query()
+        event = (await load_own_event(self._event_cache, request)).event
         return json_response(RefundFileList([_file_out(each) for each in await self._files.all(event)]))
 
     @Operation(
@@ -288,11 +288,11 @@ class RefundFileOperations:
             "refund_file_outdated",
         ),
     )
-    async def get(self, call: HttpRequest) -> HttpResponse:
+    async def get(self, request: HttpRequest) -> HttpResponse:
         """The file as the bank takes it."""
-        call.query()
-        entry = await load_own_event(self._event_cache, call)
-        record, event = await self._found(entry, call), entry.event
+        request.query()
+        entry = await load_own_event(self._event_cache, request)
+        record, event = await self._found(entry, request), entry.event
         if record.value.state in _CLOSED:
             raise Problem("refund_file_closed")
         sender = _sender(entry)
@@ -317,11 +317,11 @@ class RefundFileOperations:
         answers=_FILE,
         problems=("unknown_event", "not_found", "refund_file_closed", "upgrade_in_progress"),
     )
-    async def sent(self, call: HttpRequest) -> HttpResponse:
+    async def sent(self, request: HttpRequest) -> HttpResponse:
         """Record the refunds in a file."""
-        entry = await load_own_event(self._event_cache, call)
+        entry = await load_own_event(self._event_cache, request)
         await self._submitter.rules.require(entry.partition, MONEY_SOURCES)
-        record = await self._found(entry, call)
+        record = await self._found(entry, request)
         if record.value.state is FileState.OPEN:
             record = await self._moved(record, FileState.SENDING)
         if record.value.state is FileState.DISCARDED:
@@ -331,11 +331,11 @@ class RefundFileOperations:
 
             async def recorded(refunds: Sequence[RefundFileEntry]) -> None:
                 async with gate:
-                    await self._record(call, record.id, refunds)
+                    await self._record(request, record.id, refunds)
 
             await asyncio.gather(*map(recorded, value.transfers().values()))
             value.state, value.sent_ms = FileState.SENT, self._ports.clock.now_ms()
-            record = await self._files.change(record, value) or await self._found(entry, call)
+            record = await self._files.change(record, value) or await self._found(entry, request)
         return json_response(_file_out(record))
 
     @Operation(
@@ -349,19 +349,19 @@ class RefundFileOperations:
         answers={204: None},
         problems=("unknown_event", "not_found", "refund_file_closed"),
     )
-    async def discard(self, call: HttpRequest) -> HttpResponse:
+    async def discard(self, request: HttpRequest) -> HttpResponse:
         """Forget a file that was not sent."""
-        record = await self._found(await load_own_event(self._event_cache, call), call)
+        record = await self._found(await load_own_event(self._event_cache, request), request)
         if record.value.state is not FileState.DISCARDED:
             if record.value.state is not FileState.OPEN:
                 raise Problem("refund_file_closed")
             await self._moved(record, FileState.DISCARDED)
         return HttpResponse(204)
 
-    async def _found(self, entry: CachedEvent, call: HttpRequest) -> Record[RefundFile]:
-        found = await self._files.get(entry.event, call.params["file"])
+    async def _found(self, entry: CachedEvent, request: HttpRequest) -> Record[RefundFile]:
+        found = await self._files.get(entry.event, request.params["file"])
         if found is None or not all(
-            call.organizer_key.sees(each.event) for each in found.value.entries if each.event
+            request.organizer_key.sees(each.event) for each in found.value.entries if each.event
         ):
             raise Problem("not_found")
         return found
@@ -390,10 +390,10 @@ class RefundFileOperations:
             account.holder, account.iban, amount_minor, reference, f"{reference} {title}"
         )
 
-    async def _record(self, call: HttpRequest, file: str, refunds: Sequence[RefundFileEntry]) -> None:
+    async def _record(self, request: HttpRequest, file: str, refunds: Sequence[RefundFileEntry]) -> None:
         """Record the refunds of one transfer, once, and note those whose money had gone back otherwise. One
         mail is about all."""
-        organizer, told = call.organizer_key.organizer, len(refunds) > 1
+        organizer, told = request.organizer_key.organizer, len(refunds) > 1
         dates = list[BookedOccurrence]()
         for refund in refunds:
             found = await self._registration(refund.registration)
@@ -404,7 +404,7 @@ class RefundFileOperations:
             )  # fmt: skip
             identity = command_id((organizer, "refund file", found.event, found.id, file))
             settled = await decided(
-                self._ports.clock, self._submitter.gateway, call, entry, identity, command
+                self._ports.clock, self._submitter.gateway, request, entry, identity, command
             )
             refund.refused = settled.decision.outcome is not Outcome.ACCEPTED
             dates.append(BookedOccurrence(found, entry.event))

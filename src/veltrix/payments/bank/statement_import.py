@@ -190,17 +190,17 @@ class StatementImportOperations:
         answers={200: BodySchema(BankReport, meaning="What became of each payment")},
         problems=("unknown_event", "upgrade_in_progress"),
     )
-    async def record_all(self, call: HttpRequest) -> HttpResponse:
+    async def record_all(self, request: HttpRequest) -> HttpResponse:
         """Record the payments in a file."""
-        require_media_type(call.headers.get(b"content-type"), TYPES)
-        dry_run = call.query("dry_run").get("dry_run", "false")
+        require_media_type(request.headers.get(b"content-type"), TYPES)
+        dry_run = request.query("dry_run").get("dry_run", "false")
         if dry_run not in ("false", "true"):
             raise invalid_query("dry_run", "wrong_value", expected="false, true")
-        entry = await load_own_event(self._event_cache, call)
+        entry = await load_own_event(self._event_cache, request)
         await self._submitter.rules.require(entry.partition, MONEY_SOURCES)
-        raw = await call.body(self._settings.current.import_max_bytes)
-        rows = await cancel_on_disconnect(call, self.read(raw, entry))
-        return json_response(await self.take(call, entry, rows, dry_run=dry_run == "true"))
+        raw = await request.body(self._settings.current.import_max_bytes)
+        rows = await cancel_on_disconnect(request, self.read(raw, entry))
+        return json_response(await self.take(request, entry, rows, dry_run=dry_run == "true"))
 
     async def read(
         self, raw: bytes, entry: CachedEvent, columns: dict[str, str] | None = None, decimal: str = ""
@@ -250,34 +250,34 @@ class StatementImportOperations:
             return msgspec.json.decode(output.read(), type=kind)
 
     async def take(
-        self, call: HttpRequest, entry: CachedEvent, rows: Sequence[StatementPayment], *, dry_run: bool
+        self, request: HttpRequest, entry: CachedEvent, rows: Sequence[StatementPayment], *, dry_run: bool
     ) -> BankReport:
         """Record these payments, or keep them as questions. Files of an event take turns, because each must
         see what the one before recorded."""
         event = entry.event
         async with self._locks.hold(event.organizer, f"payments {event.id}"):
-            return await self._take(call, entry, rows, dry_run=dry_run)
+            return await self._take(request, entry, rows, dry_run=dry_run)
 
     async def _take(
-        self, call: HttpRequest, entry: CachedEvent, rows: Sequence[StatementPayment], *, dry_run: bool
+        self, request: HttpRequest, entry: CachedEvent, rows: Sequence[StatementPayment], *, dry_run: bool
     ) -> BankReport:
-        plans = await self._plans(call.organizer_key, entry, rows)
+        plans = await self._plans(request.organizer_key, entry, rows)
         gate = asyncio.Semaphore(_AT_ONCE)
 
         async def recorded(plan: _Plan) -> BankPayment:
-            if plan.other_event and call.organizer_key.sees(plan.row.elsewhere):
+            if plan.other_event and request.organizer_key.sees(plan.row.elsewhere):
                 other = (await self._event_cache.find(plan.row.elsewhere)).event
                 return msgspec.structs.replace(
-                    _reported(plan), other_event=OtherEvent.of(other, call.language)
+                    _reported(plan), other_event=OtherEvent.of(other, request.language)
                 )
             if plan.known or plan.other_event or plan.reason is not None or dry_run:
                 return _reported(plan)
             async with gate:
-                return await self._record(call, entry, plan)
+                return await self._record(request, entry, plan)
 
         made = list(await asyncio.gather(*map(recorded, plans)))
         if not dry_run:
-            await self._ask(call, entry, list(zip(plans, made, strict=True)))
+            await self._ask(request, entry, list(zip(plans, made, strict=True)))
         return BankReport(made, dry_run, _summary(made, currency_of(entry)))
 
     async def _plans(self, key: ApiKey, entry: CachedEvent, rows: Sequence[StatementPayment]) -> list[_Plan]:
@@ -368,7 +368,7 @@ class StatementImportOperations:
             [each for each in debtors if each.owes_minor and each.registration.id not in named]
         )
 
-    async def _record(self, call: HttpRequest, entry: CachedEvent, plan: _Plan) -> BankPayment:
+    async def _record(self, request: HttpRequest, entry: CachedEvent, plan: _Plan) -> BankPayment:
         made, registration, row = _reported(plan), plan.balances[0].registration, plan.row
         # The text has the payer's name and account, so only its hash is stored.
         day = await bank_day(self._ports.clock, self._submitter.rules, entry, registration, row.day)
@@ -376,13 +376,13 @@ class StatementImportOperations:
             registration.id, registration.person, row.amount_minor, bank_reference(row.key),
             MoneySource.TRANSFER, day=day,
         )  # fmt: skip
-        identity, key = _recording(entry, registration.id, row.key), call.organizer_key
+        identity, key = _recording(entry, registration.id, row.key), request.organizer_key
         if await self._shared.record(key, registration, command, identity):
             made.result, after = "recorded", await self._ports.queries.registration(registration.id)
         else:
             await self._submitter.announcer.announce(entry.event.organizer, registration, command)
             settled = await decided(
-                self._ports.clock, self._submitter.gateway, call, entry, identity, command, row.key
+                self._ports.clock, self._submitter.gateway, request, entry, identity, command, row.key
             )
             if settled.decision.outcome is not Outcome.ACCEPTED:
                 made.result = "refused"
@@ -397,7 +397,7 @@ class StatementImportOperations:
         return made
 
     async def _ask(
-        self, call: HttpRequest, entry: CachedEvent, made: Sequence[tuple[_Plan, BankPayment]]
+        self, request: HttpRequest, entry: CachedEvent, made: Sequence[tuple[_Plan, BankPayment]]
     ) -> None:
         """Keep the payments in question, the clearest first if there are too many."""
         event, now_ms = entry.event, self._ports.clock.now_ms()
@@ -429,7 +429,7 @@ class StatementImportOperations:
             payment.question = identity
             for part in suggestion.parts:
                 await mark(
-                    self._ports.clock, self._submitter.gateway, call, entry, part.registration, identity
+                    self._ports.clock, self._submitter.gateway, request, entry, part.registration, identity
                 )
 
     async def _people(self, suggestion: MatchSuggestion) -> list[Registration]:
@@ -450,7 +450,7 @@ def bank_reference(key: str) -> str:
 async def mark(
     clock: Clock,
     gateway: CommandGateway,
-    call: HttpRequest,
+    request: HttpRequest,
     entry: CachedEvent,
     registration: str,
     question: str,
@@ -462,13 +462,13 @@ async def mark(
     identity = command_id(
         (entry.event.organizer, "payment question", entry.event.id, registration, f"{question}/{state}")
     )
-    await decided(clock, gateway, call, entry, identity, QuestionPayment(registration, question, answered))
+    await decided(clock, gateway, request, entry, identity, QuestionPayment(registration, question, answered))
 
 
 async def decided(
     clock: Clock,
     gateway: CommandGateway,
-    call: HttpRequest,
+    request: HttpRequest,
     entry: CachedEvent,
     identity: str,
     command: Command,
@@ -480,7 +480,7 @@ async def decided(
         identity, entry.event.organizer, entry.event.id, command, Actor.ORGANIZER,
         clock.now_ms(), fingerprint,
     )  # fmt: skip
-    settled = await gateway.append_and_wait(envelope, entry.partition, limits.WAIT_MAX_S, call.trace)
+    settled = await gateway.append_and_wait(envelope, entry.partition, limits.WAIT_MAX_S, request.trace)
     if isinstance(settled, QueuedCommand):
         raise Problem("unavailable").retry_after(5)
     return settled

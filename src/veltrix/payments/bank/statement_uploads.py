@@ -106,12 +106,12 @@ class StatementUploadOperations:
         answers={201: BodySchema(BankUploadOut, meaning="The file's columns")},
         problems=("unknown_event",),
     )
-    async def upload(self, call: HttpRequest) -> HttpResponse:
+    async def upload(self, request: HttpRequest) -> HttpResponse:
         """Store a file and look at its columns."""
-        kind = require_media_type(call.headers.get(b"content-type"), TYPES)
-        entry = await load_own_event(self._event_cache, call)
-        event, raw = entry.event, await call.body(self._settings.current.import_max_bytes, _BODY_TIMEOUT_S)
-        seen = await cancel_on_disconnect(call, self._payments.look(raw, entry))
+        kind = require_media_type(request.headers.get(b"content-type"), TYPES)
+        entry = await load_own_event(self._event_cache, request)
+        event, raw = entry.event, await request.body(self._settings.current.import_max_bytes, _BODY_TIMEOUT_S)
+        seen = await cancel_on_disconnect(request, self._payments.look(raw, entry))
 
         async def content() -> AsyncIterator[bytes]:
             yield raw
@@ -136,11 +136,11 @@ class StatementUploadOperations:
         answers={200: BodySchema(BankUploadOut, meaning="The file's columns")},
         problems=("unknown_event", "unknown_file"),
     )
-    async def read(self, call: HttpRequest) -> HttpResponse:
+    async def read(self, request: HttpRequest) -> HttpResponse:
         """The columns again."""
-        event = (await load_own_event(self._event_cache, call)).event
-        found = await self._find(event.organizer, event.id, call.params["upload"])
-        return json_response(_out(call.params["upload"], found.seen))
+        event = (await load_own_event(self._event_cache, request)).event
+        found = await self._find(event.organizer, event.id, request.params["upload"])
+        return json_response(_out(request.params["upload"], found.seen))
 
     @Operation(
         "POST",
@@ -154,19 +154,19 @@ class StatementUploadOperations:
         answers={200: BodySchema(BankReport, meaning="What became of each payment")},
         problems=("unknown_event", "unknown_file", "upgrade_in_progress"),
     )
-    async def record(self, call: HttpRequest) -> HttpResponse:
+    async def record(self, request: HttpRequest) -> HttpResponse:
         """Record the payments with these columns."""
-        body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        entry = await load_own_event(self._event_cache, call)
+        body = await request.json(_decoder, self._settings.current.body_max_bytes)
+        entry = await load_own_event(self._event_cache, request)
         event = entry.event
         await self._rules.require(entry.partition, MONEY_SOURCES)
-        found = await self._find(event.organizer, event.id, call.params["upload"])
+        found = await self._find(event.organizer, event.id, request.params["upload"])
         if faults := list(_faults(body)):
             raise invalid_body(*faults)
         raw = b"".join([part async for part in self._files.read(event.organizer, found.file)])
         rows = self._payments.read(raw, entry, body.columns, _SIGNS[body.decimal])
         report = await self._payments.take(
-            call, entry, await cancel_on_disconnect(call, rows), dry_run=body.dry_run
+            request, entry, await cancel_on_disconnect(request, rows), dry_run=body.dry_run
         )
         return json_response(report)
 

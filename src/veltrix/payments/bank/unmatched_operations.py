@@ -134,10 +134,10 @@ class UnmatchedPaymentOperations:
         answers={200: BodySchema(PaymentQuestionList, meaning="The payments in question")},
         problems=("unknown_event",),
     )
-    async def open(self, call: HttpRequest) -> HttpResponse:
+    async def open(self, request: HttpRequest) -> HttpResponse:
         """All open questions of an event."""
-        call.query()
-        entry = await load_own_event(self._event_cache, call)
+        request.query()
+        entry = await load_own_event(self._event_cache, request)
         found = await self._questions.all(entry.event.organizer, entry.event.id)
         payers = await self._questions.payers(found)
         ids = {part.registration for each in found for part in each.value.suggestion}
@@ -148,7 +148,7 @@ class UnmatchedPaymentOperations:
             each.id: None if data.person is None else data.person.name
             for each, data in zip(registrations, opened, strict=True)
         }
-        debts = await self._debts(call, registrations)
+        debts = await self._debts(request, registrations)
         return json_response(
             PaymentQuestionList(
                 [_question_out(each, payer, names, debts) for each, payer in zip(found, payers, strict=True)]
@@ -168,16 +168,16 @@ class UnmatchedPaymentOperations:
         answers={200: BodySchema(Settled, meaning="The payment is recorded")},
         problems=("unknown_event", "unknown_payment", "upgrade_in_progress"),
     )
-    async def record(self, call: HttpRequest) -> HttpResponse:
+    async def record(self, request: HttpRequest) -> HttpResponse:
         """Record a payment as the organizer says."""
-        body = await call.json(_answer, self._settings.current.body_max_bytes, empty=b"{}")
-        entry = await load_own_event(self._event_cache, call)
+        body = await request.json(_answer, self._settings.current.body_max_bytes, empty=b"{}")
+        entry = await load_own_event(self._event_cache, request)
         await self._submitter.rules.require(entry.partition, MONEY_SOURCES)
-        question = await self._find(call, entry)
+        question = await self._find(request, entry)
         if question is None:
             return json_response(Settled([]))
         if not question.value.decided:
-            parts = await self._suggested(call, question.value)
+            parts = await self._suggested(request, question.value)
             if body.parts is not None:
                 parts = [Part(each.registration, each.amount_minor) for each in body.parts]
             await self._check(entry, question.value, parts)
@@ -185,7 +185,7 @@ class UnmatchedPaymentOperations:
             if stored is None:  # somebody else answered at the same time
                 raise Problem("unavailable").retry_after(1)
             question = stored
-        await self._carry_out(call, entry, question)
+        await self._carry_out(request, entry, question)
         return json_response(Settled(question.value.decided))
 
     @Operation(
@@ -199,33 +199,33 @@ class UnmatchedPaymentOperations:
         answers={200: BodySchema(Settled, meaning="The payment is dismissed")},
         problems=("unknown_event", "unknown_payment", "upgrade_in_progress"),
     )
-    async def dismiss(self, call: HttpRequest) -> HttpResponse:
+    async def dismiss(self, request: HttpRequest) -> HttpResponse:
         """Close a question without recording anything."""
-        entry = await load_own_event(self._event_cache, call)
+        entry = await load_own_event(self._event_cache, request)
         await self._submitter.rules.require(entry.partition, MONEY_SOURCES)
-        question = await self._find(call, entry)
+        question = await self._find(request, entry)
         if question is not None:
-            await self._carry_out(call, entry, question)
+            await self._carry_out(request, entry, question)
         return json_response(Settled([] if question is None else question.value.decided))
 
-    async def _find(self, call: HttpRequest, entry: CachedEvent) -> Record[UnmatchedPayment] | None:
+    async def _find(self, request: HttpRequest, entry: CachedEvent) -> Record[UnmatchedPayment] | None:
         """The open question in the path; None if it was answered before. Raises `Problem` unknown_payment."""
-        organizer, identity = entry.event.organizer, call.params["payment"]
+        organizer, identity = entry.event.organizer, request.params["payment"]
         found = await self._questions.get(organizer, entry.event.id, identity)
         if found is None and not await self._questions.is_answered(organizer, identity):
             raise Problem("unknown_payment")
         return found
 
-    async def _suggested(self, call: HttpRequest, question: UnmatchedPayment) -> list[Part]:
+    async def _suggested(self, request: HttpRequest, question: UnmatchedPayment) -> list[Part]:
         """For whom the payment still seems to be."""
         ids = [each.registration for each in question.suggestion]
         people = [await self._ports.queries.registration(each) for each in ids]
-        debts = await self._debts(call, [each for each in people if each is not None])
+        debts = await self._debts(request, [each for each in people if each is not None])
         return still_suggested(question.by, question.suggestion, debts)
 
-    async def _debts(self, call: HttpRequest, people: list[Registration]) -> dict[str, int]:
+    async def _debts(self, request: HttpRequest, people: list[Registration]) -> dict[str, int]:
         """What each of them owes."""
-        return {each.id: await self._shared.owes_minor(call.organizer_key, each) for each in people}
+        return {each.id: await self._shared.owes_minor(request.organizer_key, each) for each in people}
 
     async def _check(self, entry: CachedEvent, question: UnmatchedPayment, parts: list[Part]) -> None:
         """Raise `Problem` if a payment cannot be recorded like this."""
@@ -248,7 +248,7 @@ class UnmatchedPaymentOperations:
             seen.add(found.id)
 
     async def _carry_out(
-        self, call: HttpRequest, entry: CachedEvent, question: Record[UnmatchedPayment]
+        self, request: HttpRequest, entry: CachedEvent, question: Record[UnmatchedPayment]
     ) -> None:
         """Record what was decided, and close the question. The next answer continues what was interrupted."""
         event, value = entry.event, question.value
@@ -262,20 +262,20 @@ class UnmatchedPaymentOperations:
                 day=await bank_day(self._ports.clock, self._submitter.rules, entry, found, value.day),
             )  # fmt: skip
             identity = command_id((event.organizer, "payment answer", event.id, found.id, question.id))
-            if not await self._shared.record(call.organizer_key, found, command, identity):
+            if not await self._shared.record(request.organizer_key, found, command, identity):
                 await self._submitter.announcer.announce(event.organizer, found, command)
                 settled = await decided(
-                    self._ports.clock, self._submitter.gateway, call, entry, identity, command
+                    self._ports.clock, self._submitter.gateway, request, entry, identity, command
                 )
                 if settled.decision.outcome is not Outcome.ACCEPTED:
-                    raise self._submitter.refused(call, settled)
+                    raise self._submitter.refused(request, settled)
             if payer is not None:
-                await self._shared.learn_account(call.organizer_key, found, payer)
+                await self._shared.learn_account(request.organizer_key, found, payer)
         for part in value.suggestion:
             await mark(
                 self._ports.clock,
                 self._submitter.gateway,
-                call,
+                request,
                 entry,
                 part.registration,
                 question.id,

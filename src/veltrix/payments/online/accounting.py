@@ -114,10 +114,13 @@ class OnlineAccountingOperations:
         answers={200: BodySchema(EventBooks, meaning="The sums, by currency")},
         problems=("unknown_event",),
     )
-    async def of_event(self, call: HttpRequest) -> HttpResponse:
+    async def of_event(self, request: HttpRequest) -> HttpResponse:
         """The sums of an event."""
-        call.query()
-        event, sums = (await load_own_event(self._event_cache, call)).event, dict[tuple[bool, str], BookSum]()
+        request.query()
+        event, sums = (
+            (await load_own_event(self._event_cache, request)).event,
+            dict[tuple[bool, str], BookSum](),
+        )
         async for page in self.paid(event.organizer, event.id):
             for each in page:
                 value = each.value
@@ -136,9 +139,9 @@ class OnlineAccountingOperations:
         answers={200: BodySchema(PayoutList, meaning="A page of payouts")},
         problems=("no_payment_account", "no_payouts", "payment_provider_unavailable"),
     )
-    async def payouts(self, call: HttpRequest) -> HttpResponse:
+    async def payouts(self, request: HttpRequest) -> HttpResponse:
         """A page of payouts, as the provider has it."""
-        after, account = call.query("cursor").get("cursor", ""), await self.account(call)
+        after, account = request.query("cursor").get("cursor", ""), await self.account(request)
         found = await told(self.provider(account).payouts(account.opened, after))
         return json_response(PayoutList([_payout_out(each) for each in found.items], found.after or None))
 
@@ -152,11 +155,11 @@ class OnlineAccountingOperations:
         answers={200: BodySchema(PayoutShown, meaning="The payout")},
         problems=("no_payment_account", "no_payouts", "payment_provider_unavailable"),
     )
-    async def payout(self, call: HttpRequest) -> HttpResponse:
+    async def payout(self, request: HttpRequest) -> HttpResponse:
         """The parts of a payout, by event."""
-        call.query()
-        account, organizer = await self.account(call), call.organizer_key.organizer
-        name = call.params["payout"]
+        request.query()
+        account, organizer = await self.account(request), request.organizer_key.organizer
+        name = request.params["payout"]
         payout = await told(self.provider(account).payout(account.opened, name))
         parts: dict[tuple[str, MovementKind], PayoutPart] = {}
         pages, rest_minor = 0, payout.amount_minor
@@ -220,9 +223,9 @@ class OnlineAccountingOperations:
         """The provider of an account."""
         return self._payments.accounts.providers[account.provider]
 
-    async def account(self, call: HttpRequest) -> StoredProviderAccount:
+    async def account(self, request: HttpRequest) -> StoredProviderAccount:
         """The organizer's account. Raises `Problem`."""
-        found = await self._payments.accounts.of(call.organizer_key.organizer)
+        found = await self._payments.accounts.of(request.organizer_key.organizer)
         if found is None:
             raise Problem("no_payment_account")
         return found

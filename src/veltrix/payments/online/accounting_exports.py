@@ -70,16 +70,16 @@ class OnlineAccountingExports:
         answers=_FILE,
         problems=("unknown_event",),
     )
-    async def of_event(self, call: HttpRequest) -> StreamingResponse:
+    async def of_event(self, request: HttpRequest) -> StreamingResponse:
         """The payments of an event."""
-        form, event = _format_of(call), (await load_own_event(self._event_cache, call)).event
+        form, event = _format_of(request), (await load_own_event(self._event_cache, request)).event
 
         async def rows() -> Rows:
             async for page in self._books.paid(event.organizer, event.id):
                 yield [row for each in page for row in _rows_of(each)]
 
         name = f"{event.spec.slug}-online-payments"
-        return await self._answer(call, name, _OF_EVENT, rows(), form, event.spec.time_zone)
+        return await self._answer(request, name, _OF_EVENT, rows(), form, event.spec.time_zone)
 
     @Operation(
         "GET",
@@ -92,12 +92,16 @@ class OnlineAccountingExports:
         answers=_FILE,
         problems=("no_payment_account", "no_payouts", "payment_provider_unavailable"),
     )
-    async def of_payout(self, call: HttpRequest) -> StreamingResponse:
+    async def of_payout(self, request: HttpRequest) -> StreamingResponse:
         """What moved for a payout."""
-        form, account, payout = _format_of(call), await self._books.account(call), call.params["payout"]
+        form, account, payout = (
+            _format_of(request),
+            await self._books.account(request),
+            request.params["payout"],
+        )
         await told(self._books.provider(account).payout(account.opened, payout))
-        rows = self._moved(call.organizer_key.organizer, account, payout)
-        return await self._answer(call, f"payout-{payout}", _OF_PAYOUT, rows, form, "UTC")
+        rows = self._moved(request.organizer_key.organizer, account, payout)
+        return await self._answer(request, f"payout-{payout}", _OF_PAYOUT, rows, form, "UTC")
 
     async def _moved(self, organizer: str, account: StoredProviderAccount, payout: str) -> Rows:
         async for page in self._books.movements(account, payout):
@@ -108,7 +112,7 @@ class OnlineAccountingExports:
             ]
 
     async def _answer(
-        self, call: HttpRequest, name: str, columns: tuple[str, ...], rows: Rows, form: str, time_zone: str
+        self, request: HttpRequest, name: str, columns: tuple[str, ...], rows: Rows, form: str, time_zone: str
     ) -> StreamingResponse:
         """The file in the format that was asked for."""
         suffix = "xlsx" if form == "xlsx" else "csv"
@@ -117,13 +121,13 @@ class OnlineAccountingExports:
             return StreamingResponse(
                 lambda: _lines(columns, rows, form == "excel"), f"{_CSV}; charset=utf-8".encode(), headers
             )
-        words = texts(language_of(call.language), "console")["book_columns"]
+        words = texts(language_of(request.language), "console")["book_columns"]
         order = SheetSpec(
             [Column(_column(each), _KINDS.get(each, ColumnType.TEXT), words[each]) for each in columns],
             time_zone,
         )
         written = await cancel_on_disconnect(
-            call, xlsx_export.write_workbook(self._isolation, xlsx_export.Sheet(order, rows))
+            request, xlsx_export.write_workbook(self._isolation, xlsx_export.Sheet(order, rows))
         )
         return StreamingResponse(
             lambda: xlsx_export.chunks(written), xlsx_export.XLSX.encode(), headers, closed=written.close
@@ -136,8 +140,8 @@ async def _lines(columns: tuple[str, ...], rows: Rows, for_spreadsheets: bool) -
         yield "".join([csv_line(row, keep_digits=for_spreadsheets) for row in page]).encode()
 
 
-def _format_of(call: HttpRequest) -> str:
-    form = call.query("format").get("format", "xlsx")
+def _format_of(request: HttpRequest) -> str:
+    form = request.query("format").get("format", "xlsx")
     if form not in _FORMATS:
         raise invalid_query("format", "wrong_value", expected=", ".join(_FORMATS))
     return form

@@ -167,10 +167,10 @@ class ProviderAccounts:
         answers=_SHOWN,
         problems=("no_payment_account",),
     )
-    async def read(self, call: HttpRequest) -> HttpResponse:
+    async def read(self, request: HttpRequest) -> HttpResponse:
         """The account without its secrets."""
-        call.query()
-        return await self._shown(call, await self._known(call.organizer_key.organizer))
+        request.query()
+        return await self._shown(request, await self._known(request.organizer_key.organizer))
 
     @Operation(
         "PUT",
@@ -185,10 +185,10 @@ class ProviderAccounts:
         answers=_SHOWN,
         problems=("payment_provider_unavailable",),
     )
-    async def save(self, call: HttpRequest) -> HttpResponse:
+    async def save(self, request: HttpRequest) -> HttpResponse:
         """Check the key, and store the account."""
-        body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        organizer, now_ms = call.organizer_key.organizer, self._clock.now_ms()
+        body = await request.json(_decoder, self._settings.current.body_max_bytes)
+        organizer, now_ms = request.organizer_key.organizer, self._clock.now_ms()
         provider = self._store.providers.get(body.provider)
         if provider is None:
             expected = ", ".join(self._store.providers)
@@ -221,7 +221,7 @@ class ProviderAccounts:
         self._store.recent.invalidate(organizer, _ID)
         if known is not None and known.value.provider == PRACTICE != value.provider:
             await self._practice_tickets.end(organizer)
-        return await self._shown(call, value)
+        return await self._shown(request, value)
 
     @Operation(
         "DELETE",
@@ -235,9 +235,9 @@ class ProviderAccounts:
         answers={204: None},
         problems=("no_payment_account",),
     )
-    async def remove(self, call: HttpRequest) -> HttpResponse:
+    async def remove(self, request: HttpRequest) -> HttpResponse:
         """Forget the account."""
-        organizer = call.organizer_key.organizer
+        organizer = request.organizer_key.organizer
         known = await self._store.records.get(organizer, _ID)
         if not await self._store.records.remove(organizer, _ID):
             raise Problem("no_payment_account")
@@ -252,8 +252,8 @@ class ProviderAccounts:
             raise Problem("no_payment_account")
         return found
 
-    async def _shown(self, call: HttpRequest, value: StoredProviderAccount) -> HttpResponse:
-        organizer = call.organizer_key.organizer
+    async def _shown(self, request: HttpRequest, value: StoredProviderAccount) -> HttpResponse:
+        organizer = request.organizer_key.organizer
         url = f"{self._settings.current.base_url}/payment-notices/{value.provider}/{organizer}"
         shown = AccountOut(
             value.provider, value.name, value.test, value.methods, url, bool(value.notice_secret)

@@ -162,16 +162,16 @@ class OnlinePaymentOperations:
             "upgrade_in_progress",
         ),
     )
-    async def pay(self, call: HttpRequest) -> HttpResponse:
+    async def pay(self, request: HttpRequest) -> HttpResponse:
         """Begin a payment, or return the open one."""
-        body = await call.json(_pay, self._settings.current.body_max_bytes, empty=b"{}")
-        subject = await self._registrations.resolve(call)
+        body = await request.json(_pay, self._settings.current.body_max_bytes, empty=b"{}")
+        subject = await self._registrations.resolve(request)
         record = await self._payments.begin(
             subject.entry.event.organizer,
             subject.registration,
             subject.entry.event.spec.title.default,
             lambda command: self._registrations.submit_action(
-                call, "online-payments", subject, command, body
+                request, "online-payments", subject, command, body
             ),
         )
         answer = json_response(payment_out(record))
@@ -190,10 +190,10 @@ class OnlinePaymentOperations:
         answers={200: BodySchema(PaymentList, meaning="A page of payments")},
         problems=("unknown_event", "bad_cursor"),
     )
-    async def list(self, call: HttpRequest) -> HttpResponse:
+    async def list(self, request: HttpRequest) -> HttpResponse:
         """The payments of an event, the newest first."""
-        event = (await load_own_event(self._event_cache, call)).event
-        query = call.query("cursor", "limit")
+        event = (await load_own_event(self._event_cache, request)).event
+        query = request.query("cursor", "limit")
         limit, before = page_size(query), parse_time_cursor(query, "online-payments", event.id)
         found = await self._payments.records.page(event.organizer, limit + 1, event=event.id, before=before)
         following = None
@@ -213,10 +213,10 @@ class OnlinePaymentOperations:
         answers={200: BodySchema(PaymentList, meaning="The payments")},
         problems=("unknown_registration",),
     )
-    async def of_registration(self, call: HttpRequest) -> HttpResponse:
+    async def of_registration(self, request: HttpRequest) -> HttpResponse:
         """The payments of a registration."""
-        call.query()
-        subject = await self._registrations.resolve(call)
+        request.query()
+        subject = await self._registrations.resolve(request)
         paid = subject.registration.payment
         wanted: list[str] = []
         if paid is not UNSET:
@@ -239,17 +239,17 @@ class OnlinePaymentOperations:
         answers={200: BodySchema(PaymentShown, meaning="The payment with its refunds")},
         problems=(*BY_REF_CHANGING, "no_payment_account", "unknown_payment"),
     )
-    async def refund(self, call: HttpRequest) -> HttpResponse:
+    async def refund(self, request: HttpRequest) -> HttpResponse:
         """Ask for a refund. Whoever works on the payment at the same moment does not stop that."""
-        body = await call.json(_refund, self._settings.current.body_max_bytes)
+        body = await request.json(_refund, self._settings.current.body_max_bytes)
         for _ in range(_TRIES):
-            if (record := await self._with_refund(call, body)) is not None:
+            if (record := await self._with_refund(request, body)) is not None:
                 return json_response(await self._out(await self._payments.advance(record)))
         raise Problem("unavailable").retry_after(1)
 
-    async def _with_refund(self, call: HttpRequest, body: RefundBody) -> Record[PaymentRecord] | None:
+    async def _with_refund(self, request: HttpRequest, body: RefundBody) -> Record[PaymentRecord] | None:
         """The payment with the refund that is asked for. None if it changed meanwhile. Raises `Problem`."""
-        subject = await self._registrations.resolve(call)
+        subject = await self._registrations.resolve(request)
         organizer, registration = subject.entry.event.organizer, subject.registration
         record = await self._payments.records.get(organizer, body.payment)
         if record is None or not (
@@ -257,7 +257,7 @@ class OnlinePaymentOperations:
             or registration.id in {record.value.registration, *record.value.versions}
         ):
             raise Problem("unknown_payment")
-        key = call.idempotency_key() or ""
+        key = request.idempotency_key() or ""
         if key and any(each.key == key for each in record.value.refunds):
             return record
         left_minor = min(left_of(registration, record.id), record.value.returnable_minor)
@@ -285,10 +285,10 @@ class OnlinePaymentOperations:
         answers={200: BodySchema(PaymentList, meaning="The payments")},
         problems=("unknown_event",),
     )
-    async def problems(self, call: HttpRequest) -> HttpResponse:
+    async def problems(self, request: HttpRequest) -> HttpResponse:
         """The payments of an event that need somebody."""
-        call.query()
-        event = (await load_own_event(self._event_cache, call)).event
+        request.query()
+        event = (await load_own_event(self._event_cache, request)).event
         found = await self._payments.problems.of(event.organizer, event.id)
         return json_response(PaymentList([await self._out(each) for each in found], None))
 
@@ -303,10 +303,10 @@ class OnlinePaymentOperations:
         answers={200: BodySchema(UnsentRefunds, meaning="The sum")},
         problems=("unknown_event",),
     )
-    async def unsent(self, call: HttpRequest) -> HttpResponse:
+    async def unsent(self, request: HttpRequest) -> HttpResponse:
         """The money of an event that does not go back by itself."""
-        call.query()
-        event, sums = (await load_own_event(self._event_cache, call)).event, UnsentRefunds()
+        request.query()
+        event, sums = (await load_own_event(self._event_cache, request)).event, UnsentRefunds()
         unsent = await self._payments.problems.unsent(event.organizer)
         for registration in unsent.registrations():
             found = await self._ports.queries.registration(registration)
@@ -330,11 +330,11 @@ class OnlinePaymentOperations:
         answers={200: BodySchema(PaymentShown, meaning="The payment")},
         problems=("unknown_event", "unknown_payment"),
     )
-    async def dismiss(self, call: HttpRequest) -> HttpResponse:
+    async def dismiss(self, request: HttpRequest) -> HttpResponse:
         """Take a payment off the list. Money that was returned in another way is recorded first."""
-        body = await call.json(_dismiss, self._settings.current.body_max_bytes, empty=b"{}")
-        event = (await load_own_event(self._event_cache, call)).event
-        record = await self._payments.records.get(event.organizer, call.params["payment"])
+        body = await request.json(_dismiss, self._settings.current.body_max_bytes, empty=b"{}")
+        event = (await load_own_event(self._event_cache, request)).event
+        record = await self._payments.records.get(event.organizer, request.params["payment"])
         if record is None or record.document.event != event.id:
             raise Problem("unknown_payment")
         changed = await self._payments.problems.dismiss(record, returned=body.returned)
@@ -361,22 +361,22 @@ class OnlinePaymentOperations:
         documented=False,
         open_to=Audience.EVERYBODY,
     )
-    async def notice(self, call: HttpRequest) -> HttpResponse:
+    async def notice(self, request: HttpRequest) -> HttpResponse:
         """See to a payment that the provider names. What happened to it is looked up there."""
-        body = await call.body(limits.PROVIDER_NOTICE_MAX_BYTES)
+        body = await request.body(limits.PROVIDER_NOTICE_MAX_BYTES)
         organizer, account = (
-            call.params["organizer"],
-            await self._payments.accounts.of(call.params["organizer"]),
+            request.params["organizer"],
+            await self._payments.accounts.of(request.params["organizer"]),
         )
-        if account is None or call.params["provider"] not in (account.provider, *account.former):
+        if account is None or request.params["provider"] not in (account.provider, *account.former):
             raise Problem("not_found")
-        account = account.at(call.params["provider"])
+        account = account.at(request.params["provider"])
         provider, now_ms = (
             self._payments.accounts.providers[account.provider],
             self._ports.clock.now_ms(),
         )
         try:
-            payment = await provider.noticed(account.opened, call.headers, body, now_ms)
+            payment = await provider.noticed(account.opened, request.headers, body, now_ms)
         except Rejected:
             raise Problem("not_found") from None
         if payment is not None:

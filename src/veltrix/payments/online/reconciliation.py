@@ -91,10 +91,10 @@ class ReconciliationOperations:
         answers={200: BodySchema(Compared, _LINES, "Differences")},
         problems=("unknown_event", "no_payment_account", "no_payouts", "payment_provider_unavailable"),
     )
-    async def compare(self, call: HttpRequest) -> StreamingResponse:
+    async def compare(self, request: HttpRequest) -> StreamingResponse:
         """The differences, as they are found."""
-        query, account = call.query("event", "since", "until"), await self._books.account(call)
-        organizer, event, now_ms = call.organizer_key.organizer, "", self._clock.now_ms()
+        query, account = request.query("event", "since", "until"), await self._books.account(request)
+        organizer, event, now_ms = request.organizer_key.organizer, "", self._clock.now_ms()
         if "event" in query:
             found = (await self._event_cache.latest(query["event"])).event
             if found.organizer != organizer:
@@ -106,7 +106,7 @@ class ReconciliationOperations:
             since_ms = max(since_ms, await self._begun_ms(organizer, event, until_ms))
         provider = self._books.provider(account)
         await told(provider.payments(account.opened, until_ms, until_ms))  # a refusal is no stream
-        language = language_of(call.language)
+        language = language_of(request.language)
 
         async def lines() -> AsyncGenerator[bytes, None]:
             compared, words = 0, texts(language, "console")["payment_differences"]

@@ -50,7 +50,7 @@ class AdminActionKind(StrEnum):
     PING = "ping"
     ENABLE = "enable"
     UNBOUNCE = "unbounce"
-    TEST_MAIL = "test_mail"
+    DIRECT_MAIL = "test_mail"  # the stored name, from when only test mails were sent this way
     TICKETS = "tickets"
     MESSAGE = "message"
 

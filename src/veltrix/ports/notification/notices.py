@@ -32,9 +32,9 @@ EMAIL: Final = "email"
 SIGN_IN: Final = "sign_in"
 INVITATION: Final = "invitation"
 """Kinds of mails that sign members in to the console."""
-LETTER: Final = "letter"
-"""The kind of mails that people ask for on a page, or that tell them of a new address."""
-URGENT: Final = frozenset({SIGN_IN, INVITATION, LETTER})
+TRANSACTIONAL: Final = "letter"
+"""The kind of all other direct mails, such as a requested link or the confirmation of a booking."""
+URGENT: Final = frozenset({SIGN_IN, INVITATION, TRANSACTIONAL})
 """Notices of these kinds are due `HEAD_START_MS` before they were made, so that they overtake bulk mail."""
 HEAD_START_MS: Final = 24 * 3600 * 1000
 

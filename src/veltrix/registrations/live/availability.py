@@ -150,9 +150,9 @@ class SeatStreams:
         answers={200: BodySchema(Seats, "text/event-stream", "`seats` events")},
         problems=("unknown_event",),
     )
-    async def seats(self, call: HttpRequest) -> EventStreamResponse:
-        event = (await self._event_cache.find(call.params["event"])).event
-        if event.status is EventStatus.DRAFT and not can_read_as_organizer(call.key, event):
+    async def seats(self, request: HttpRequest) -> EventStreamResponse:
+        event = (await self._event_cache.find(request.params["event"])).event
+        if event.status is EventStatus.DRAFT and not can_read_as_organizer(request.key, event):
             raise Problem("unknown_event")
         for idle_event in [
             idle_event for idle_event, updates in self._updates_by_event.items() if not updates.watched
@@ -163,7 +163,7 @@ class SeatStreams:
             event.id, SeatUpdates(self._ports.queries, self._ports.clock, self._settings, event.id)
         )
         self._cache_updates.watch(event.id, updates.mark_changed)
-        return self._hub.admit(updates, last_id(call))
+        return self._hub.admit(updates, last_id(request))
 
     def refresh_all(self) -> None:
         """Refresh all watched events, after the feed lost facts."""

@@ -228,14 +228,14 @@ class RegistrationSource:
         self,
         changes: ChangeStreams,
         operations: RegistrationOperations,
-        call: HttpRequest,
+        request: HttpRequest,
         registration: str,
         event: str,
         holder: str | None,
     ) -> None:
         self._changes = changes
         self._single = operations
-        self._call = call
+        self._call = request
         self._registration = registration
         self.event = event
         self._holder = holder
@@ -370,9 +370,9 @@ class ChangeStreams:
         problems=("unknown_event",),
         answers={200: BodySchema(CloudEvent, "text/event-stream", "`begin`, `fact` and `gone` events")},
     )
-    async def event(self, call: HttpRequest) -> EventStreamResponse:
-        event = (await self._event_cache.find(call.params["event"])).event
-        if event.organizer != call.organizer_key.organizer:
+    async def event(self, request: HttpRequest) -> EventStreamResponse:
+        event = (await self._event_cache.find(request.params["event"])).event
+        if event.organizer != request.organizer_key.organizer:
             raise Problem("unknown_event")
         for idle_event in [
             idle_event for idle_event, cache in self._updates_by_event.items() if not cache.clients
@@ -381,7 +381,7 @@ class ChangeStreams:
         cache = self._updates_by_event.setdefault(
             event.id, EventFactCache(self._ports.queries, self._settings, event.id)
         )
-        return self.hub.admit(EventFactSource(self._ports.queries, self._settings, cache), last_id(call))
+        return self.hub.admit(EventFactSource(self._ports.queries, self._settings, cache), last_id(request))
 
     @Operation(
         "GET",
@@ -401,13 +401,13 @@ class ChangeStreams:
             )
         },
     )
-    async def registration(self, call: HttpRequest) -> EventStreamResponse:
-        call.query()
-        subject = await self.single.resolve(call)
+    async def registration(self, request: HttpRequest) -> EventStreamResponse:
+        request.query()
+        subject = await self.single.resolve(request)
         registration = subject.registration
         holder = None if subject.link is None else subject.person
-        source = RegistrationSource(self, self.single, call, registration.id, registration.event, holder)
-        return self.hub.admit(source, last_id(call))
+        source = RegistrationSource(self, self.single, request, registration.id, registration.event, holder)
+        return self.hub.admit(source, last_id(request))
 
     def watch(self, registration: str, event: str, client: StreamClient) -> None:
         """Wake this client when the registration or its event changes."""

@@ -116,14 +116,14 @@ class QueuePositionSource:
         submitter: CommandSubmitter,
         decisions: DecisionOperations,
         watchers: PartitionWatchers,
-        call: HttpRequest,
+        request: HttpRequest,
         receipt: Receipt,
         fingerprint: str,
     ) -> None:
         self._submitter = submitter
         self._decisions = decisions
         self._line = watchers
-        self._call = call
+        self._call = request
         self._receipt = receipt
         self._fingerprint = fingerprint
         self._progress = submitter.gateway.progress[receipt.partition]
@@ -200,13 +200,15 @@ class QueuePositionStreams:
             204: None,
         },
     )
-    async def decision(self, call: HttpRequest) -> EventStreamResponse | HttpResponse:
-        receipt, fingerprint = self._decisions.receipt(call)
-        last_event_id = last_id(call)
+    async def decision(self, request: HttpRequest) -> EventStreamResponse | HttpResponse:
+        receipt, fingerprint = self._decisions.receipt(request)
+        last_event_id = last_id(request)
         if last_event_id == _DECIDED:  # browsers reconnect after the last event; 204 stops them
             return HttpResponse(204)
         watchers = self._watchers.of(receipt.partition)
-        source = QueuePositionSource(self._submitter, self._decisions, watchers, call, receipt, fingerprint)
+        source = QueuePositionSource(
+            self._submitter, self._decisions, watchers, request, receipt, fingerprint
+        )
         return self._hub.admit(source, last_event_id)
 
     def watchers(self, partition: int) -> PartitionWatchers:

@@ -151,23 +151,25 @@ class BookingOperations:
             "event_busy",
         ),
     )
-    async def book(self, call: HttpRequest) -> HttpResponse:
-        body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        record = await self.create_booking(call, body, self._submitter.request(call, ROUTE))
+    async def book(self, request: HttpRequest) -> HttpResponse:
+        body = await request.json(_decoder, self._settings.current.body_max_bytes)
+        record = await self.create_booking(request, body, self._submitter.request(request, ROUTE))
         return json_response(await self._booking_out(record))
 
     async def create_booking(
-        self, call: HttpRequest, body: BookingBody, request: RequestIdentity
+        self, request: HttpRequest, body: BookingBody, request_identity: RequestIdentity
     ) -> Record[Booking]:
         """Create the booking, or advance it if the request is repeated. Raises `Problem`."""
-        entries = await self._load_events(call, body)
+        entries = await self._load_events(request, body)
         organizer = entries[0].event.organizer
-        identity = command_id((organizer, ROUTE, request.credential, request.key)).partition("_")[2]
+        identity = command_id(
+            (organizer, ROUTE, request_identity.credential, request_identity.key)
+        ).partition("_")[2]
         booking_id = BOOKING + identity
         existing = await self._coordinator.records.get(organizer, booking_id)
         if existing is None:
             envelopes = [
-                await self._build_envelope(call, request, entry, body, index, booking_id)
+                await self._build_envelope(request, request_identity, entry, body, index, booking_id)
                 for index, entry in enumerate(entries)
             ]
             await self._set_refund_lead_times(entries, envelopes)
@@ -175,7 +177,7 @@ class BookingOperations:
         else:
             record = await self._coordinator.advance(existing)
         if record.value.stage in _FAILED_STAGES:
-            raise Problem("dates_refused", errors=await self._refusal_faults(record.value, call.language))
+            raise Problem("dates_refused", errors=await self._refusal_faults(record.value, request.language))
         return record
 
     async def _set_refund_lead_times(self, entries: list[CachedEvent], envelopes: list[Envelope]) -> None:
@@ -207,15 +209,15 @@ class BookingOperations:
                 faults.append(FieldFault(f"/dates/{index}", "date_refused", {"date": when, "why": why.title}))
         return faults
 
-    async def _load_events(self, call: HttpRequest, body: BookingBody) -> list[CachedEvent]:
+    async def _load_events(self, request: HttpRequest, body: BookingBody) -> list[CachedEvent]:
         """Load and validate the requested events, which must all belong to one organizer. Raises
         `Problem`."""
         entries = [await self._event_cache.find(occurrence.event) for occurrence in body.dates]
         organizer = entries[0].event.organizer
-        if call.key is not None:
-            require_scope(call.key, Scope.WRITE)
-            organizer = call.key.organizer
-            if not all(call.key.sees(entry.event.id) for entry in entries):
+        if request.key is not None:
+            require_scope(request.key, Scope.WRITE)
+            organizer = request.key.organizer
+            if not all(request.key.sees(entry.event.id) for entry in entries):
                 raise Problem("unknown_event")
         if any(entry.event.organizer != organizer for entry in entries):
             raise Problem("unknown_event")
@@ -227,7 +229,7 @@ class BookingOperations:
             seen.add(occurrence.event)
         if faults:
             raise invalid_body(*faults)
-        if call.key is None:
+        if request.key is None:
             await self._require_whole_course(entries)
         for entry in entries:
             self._submitter.gateway.admit(entry.partition, entry.event.id, newcomer=True)
@@ -244,8 +246,8 @@ class BookingOperations:
 
     async def _build_envelope(
         self,
-        call: HttpRequest,
-        request: RequestIdentity,
+        request: HttpRequest,
+        identity: RequestIdentity,
         entry: CachedEvent,
         body: BookingBody,
         index: int,
@@ -253,8 +255,8 @@ class BookingOperations:
     ) -> Envelope:
         """Build the command that registers for one occurrence."""
         occurrence = body.dates[index]
-        if occurrence.access_code is not None and call.key is None:
-            self._typed_codes.find(call, entry, occurrence.access_code)
+        if occurrence.access_code is not None and request.key is None:
+            self._typed_codes.find(request, entry, occurrence.access_code)
         spec, is_course = entry.event.spec, not await self._series_reader.is_sold_individually(entry.event)
         method = _payment_method(spec, body.payment, is_course=is_course)
         register_body = RegisterBody(
@@ -266,9 +268,9 @@ class BookingOperations:
             payment=method,
             invoice=UNSET if index else body.invoice,
         )
-        locale = body.contact.locale or preferred_locale(call.headers.get(b"accept-language"), spec.title)
-        source = Source.PUBLIC if call.key is None else Source.ORGANIZER
-        occurrence_request = replace(request, key=f"{request.key}/{entry.event.id}")
+        locale = body.contact.locale or preferred_locale(request.headers.get(b"accept-language"), spec.title)
+        source = Source.PUBLIC if request.key is None else Source.ORGANIZER
+        occurrence_request = replace(identity, key=f"{identity.key}/{entry.event.id}")
         listed = len(body.dates) > 1 and self._coordinator.sends_mail
         envelope = await self._register.build_envelope(
             occurrence_request,
@@ -283,7 +285,7 @@ class BookingOperations:
         assert isinstance(envelope.body, Register)
         await self._submitter.rules.require(entry.partition, BOOKINGS)
         envelope.body.booking = booking_id
-        if is_course and method is PaymentMethod.TRANSFER and call.key is None:
+        if is_course and method is PaymentMethod.TRANSFER and request.key is None:
             await self._submitter.rules.require(entry.partition, COURSE_BY_TRANSFER)
             envelope.body.course = True
         envelope.fingerprint = entry.hashes.request(canonical_json(register_body) + booking_id.encode())

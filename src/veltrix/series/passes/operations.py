@@ -124,9 +124,9 @@ class PassOperations:
         answers={200: BodySchema(CardOut, meaning="The card and its visits, the newest first")},
         problems=(*BY_REF, "no_card"),
     )
-    async def read(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        return json_response(await self.pass_out(await self._registrations.resolve(call)))
+    async def read(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        return json_response(await self.pass_out(await self._registrations.resolve(request)))
 
     @Operation(
         "POST",
@@ -161,12 +161,12 @@ class PassOperations:
             Refusal.FULL,
         ),
     )
-    async def use(self, call: HttpRequest) -> HttpResponse:
-        body = await call.json(_visit_decoder, self._settings.current.body_max_bytes)
-        subject = await self._registrations.resolve(call)
-        request = self._submitter.request(call, ROUTE, subject.link)
+    async def use(self, request: HttpRequest) -> HttpResponse:
+        body = await request.json(_visit_decoder, self._settings.current.body_max_bytes)
+        subject = await self._registrations.resolve(request)
+        identity = self._submitter.request(request, ROUTE, subject.link)
         return json_response(
-            await self._visit_out(await self.book_visit(subject, request, body.event), subject.registration)
+            await self._visit_out(await self.book_visit(subject, identity, body.event), subject.registration)
         )
 
     async def book_visit(
@@ -224,16 +224,16 @@ class PassOperations:
         answers={200: BodySchema(Changed, meaning="The registration after the change")},
         problems=(*BY_REF_CHANGING, "organizers_only", "no_card", "upgrade_in_progress"),
     )
-    async def correct(self, call: HttpRequest) -> HttpResponse:
-        body = await call.json(_correction_decoder, self._settings.current.body_max_bytes)
-        subject = await self._registrations.resolve(call)
+    async def correct(self, request: HttpRequest) -> HttpResponse:
+        body = await request.json(_correction_decoder, self._settings.current.body_max_bytes)
+        subject = await self._registrations.resolve(request)
         _require_pass(subject)
         until_ms = None if body.valid_until is None else parse_instant(body.valid_until)
         if body.valid_until is not None and until_ms is None:
             raise invalid_body(FieldFault("/valid_until", "no_time"))
         await self._submitter.rules.require(subject.entry.partition, CARDS)
         command = CorrectCard(subject.registration.id, body.more, until_ms)
-        return await self._registrations.submit_action(call, "card", subject, command, body)
+        return await self._registrations.submit_action(request, "card", subject, command, body)
 
     @Operation(
         "POST",
@@ -254,12 +254,12 @@ class PassOperations:
         answers={200: BodySchema(Changed, meaning="The registration after the change")},
         problems=(*BY_REF_CHANGING, "no_card", Refusal.ORGANIZER_MUST_CHANGE, "upgrade_in_progress"),
     )
-    async def withdraw(self, call: HttpRequest) -> HttpResponse:
-        body = await call.json(_withdrawal_decoder, self._settings.current.body_max_bytes, empty=b"{}")
-        subject = await self._registrations.resolve(call)
+    async def withdraw(self, request: HttpRequest) -> HttpResponse:
+        body = await request.json(_withdrawal_decoder, self._settings.current.body_max_bytes, empty=b"{}")
+        subject = await self._registrations.resolve(request)
         _require_pass(subject)
         return await self._registrations.submit_action(
-            call, "withdraw", subject, await self.build_withdrawal(subject), body
+            request, "withdraw", subject, await self.build_withdrawal(subject), body
         )
 
     async def build_withdrawal(self, subject: RegistrationAccess) -> Withdraw:

@@ -126,9 +126,9 @@ class PassSaleOperations:
         answers={200: BodySchema(CardSaleOut, meaning="The cards")},
         problems=("unknown_series",),
     )
-    async def read(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        series = await self._store.find(call.organizer_key.organizer, call.params["series"])
+    async def read(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        series = await self._store.find(request.organizer_key.organizer, request.params["series"])
         return json_response(await self.summarize(series.value))
 
     @Operation(
@@ -148,11 +148,11 @@ class PassSaleOperations:
         answers={201: BodySchema(CardSaleOut, meaning="All cards of the series")},
         problems=("unknown_series", "overloaded"),
     )
-    async def offer(self, call: HttpRequest) -> HttpResponse:
+    async def offer(self, request: HttpRequest) -> HttpResponse:
         """Add a kind of pass, and wait for the job that does it."""
-        call.query()
-        body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        organizer, series_id = call.organizer_key.organizer, call.params["series"]
+        request.query()
+        body = await request.json(_decoder, self._settings.current.body_max_bytes)
+        organizer, series_id = request.organizer_key.organizer, request.params["series"]
         series = (await self._store.find(organizer, series_id)).value
         tickets = (await self._sync.current_settings(series)).tickets
         ticket = body.ticket or next(iter(tickets))
@@ -163,12 +163,12 @@ class PassSaleOperations:
             raise invalid_body(FieldFault("/price/currency", "other_currency", {"currency": currency}))
         tax = pass_tax(tickets[ticket], body.price.amount_minor)
         params = PassOfferParams(series_id, ticket, body.visits, body.months, body.price, **tax)
-        once = call.idempotency_key() or self._random_bytes.token(16).hex()
+        once = request.idempotency_key() or self._random_bytes.token(16).hex()
         job = await self._jobs.start(
             series_api_key(organizer, series_id),
             self.job_kind,
             params,
-            once=f"{call.organizer_key.id} {once}",
+            once=f"{request.organizer_key.id} {once}",
         )
         job = await self._jobs.wait_for(job, limits.WAIT_MAX_S)
         if job.value.status is not JobStatus.DONE:

@@ -127,39 +127,39 @@ class Pages:
     @Operation(
         "GET", "/assets/{name}", "asset", "A file of the pages", documented=False, open_to=Audience.EVERYBODY
     )
-    async def asset(self, call: HttpRequest) -> HttpResponse:
+    async def asset(self, request: HttpRequest) -> HttpResponse:
         """A static file. Its URL changes with its content."""
-        return self._files.asset(call)
+        return self._files.asset(request)
 
     def file(self, name: str) -> HttpResponse:
         """A static file, for handlers that serve it at a fixed URL."""
         return self._files.file(name)
 
     @html_page("GET", "/d/{token}", "linePage", Audience.SENDER)
-    async def queue_position(self, call: HttpRequest) -> HttpResponse:
+    async def queue_position(self, request: HttpRequest) -> HttpResponse:
         """Show a command's queue position, or redirect to the registration once the command is decided."""
-        receipt, fingerprint = self._decisions.receipt(call)
+        receipt, fingerprint = self._decisions.receipt(request)
         settled = await self._decisions.wait_for_decision(receipt, fingerprint, 0.0)
         if settled is None:
             position = self._submitter.gateway.progress[receipt.partition].queue_position(receipt.offset)
-            return self.page(call, "place_in_line.html", place=position)
+            return self.page(request, "place_in_line.html", place=position)
         if settled.decision.kind != "register":  # other results may belong to somebody else
             raise Problem("unknown_decision")
-        return self.redirect(call, self.registration_path(call, settled))
+        return self.redirect(request, self.registration_path(request, settled))
 
-    def render_problem(self, problem: Problem, call: HttpRequest) -> HttpResponse:
+    def render_problem(self, problem: Problem, request: HttpRequest) -> HttpResponse:
         """Render a problem as a page, or as JSON for clients that accept only JSON."""
-        if wants_json(call):
-            return problem_response(problem, call)
-        body = problem.body(self.language(call), call.trace_id)
-        response = self.page(call, "problem.html", problem=body, trace_id=call.trace_id)
+        if wants_json(request):
+            return problem_response(problem, request)
+        body = problem.body(self.language(request), request.trace_id)
+        response = self.page(request, "problem.html", problem=body, trace_id=request.trace_id)
         response.status = problem.status
         response.headers.extend(problem.headers)
         return response
 
     def render_form(
         self,
-        call: HttpRequest,
+        request: HttpRequest,
         template: str,
         form_values: dict[str, str],
         problem: Problem | None,
@@ -167,14 +167,14 @@ class Pages:
     ) -> HttpResponse:
         """Render a page with a short form, filled with the submitted values. A problem appears next to the
         fields it concerns, or else above the form."""
-        language = self.language(call)
+        language = self.language(request)
         faults = [] if problem is None else translate_faults(problem.errors, language)
         response = self.page(
-            call,
+            request,
             template,
             values=form_values,
             errors=faults_by_field(faults, language),
-            problem=None if problem is None or faults else problem.body(language, call.trace_id),
+            problem=None if problem is None or faults else problem.body(language, request.trace_id),
             **values,
         )
         if problem is not None:
@@ -182,17 +182,17 @@ class Pages:
             response.headers.extend(problem.headers)
         return response
 
-    async def fields(self, call: HttpRequest) -> dict[str, str]:
+    async def fields(self, request: HttpRequest) -> dict[str, str]:
         """The fields of a submitted form. Raises `Problem`."""
-        require_media_type(call.headers.get(b"content-type"), FORM_MEDIA_TYPES)
-        return read_form(await call.body(self._settings.current.body_max_bytes))
+        require_media_type(request.headers.get(b"content-type"), FORM_MEDIA_TYPES)
+        return read_form(await request.body(self._settings.current.body_max_bytes))
 
-    async def read_registration_form(self, call: HttpRequest) -> tuple[dict[str, str], RegistrationAccess]:
+    async def read_registration_form(self, request: HttpRequest) -> tuple[dict[str, str], RegistrationAccess]:
         """The fields of a submitted form, and the registration behind the link in the path. Loads the
         organizer's branding. Raises `Problem`."""
-        values = await self.fields(call)
-        subject = await self._registrations.resolve_for_page(call)
-        await self.load_branding(call, subject.entry.event.organizer, subject.entry.event.id)
+        values = await self.fields(request)
+        subject = await self._registrations.resolve_for_page(request)
+        await self.load_branding(request, subject.entry.event.organizer, subject.entry.event.id)
         return values, subject
 
     def request(self, subject: RegistrationAccess, name: str, values: dict[str, str]) -> RequestIdentity:
@@ -207,31 +207,31 @@ class Pages:
 
     async def submit_and_redirect(
         self,
-        call: HttpRequest,
+        request: HttpRequest,
         subject: RegistrationAccess,
-        request: RequestIdentity,
+        identity: RequestIdentity,
         command: Command,
         content: str,
     ) -> HttpResponse:
         """Submit a command, wait for its decision, and redirect to the registration's page, which shows a
         confirmation. Raises `Problem` if the command is refused."""
-        request_content = fingerprint_content((request.route, subject.registration.id, content))
-        envelope = self._submitter.envelope(request, subject.entry, command, request_content)
+        request_content = fingerprint_content((identity.route, subject.registration.id, content))
+        envelope = self._submitter.envelope(identity, subject.entry, command, request_content)
         subject.add_preconditions(envelope)
         await self._submitter.announcer.announce(envelope.organizer, subject.registration, command)
         outcome = await self._submitter.gateway.append_and_wait(
-            envelope, subject.entry.partition, self._submitter.gateway.wait_default_s, call.trace
+            envelope, subject.entry.partition, self._submitter.gateway.wait_default_s, request.trace
         )
-        done = request.route.rpartition("/")[2]
+        done = identity.route.rpartition("/")[2]
         if isinstance(command, Cancel | ChooseAddOn) and command.seat is not None:
             done += f"&seat={command.seat}"
         if isinstance(outcome, QueuedCommand):
             done = "pending"
         elif outcome.decision.outcome is not Outcome.ACCEPTED:
-            raise self._submitter.refused(call, outcome)
-        return self.redirect(call, f"/r/{subject.link}", f"&done={done}")
+            raise self._submitter.refused(request, outcome)
+        return self.redirect(request, f"/r/{subject.link}", f"&done={done}")
 
-    def registration_path(self, call: HttpRequest, settled: DecidedCommand) -> str:
+    def registration_path(self, request: HttpRequest, settled: DecidedCommand) -> str:
         """The path of an accepted registration's page. Raises the `Problem` of a refused one."""
         own_fact = settled.own
         if (
@@ -239,98 +239,101 @@ class Pages:
             or own_fact is None
             or own_fact.fact.registration is None
         ):
-            raise self._submitter.refused(call, settled)
+            raise self._submitter.refused(request, settled)
         registration = own_fact.fact.registration
         return f"/r/{self._signer.link(registration.id, registration.holder)}"
 
-    def redirect(self, call: HttpRequest, path: str, extra_query: str = "") -> HttpResponse:
+    def redirect(self, request: HttpRequest, path: str, extra_query: str = "") -> HttpResponse:
         """Redirect with 303, so that reloading the page does not submit the form again."""
-        location = f"{path}?lang={self.language(call)}{extra_query}"
+        location = f"{path}?lang={self.language(request)}{extra_query}"
         return HttpResponse(303, b"", [(b"location", location.encode()), *SECURITY_HEADERS], _HTML)
 
-    async def load_branding(self, call: HttpRequest, organizer: str, event: str = "") -> None:
+    async def load_branding(self, request: HttpRequest, organizer: str, event: str = "") -> None:
         """Load the organizer's branding for the event into `call.branding`, which the templates use."""
-        call.branding = await self._brandings.find(organizer, event)
+        request.branding = await self._brandings.find(organizer, event)
 
-    def page(self, call: HttpRequest, template: str, **values: Any) -> HttpResponse:
+    def page(self, request: HttpRequest, template: str, **values: Any) -> HttpResponse:
         """Render a page in the reader's language."""
-        language = self.language(call)
+        language = self.language(request)
         html = self._environment.get_template(template).render(
             t=texts(language, "pages"),
             lang=language,
             formats=texts(language, "formats"),
-            languages=offered_languages(call),
+            languages=offered_languages(request),
             other_languages=[
-                (tag, language_names()[tag]) for tag in offered_languages(call) if tag != language
+                (tag, language_names()[tag]) for tag in offered_languages(request) if tag != language
             ],
-            branding=call.branding,
-            framed=is_framed(call),
-            light=forces_light_theme(call),
+            branding=request.branding,
+            framed=is_framed(request),
+            light=forces_light_theme(request),
             mail_leaves=self._settings.current.mail_leaves,
             **values,
         )
         headers = [
-            *security_headers(call),
+            *security_headers(request),
             (b"content-language", language.encode()),
             (b"vary", b"Accept-Language"),
         ]
         return HttpResponse(200, html.encode(), headers, _HTML)
 
-    def language(self, call: HttpRequest) -> str:
+    def language(self, request: HttpRequest) -> str:
         """The page's language: from the URL, else the browser's preference, else the event's."""
-        preferred, offered = (url_language(call), *_accepted_languages(call)), offered_languages(call)
-        return best_tag((*preferred, call.event_language), offered) or offered[0]
+        preferred, offered = (
+            (url_language(request), *_accepted_languages(request)),
+            offered_languages(request),
+        )
+        return best_tag((*preferred, request.event_language), offered) or offered[0]
 
-    def preferred_languages(self, call: HttpRequest) -> tuple[str, ...]:
+    def preferred_languages(self, request: HttpRequest) -> tuple[str, ...]:
         """The preferred languages for an event's own texts, best first.
 
         Links between pages contain the page's language. If the browser's preference leads to the same one, it
         comes first: a French text stays French on a page that is English because there is no French one.
         """
-        from_url, accepted = url_language(call), _accepted_languages(call)
+        from_url, accepted = url_language(request), _accepted_languages(request)
         if not from_url:
             return accepted
-        if from_url == language_of(*accepted, call.event_language):
+        if from_url == language_of(*accepted, request.event_language):
             return *accepted, from_url
         return from_url, *accepted
 
-    def translated(self, call: HttpRequest, event: Event) -> Event:
+    def translated(self, request: HttpRequest, event: Event) -> Event:
         """The event with its texts in the reader's preferred language."""
-        call.use_event_languages(event.spec)
-        return replace(event, spec=event.spec.read_by(self.preferred_languages(call)))
+        request.use_event_languages(event.spec)
+        return replace(event, spec=event.spec.read_by(self.preferred_languages(request)))
 
-    def mail_locale(self, call: HttpRequest, event: Event) -> str:
+    def mail_locale(self, request: HttpRequest, event: Event) -> str:
         """The locale of mails to a visitor who registers on this page."""
         if event.spec.languages:
-            return self.language(call)
-        return locale_for(self.preferred_languages(call), event.spec.title)
+            return self.language(request)
+        return locale_for(self.preferred_languages(request), event.spec.title)
 
     def new_idempotency_key(self) -> str:
         """A new Idempotency-Key for a form."""
         return self._submitter.random_bytes.token(16).hex()
 
 
-def offered_languages(call: HttpRequest) -> tuple[str, ...]:
+def offered_languages(request: HttpRequest) -> tuple[str, ...]:
     """The supported languages that the event also has; all supported languages if it has none of them."""
-    return tuple(language for language in LANGUAGES if language in call.languages) or LANGUAGES
+    return tuple(language for language in LANGUAGES if language in request.languages) or LANGUAGES
 
 
-def is_framed(call: HttpRequest) -> bool:
+def is_framed(request: HttpRequest) -> bool:
     """Whether the page is embedded in a frame on another website."""
-    path: str = call.scope["path"]
+    path: str = request.scope["path"]
     return path.startswith(EMBED_PATH_PREFIX)
 
 
-def forces_light_theme(call: HttpRequest) -> bool:
+def forces_light_theme(request: HttpRequest) -> bool:
     """Whether the page ignores the system's dark mode, as most embedding websites do."""
-    return is_framed(call) and lenient_query(call.scope).get("theme") != "auto"
+    return is_framed(request) and lenient_query(request.scope).get("theme") != "auto"
 
 
-def security_headers(call: HttpRequest) -> Headers:
+def security_headers(request: HttpRequest) -> Headers:
     """The security headers of a page. Only the organizer's websites may frame it, if any."""
-    if not (is_framed(call) and call.sites):
+    if not (is_framed(request) and request.sites):
         return SECURITY_HEADERS
-    policy = _CSP_PREFIX + " ".join(call.sites).encode("ascii")
+    policy = _CSP_PREFIX + " ".join(request.sites).encode("ascii")
     return [
         (b"content-security-policy", policy),
         *(header for header in SECURITY_HEADERS if header[0] not in _FRAMING_HEADERS),
@@ -340,19 +343,19 @@ def security_headers(call: HttpRequest) -> Headers:
 _FRAMING_HEADERS: Final = (b"content-security-policy", b"x-frame-options")
 
 
-def url_language(call: HttpRequest) -> str:
+def url_language(request: HttpRequest) -> str:
     """The language tag in the URL (`lang`); empty if it is missing or invalid."""
-    raw_tag = lenient_query(call.scope).get("lang", "")[:TAG_MAX_CHARS]
+    raw_tag = lenient_query(request.scope).get("lang", "")[:TAG_MAX_CHARS]
     return tag_of(re.sub("[^A-Za-z0-9]+$", "", raw_tag)) or ""
 
 
-def _accepted_languages(call: HttpRequest) -> tuple[str, ...]:
-    return parse_accept_language(call.headers.get(b"accept-language", b""))
+def _accepted_languages(request: HttpRequest) -> tuple[str, ...]:
+    return parse_accept_language(request.headers.get(b"accept-language", b""))
 
 
-def wants_json(call: HttpRequest) -> bool:
+def wants_json(request: HttpRequest) -> bool:
     """Whether the client accepts JSON but not HTML."""
-    accept = call.headers.get(b"accept", b"")
+    accept = request.headers.get(b"accept", b"")
     return b"json" in accept and b"text/html" not in accept
 
 

@@ -22,24 +22,24 @@ class EmbeddedPages:
         self._event_pages = event_pages
 
     @html_page("GET", "/embed/{event}", "embeddedForm", Audience.EVERYBODY)
-    async def form(self, call: HttpRequest) -> HttpResponse:
+    async def form(self, request: HttpRequest) -> HttpResponse:
         """The event page reduced to its registration form."""
-        return await self._event_pages.event(call)
+        return await self._event_pages.event(request)
 
     @html_page("POST", "/embed/{event}", "embeddedFormSent", Audience.EVERYBODY)
-    async def send(self, call: HttpRequest) -> HttpResponse:
+    async def send(self, request: HttpRequest) -> HttpResponse:
         """Register, and show a link to the new registration instead of redirecting; or show the form
         again."""
-        response = await self._event_pages.register(call)
+        response = await self._event_pages.register(request)
         if response.status != _SEE_OTHER:
             return response
         location = dict(response.headers)[b"location"].decode("ascii")
-        return self._pages.page(call, "registered.html", location=location)
+        return self._pages.page(request, "registered.html", location=location)
 
     @html_page("GET", "/embed/{event}/seats", "embeddedSeats", Audience.EVERYBODY)
-    async def seats(self, call: HttpRequest) -> HttpResponse:
+    async def seats(self, request: HttpRequest) -> HttpResponse:
         """The ticket categories and their free seats, with a link to the form."""
-        return await self._event_pages.event(call)
+        return await self._event_pages.event(request)
 
     @Operation(
         "GET",
@@ -49,7 +49,7 @@ class EmbeddedPages:
         documented=False,
         open_to=Audience.EVERYBODY,
     )
-    async def script(self, call: HttpRequest) -> HttpResponse:
+    async def script(self, request: HttpRequest) -> HttpResponse:
         """The script that a website includes to create the frame. Its URL is fixed, so it is cached only
         briefly."""
         response = self._pages.file("embed.js")

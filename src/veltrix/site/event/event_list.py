@@ -78,24 +78,24 @@ class PublicEventListPages:
         """The websites that may embed the organizer's forms."""
         return (await self._websites.find(organizer)).sites
 
-    async def page(self, call: HttpRequest, organizer: str) -> HttpResponse:
+    async def page(self, request: HttpRequest, organizer: str) -> HttpResponse:
         """List the organizer's series and the events that have not ended, the earliest first."""
         views = await self._listed_events(organizer, single=True)
-        series = await self._series_rows(call, organizer)
+        series = await self._series_rows(request, organizer)
         if not views and not series:
             await self._listed_events(organizer)  # raises if the organizer has no public event
-        await self._pages.load_branding(call, organizer)
-        now_ms, language = self._ports.clock.now_ms(), self._pages.language(call)
+        await self._pages.load_branding(request, organizer)
+        now_ms, language = self._ports.clock.now_ms(), self._pages.language(request)
         upcoming = [view for view in views if view.event.spec.ends_ms() > now_ms]
         rows: list[tuple[str, SeriesListRow | None, EventPageView | None]]
         rows = [(series_row.starts, series_row, None) for series_row in series]
         for view in upcoming:
-            event = self._pages.translated(call, view.event)
+            event = self._pages.translated(request, view.event)
             page_view = event_view(event, language, now_ms, view.pools, view.waiting)
             rows.append((event.spec.starts_local, None, page_view))
         feed = f"{self._settings.current.base_url}/e/{organizer}/calendar.ics"
         response = self._pages.page(
-            call,
+            request,
             "event_list.html",
             organizer=organizer,
             lines=sorted(rows, key=lambda row: row[0]),
@@ -107,7 +107,7 @@ class PublicEventListPages:
         return response
 
     @html_page("GET", "/", "startPage", Audience.EVERYBODY)
-    async def start(self, call: HttpRequest) -> HttpResponse:
+    async def start(self, request: HttpRequest) -> HttpResponse:
         """List the organizers with upcoming events, or redirect to the configured `start_page`."""
         settings, now_ms = self._settings.current, self._ports.clock.now_ms()
         if settings.start_page:
@@ -115,7 +115,7 @@ class PublicEventListPages:
         organizers = []
         for organizer in await self._ports.queries.organizers(limits.ORGANIZERS_ON_START_PAGE):
             try:
-                has_upcoming = bool(await self._series_rows(call, organizer)) or any(
+                has_upcoming = bool(await self._series_rows(request, organizer)) or any(
                     view.event.spec.ends_ms() > now_ms
                     for view in await self._listed_events(organizer, single=True)
                 )
@@ -124,15 +124,15 @@ class PublicEventListPages:
             if has_upcoming:
                 name = (await self._brandings.find(organizer, "")).name
                 organizers.append((organizer, name or organizer))
-        return self._pages.page(call, "start.html", version=settings.version, organizers=organizers)
+        return self._pages.page(request, "start.html", version=settings.version, organizers=organizers)
 
     @html_page("GET", "/e/{organizer}/calendar.ics", "eventCalendar", Audience.EVERYBODY)
-    async def calendar(self, call: HttpRequest) -> HttpResponse:
+    async def calendar(self, request: HttpRequest) -> HttpResponse:
         """The organizer's feed, including the events of recent months; or a single event, if the path has an
         event id."""
-        organizer = call.params["organizer"]
+        organizer = request.params["organizer"]
         if organizer.startswith(EVENT):
-            return await self._single_event_calendar(call, organizer)
+            return await self._single_event_calendar(request, organizer)
         views = [*await self._listed_events(organizer, single=True)]
         unlisted = (await self._websites.find(organizer)).unlisted
         for record in await self.series.store.list_all(organizer):
@@ -140,44 +140,46 @@ class PublicEventListPages:
                 views += await self.series.feed_occurrences(organizer, record.id)
         if not views:
             await self._listed_events(organizer)  # raises if the organizer has no public event
-        return await self._feed(call, organizer, sorted(views, key=lambda view: view.event.spec.starts_ms()))
+        return await self._feed(
+            request, organizer, sorted(views, key=lambda view: view.event.spec.starts_ms())
+        )
 
     @html_page("GET", "/e/{organizer}/{slug}/calendar.ics", "seriesFeed", Audience.EVERYBODY)
-    async def series_calendar(self, call: HttpRequest) -> HttpResponse:
+    async def series_calendar(self, request: HttpRequest) -> HttpResponse:
         """The feed of a series' occurrences."""
-        organizer, series = call.params["organizer"], call.params["slug"]
+        organizer, series = request.params["organizer"], request.params["slug"]
         views = await self.series.feed_occurrences(organizer, series)
-        title = views[0].event.spec.title.best(self._pages.language(call)) if views else organizer
-        return await self._feed(call, organizer, views, title)
+        title = views[0].event.spec.title.best(self._pages.language(request)) if views else organizer
+        return await self._feed(request, organizer, views, title)
 
     async def _feed(
-        self, call: HttpRequest, organizer: str, views: Sequence[EventView], title: str = ""
+        self, request: HttpRequest, organizer: str, views: Sequence[EventView], title: str = ""
     ) -> HttpResponse:
-        await self._pages.load_branding(call, organizer)
+        await self._pages.load_branding(request, organizer)
         oldest_ms = self._ports.clock.now_ms() - limits.LISTED_PAST_DAYS * limits.DAY_MS
         calendar = new_calendar("PUBLISH")
-        name = title or call.branding.name or organizer
+        name = title or request.branding.name or organizer
         calendar.add("name", name)
         calendar.add("x-wr-calname", name)
         calendar.add("refresh-interval", _REFRESH_INTERVAL, {"VALUE": "DURATION"})
         calendar.add("x-published-ttl", "PT1H")
         for view in views:
             if view.event.spec.ends_ms() > oldest_ms:
-                calendar.add_component(self._calendar_entry(call, view))
+                calendar.add_component(self._calendar_entry(request, view))
         return _calendar_response(calendar)
 
-    async def _single_event_calendar(self, call: HttpRequest, event: str) -> HttpResponse:
+    async def _single_event_calendar(self, request: HttpRequest, event: str) -> HttpResponse:
         """One event, for visitors who add it to their calendar. Raises `Problem` unknown_event."""
         view = await self._ports.queries.event(event) if is_id(EVENT, event) else None
         if view is None or view.event.status not in _PUBLIC_STATUSES:
             raise Problem("unknown_event")
         calendar = new_calendar("PUBLISH")
-        calendar.add_component(self._calendar_entry(call, view))
+        calendar.add_component(self._calendar_entry(request, view))
         return _calendar_response(calendar)
 
-    def _calendar_entry(self, call: HttpRequest, view: EventView) -> icalendar.Event:
-        event = self._pages.translated(call, view.event)
-        spec, language = event.spec, self._pages.language(call)
+    def _calendar_entry(self, request: HttpRequest, view: EventView) -> icalendar.Event:
+        event = self._pages.translated(request, view.event)
+        spec, language = event.spec, self._pages.language(request)
         venue = spec.venue.best(language) if spec.venue else None
         url = self._links.event_page(event.id)
         times = spec.starts_ms(), spec.ends_ms()
@@ -190,9 +192,9 @@ class PublicEventListPages:
         entry.add("last-modified", utc_datetime(event.changed_ms))
         return entry
 
-    async def _series_rows(self, call: HttpRequest, organizer: str) -> list[SeriesListRow]:
+    async def _series_rows(self, request: HttpRequest, organizer: str) -> list[SeriesListRow]:
         """One row for each listed, open series with upcoming occurrences."""
-        unlisted, language = (await self._websites.find(organizer)).unlisted, self._pages.language(call)
+        unlisted, language = (await self._websites.find(organizer)).unlisted, self._pages.language(request)
         now_ms, rows = self._ports.clock.now_ms(), []
         for record in await self.series.store.list_all(organizer):
             upcoming = [

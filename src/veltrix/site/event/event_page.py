@@ -140,28 +140,28 @@ class EventViews:
         self._details = details
         self._accounts = accounts
 
-    async def view(self, call: HttpRequest) -> EventView:
+    async def view(self, request: HttpRequest) -> EventView:
         """The event in the path, by id or by slug. Raises `Problem` unknown_event, also for drafts."""
         queries = self._queries
-        if "slug" in call.params:
-            view = await queries.event_by_slug(call.params["organizer"], call.params["slug"])
+        if "slug" in request.params:
+            view = await queries.event_by_slug(request.params["organizer"], request.params["slug"])
         else:
-            event = call.params["event"]
+            event = request.params["event"]
             view = await queries.event(event) if is_id(EVENT, event) else None
         if view is None or view.event.status is EventStatus.DRAFT:
             raise Problem("unknown_event")
-        call.use_event_languages(view.event.spec)
-        await self._pages.load_branding(call, view.event.organizer, view.event.id)
+        request.use_event_languages(view.event.spec)
+        await self._pages.load_branding(request, view.event.organizer, view.event.id)
         details = await self._details.offered(view.event.organizer)
-        call.invoices = None if details is None else (details.country, details.receipts)
+        request.invoices = None if details is None else (details.country, details.receipts)
         first = await self._series_reader.first_of_course(view.event)
-        call.course = None if first is None else Course.beginning_with(first.spec)
-        call.few_dates = await self._lists.series.remaining_if_too_few(view.event)
+        request.course = None if first is None else Course.beginning_with(first.spec)
+        request.few_dates = await self._lists.series.remaining_if_too_few(view.event)
         terms = view.event.spec.payment
         if terms is not None and terms.online is not None:
-            call.caution = await self._accounts.caution(view.event.organizer)
-        if is_framed(call):
-            call.sites = tuple(await self._lists.sites(view.event.organizer))
+            request.caution = await self._accounts.caution(view.event.organizer)
+        if is_framed(request):
+            request.sites = tuple(await self._lists.sites(view.event.organizer))
         return view
 
 
@@ -194,89 +194,89 @@ class EventPages:
 
     @html_page("GET", "/e/{event}", "eventPage", Audience.EVERYBODY)
     @html_page("GET", "/e/{organizer}/{slug}", "eventPageBySlug", Audience.EVERYBODY)
-    async def show(self, call: HttpRequest) -> HttpResponse:
+    async def show(self, request: HttpRequest) -> HttpResponse:
         """Show an event, a series or an organizer's event list, depending on the path."""
-        event_or_organizer = call.params.get("event", "")
-        if "slug" not in call.params and not event_or_organizer.startswith(EVENT):
-            return await self._lists.page(call, event_or_organizer)
-        if call.params.get("slug", "").startswith(SERIES):
-            return await self._lists.series.page(call, call.params["organizer"], call.params["slug"])
-        return await self.event(call)
+        event_or_organizer = request.params.get("event", "")
+        if "slug" not in request.params and not event_or_organizer.startswith(EVENT):
+            return await self._lists.page(request, event_or_organizer)
+        if request.params.get("slug", "").startswith(SERIES):
+            return await self._lists.series.page(request, request.params["organizer"], request.params["slug"])
+        return await self.event(request)
 
-    async def event(self, call: HttpRequest) -> HttpResponse:
-        view, query = await self._views.view(call), lenient_query(call.scope)
+    async def event(self, request: HttpRequest) -> HttpResponse:
+        view, query = await self._views.view(request), lenient_query(request.scope)
         values = {name: value for name, value in query.items() if name in ("seats", "code")}
         if not values:
-            return self._cached_page(call, view)
-        code = await self._check_access_code(call, view, values)
-        return self._render(call, view, values | {"key": self._pages.new_idempotency_key()}, code=code)
+            return self._cached_page(request, view)
+        code = await self._check_access_code(request, view, values)
+        return self._render(request, view, values | {"key": self._pages.new_idempotency_key()}, code=code)
 
-    def preview(self, call: HttpRequest, view: EventView) -> HttpResponse:
+    def preview(self, request: HttpRequest, view: EventView) -> HttpResponse:
         """Render the page of an event that is not public, with registration disabled."""
-        return self._render(call, view, {}, notice=_PREVIEW_NOTICE)
+        return self._render(request, view, {}, notice=_PREVIEW_NOTICE)
 
     @html_page("POST", "/e/{event}", "eventForm", Audience.EVERYBODY)
-    async def register(self, call: HttpRequest) -> HttpResponse:
+    async def register(self, request: HttpRequest) -> HttpResponse:
         """Register from the submitted form. Submitting the same form again does not register twice."""
-        require_media_type(call.headers.get(b"content-type"), FORM_MEDIA_TYPES)
-        values = read_form(await call.body(self._settings.current.body_max_bytes))
-        view = await self._views.view(call)
-        if call.few_dates == 0:
-            return self._render(call, view, values, status=409)
+        require_media_type(request.headers.get(b"content-type"), FORM_MEDIA_TYPES)
+        values = read_form(await request.body(self._settings.current.body_max_bytes))
+        view = await self._views.view(request)
+        if request.few_dates == 0:
+            return self._render(request, view, values, status=409)
         added = apply_quantities(values, view.event.spec)
-        code = await self._check_access_code(call, view, values)
+        code = await self._check_access_code(request, view, values)
         if RERENDER_FIELD in values:
             copy_first_seat(values, values[RERENDER_FIELD], view.event.spec.categories)
-            return self._render(call, view, values, code=code)
+            return self._render(request, view, values, code=code)
         if code.stops:
-            return self._render(call, view, values, status=STATUS[code.fault], code=code)
+            return self._render(request, view, values, status=STATUS[code.fault], code=code)
         if values.get("s0.category") == "" and any(name.startswith(QUANTITY_PREFIX) for name in values):
-            return self._render(call, view, values, notice="no_ticket", code=code)
+            return self._render(request, view, values, notice="no_ticket", code=code)
         if _lacks_seats(values, view.event.spec) or _new_seats_need_input(values, added, view.event.spec):
-            return self._render(call, view, values, notice="seats_added", code=code)
+            return self._render(request, view, values, notice="seats_added", code=code)
         seats = range(requested_seat_count(values, limits.SEATS_PER_REGISTRATION_MAX))
         if any(lacks_fields(values, seat, view.event.spec) for seat in seats):
-            return self._render(call, view, values, notice="fields_added", code=code)
+            return self._render(request, view, values, notice="fields_added", code=code)
         tickets = [values.get(f"s{seat}.category", "") for seat in seats]
-        waits = values.get("gets") == "seat" and self._would_be_waitlisted(call, view, code, tickets)
+        waits = values.get("gets") == "seat" and self._would_be_waitlisted(request, view, code, tickets)
         try:
-            path = await self._submit_registration(call, values, view, waits=waits)
+            path = await self._submit_registration(request, values, view, waits=waits)
         except Problem as problem:
             if is_decided(problem):
                 values["key"] = next_idempotency_key(values["key"])
-                view = await self._views.view(call)  # free seats may have changed
-                code = await self._check_access_code(call, view, values)
+                view = await self._views.view(request)  # free seats may have changed
+                code = await self._check_access_code(request, view, values)
             if problem.code == Refusal.ACCESS_CODE_USED_UP and code.applied is not None:
                 return self._render(
-                    call, view, values, status=problem.status, notice="code_too_few", code=code
+                    request, view, values, status=problem.status, notice="code_too_few", code=code
                 )
             if problem.code == "key_reused":
                 values["again"] = "yes"  # this notice already asks for confirmation
-                return self._render(call, view, values, status=409, notice="sent_before", code=code)
-            return self._render(call, view, values, problem, code=code)
+                return self._render(request, view, values, status=409, notice="sent_before", code=code)
+            return self._render(request, view, values, problem, code=code)
         if path is None:
             notice = "waits_now" if waits and not values.get("registered") else ""
             return self._render(
-                call, await self._views.view(call), values, status=409, notice=notice, code=code
+                request, await self._views.view(request), values, status=409, notice=notice, code=code
             )
-        return self._pages.redirect(call, path, "&done=register" if path.startswith("/r/") else "")
+        return self._pages.redirect(request, path, "&done=register" if path.startswith("/r/") else "")
 
-    def _cached_page(self, call: HttpRequest, view: EventView) -> HttpResponse:
+    def _cached_page(self, request: HttpRequest, view: EventView) -> HttpResponse:
         """The page with a blank form, from the cache."""
         pages, spec, now_ms = self._pages, view.event.spec, self._ports.clock.now_ms()
         variant = (
-            call.branding,
-            call.sites,
-            call.caution,
-            call.course,
-            call.few_dates,
-            is_framed(call),
-            forces_light_theme(call),
-            _shows_seats_only(call),
-            call.invoices,
+            request.branding,
+            request.sites,
+            request.caution,
+            request.course,
+            request.few_dates,
+            is_framed(request),
+            forces_light_theme(request),
+            _shows_seats_only(request),
+            request.invoices,
         )
-        key = (event_cache_key(view), pages.language(call), pages.preferred_languages(call), variant)
-        free, language = {pool.key: pool.free for pool in view.pools}, pages.language(call)
+        key = (event_cache_key(view), pages.language(request), pages.preferred_languages(request), variant)
+        free, language = {pool.key: pool.free for pool in view.pools}, pages.language(request)
 
         def fill(name: str) -> str:
             if name == "key":
@@ -293,13 +293,13 @@ class EventPages:
 
         response = self._cache.find(key, now_ms, fill)
         if response is None:
-            self._cache.keep(key, spec, now_ms, self._render(call, view, {}, everybody=True))
+            self._cache.keep(key, spec, now_ms, self._render(request, view, {}, everybody=True))
             response = self._cache.find(key, now_ms, fill)
         assert response is not None, "it was kept for now"
         return response
 
     async def _check_access_code(
-        self, call: HttpRequest, view: EventView, values: dict[str, str]
+        self, request: HttpRequest, view: EventView, values: dict[str, str]
     ) -> AccessCodeCheck:
         """Check the access code in the form. Wrong codes are counted."""
         spec, text = view.event.spec, values.get("code", "").strip()[:_CODE_MAX_CHARS]
@@ -307,7 +307,7 @@ class EventPages:
             return AccessCodeCheck()
         entry = await self._event_cache.find(view.event.id)
         try:
-            code = self._typed_codes.find(call, entry, text)
+            code = self._typed_codes.find(request, entry, text)
         except Problem as problem:
             return AccessCodeCheck(fault=problem.code, stops=True)
         if code is None or (code.valid is not None and not code.valid.contains(self._ports.clock.now_ms())):
@@ -319,10 +319,10 @@ class EventPages:
         return AccessCodeCheck(AppliedCode(code, uses_left))
 
     def _would_be_waitlisted(
-        self, call: HttpRequest, view: EventView, code: AccessCodeCheck, tickets: Sequence[str]
+        self, request: HttpRequest, view: EventView, code: AccessCodeCheck, tickets: Sequence[str]
     ) -> bool:
         """Whether a registration for these ticket categories would be waitlisted now."""
-        language, now_ms = self._pages.language(call), self._ports.clock.now_ms()
+        language, now_ms = self._pages.language(request), self._ports.clock.now_ms()
         page_view = event_view(view.event, language, now_ms, view.pools, view.waiting, code.applied)
         offered = {
             category.key for category in page_view.on_sale if category.offer is not CategoryAvailability.FULL
@@ -330,7 +330,7 @@ class EventPages:
         return page_view.waits or (offered.issuperset(tickets) and would_be_waitlisted(view, tickets))
 
     async def _submit_registration(
-        self, call: HttpRequest, values: dict[str, str], view: EventView, *, waits: bool = False
+        self, request: HttpRequest, values: dict[str, str], view: EventView, *, waits: bool = False
     ) -> str | None:
         """Submit the registration, and return the path to redirect to.
 
@@ -344,9 +344,9 @@ class EventPages:
         entry = await self._event_cache.find(view.event.id)
         event = max(view.event, entry.event, key=lambda candidate: candidate.version)
         for _ in range(_KEY_ATTEMPTS_MAX):
-            envelope = await self._envelope(call, values, event, entry)
-            earlier_ms = self._registered_before(call, values, envelope)
-            changed = waits or bool(self._changed_terms(call, values, event))
+            envelope = await self._envelope(request, values, event, entry)
+            earlier_ms = self._registered_before(request, values, envelope)
+            changed = waits or bool(self._changed_terms(request, values, event))
             if earlier_ms is not None or changed:
                 prior_decision = await self._ports.queries.decision(envelope.id)
                 if prior_decision is None and earlier_ms is not None:
@@ -358,7 +358,7 @@ class EventPages:
                     return None
             try:
                 outcome = await self._gateway.append_and_wait(
-                    envelope, entry.partition, self._settings.current.line_shown_after_s, call.trace
+                    envelope, entry.partition, self._settings.current.line_shown_after_s, request.trace
                 )
             except Problem as problem:
                 if problem.code != "key_reused":
@@ -369,21 +369,23 @@ class EventPages:
                 values["key"] = next_idempotency_key(values["key"])
                 continue
             if isinstance(outcome, DecidedCommand):
-                return self._pages.registration_path(call, outcome)
+                return self._pages.registration_path(request, outcome)
             log_position = outcome.partition, outcome.offset
             return f"/d/{self._links.receipt(envelope.id, *log_position, envelope.fingerprint)}"
         raise Problem("key_reused")
 
-    def _registered_before(self, call: HttpRequest, values: dict[str, str], envelope: Envelope) -> int | None:
+    def _registered_before(
+        self, request: HttpRequest, values: dict[str, str], envelope: Envelope
+    ) -> int | None:
         """When this browser recently registered the same address; None if it did not, or if the visitor
         confirmed the repetition."""
         if values.get("again") or not isinstance(envelope.body, Register):
             return None
         now_ms = self._ports.clock.now_ms()
-        return self._recent_cookie.find(call.headers, envelope.event, envelope.body.person, now_ms)
+        return self._recent_cookie.find(request.headers, envelope.event, envelope.body.person, now_ms)
 
     async def _envelope(
-        self, call: HttpRequest, values: dict[str, str], event: Event, entry: CachedEvent
+        self, request: HttpRequest, values: dict[str, str], event: Event, entry: CachedEvent
     ) -> Envelope:
         """The command for the form. Raises `Problem`."""
         key, form = values.get("key", ""), event.spec.form
@@ -391,21 +393,23 @@ class EventPages:
             raise Problem("weak_key")
         if values.get("form_version", "") not in ("", str(form.version)):
             raise Problem("form_version_outdated")  # a checkbox that was not shown would count as no
-        locale = self._pages.mail_locale(call, event)
+        locale = self._pages.mail_locale(request, event)
         body = register_body_from_form(values, event.spec, locale)
-        request = RequestIdentity(REGISTER, PUBLIC, key[:256], False, Actor.REGISTRANT)
-        return await self._register_handler.build_envelope(request, entry, body, Source.PUBLIC, locale)
+        request_identity = RequestIdentity(REGISTER, PUBLIC, key[:256], False, Actor.REGISTRANT)
+        return await self._register_handler.build_envelope(
+            request_identity, entry, body, Source.PUBLIC, locale
+        )
 
     def _render(
-        self, call: HttpRequest, view: EventView, values: dict[str, str], problem: Problem | None = None,
+        self, request: HttpRequest, view: EventView, values: dict[str, str], problem: Problem | None = None,
         status: int = 200, notice: str = "", code: AccessCodeCheck = NO_CODE, *, everybody: bool = False,
     ) -> HttpResponse:  # fmt: skip
         """Render the page with `values` in the form. `everybody`: render for the cache, with placeholders for
         the values that differ per request."""
-        event, language = self._pages.translated(call, view.event), self._pages.language(call)
+        event, language = self._pages.translated(request, view.event), self._pages.language(request)
         now_ms = self._ports.clock.now_ms()
         page_view = event_view(event, language, now_ms, view.pools, view.waiting, code.applied)
-        page_view = _adjust_view(call, page_view, values, language, event.spec, now_ms)
+        page_view = _adjust_view(request, page_view, values, language, event.spec, now_ms)
         opens, waiting = str(page_view.opens_in_ms), _waiting_text(view, language)
         if everybody:
             page_view = _with_placeholders(page_view)
@@ -421,21 +425,21 @@ class EventPages:
         total = total_minor([seat.chosen for seat in seat_forms], offered, code.applied, prices)
         earlier = _earlier_registration_time(values)
         response = self._pages.page(
-            call,
+            request,
             "event.html",
             event=page_view,
-            **self._summary_context(call, event, page_view),
+            **self._summary_context(request, event, page_view),
             terms=terms_fingerprint(view.event.spec),
-            locale=self._pages.mail_locale(call, view.event),
+            locale=self._pages.mail_locale(request, view.event),
             key=placeholder("key") if everybody else self._idempotency_key(values),
             opens=opens,
-            seats_only=_shows_seats_only(call),
+            seats_only=_shows_seats_only(request),
             waiting=waiting if view.waiting else "",
             seats=seat_forms,
             counts=Counter(chosen),
             another=seat_form({}, 0, {}, next((ticket.key for ticket in page_view.on_sale), ""), page_view),
             redraws=""
-            if page_view.closed or notice == _PREVIEW_NOTICE or is_framed(call)
+            if page_view.closed or notice == _PREVIEW_NOTICE or is_framed(request)
             else f"/e/{view.event.id}",
             total=amount(total, currency, language) if (currency := _currency(page_view)) else "",
             owes=total > 0,
@@ -445,11 +449,11 @@ class EventPages:
             applied=code.applied,
             values=values,
             errors=errors,
-            changes=self._changed_terms(call, values, view.event),
+            changes=self._changed_terms(request, values, view.event),
             notice=notice,
             earlier=format_time_of_day(int(earlier), event.spec.time_zone, language) if earlier else "",
             again=earlier or values.get("again", ""),
-            problem=None if problem is None else problem.body(language, call.trace_id),
+            problem=None if problem is None else problem.body(language, request.trace_id),
         )
         response.status = status if problem is None else problem.status
         # Cached by the browser, so that the back button shows the form as it was submitted.
@@ -457,23 +461,25 @@ class EventPages:
         response.headers.append((b"cache-control", b"private, no-cache"))
         return response
 
-    def _summary_context(self, call: HttpRequest, event: Event, page_view: EventPageView) -> dict[str, Any]:
+    def _summary_context(
+        self, request: HttpRequest, event: Event, page_view: EventPageView
+    ) -> dict[str, Any]:
         """Template variables for the page's header, its metadata for link previews, and the invoice
         fields."""
-        language, branding = self._pages.language(call), call.branding
+        language, branding = self._pages.language(request), request.branding
         series = event.spec.series
         return {
             "caution": ""
-            if page_view.closed or (call.caution == NOT_SET_UP and page_view.ways_to_pay)
-            else call.caution,
+            if page_view.closed or (request.caution == NOT_SET_UP and page_view.ways_to_pay)
+            else request.caution,
             "sells_cards": event.spec.sells_cards,
-            "few_dates": call.few_dates,
-            "of_course": call.course is not None,
+            "few_dates": request.few_dates,
+            "of_course": request.course is not None,
             "others": "" if series is None else f"/e/{event.organizer}/{series.id}",
             "facts": event_time_and_venue(event.spec, language),
             "programme": programme(event.spec, language),
             "head": event_head(event, page_view, language, branding, self._links),
-            "invoices": call.invoices,
+            "invoices": request.invoices,
             "address_above": limits.INVOICE_ADDRESS_ABOVE_MINOR,
             "words": texts(language, "invoices")["page"],
             "cover": Markup(cover_svg(event.id, branding.colour)),  # noqa: S704 - contains no user input
@@ -483,18 +489,18 @@ class EventPages:
         key = values.get("key", "")
         return key if is_strong_key(key) else self._pages.new_idempotency_key()
 
-    def _changed_terms(self, call: HttpRequest, values: dict[str, str], event: Event) -> list[str]:
+    def _changed_terms(self, request: HttpRequest, values: dict[str, str], event: Event) -> list[str]:
         """One sentence for each change of the event since the form was shown."""
         seen, terms = values.get("terms", ""), terms_fingerprint(event.spec)
         if seen in ("", terms):
             return []
         chosen = {value for name, value in values.items() if re.fullmatch(r"s[0-9]+\.category", name)}
-        translated_spec = self._pages.translated(call, event).spec
-        return describe_changes(seen, terms, translated_spec, chosen, self._pages.language(call))
+        translated_spec = self._pages.translated(request, event).spec
+        return describe_changes(seen, terms, translated_spec, chosen, self._pages.language(request))
 
 
 def _adjust_view(
-    call: HttpRequest,
+    request: HttpRequest,
     page_view: EventPageView,
     values: dict[str, str],
     language: str,
@@ -503,9 +509,9 @@ def _adjust_view(
 ) -> EventPageView:
     """Adjust the view for courses, passes, the payment methods that really work, and names already
     entered."""
-    if call.course is not None:
+    if request.course is not None:
         closed = page_view.closed or texts(language, "pages")["several_whole_only"]
-        cancellation_policy = cancellation_policy_text(spec, language, now_ms, call.course)
+        cancellation_policy = cancellation_policy_text(spec, language, now_ms, request.course)
         full = texts(language, "pages")["offer_full"]  # a course has no waitlist
         tickets = [
             ticket._replace(note=full)
@@ -514,13 +520,13 @@ def _adjust_view(
             for ticket in page_view.tickets
         ]
         page_view = page_view._replace(closed=closed, returning=cancellation_policy, tickets=tickets)
-    if call.few_dates == 0:
+    if request.few_dates == 0:
         page_view = page_view._replace(closed=texts(language, "pages")["card_no_more"])
-    if call.caution == NOT_SET_UP:
+    if request.caution == NOT_SET_UP:
         options = [option for option in page_view.ways_to_pay if option.value != PaymentMethod.ONLINE]
         page_view = page_view._replace(ways_to_pay=options)
     if spec.payment is not None and not (page_view.ways_to_pay or page_view.closed):
-        reason = call.caution or ("transfers_ended" if spec.payment.transfer else "")
+        reason = request.caution or ("transfers_ended" if spec.payment.transfer else "")
         if reason and not any(not category.price_minor or category.choice for category in page_view.on_sale):
             page_view = page_view._replace(closed=texts(language, "pages")[reason])
     if any(_ATTENDEE_FIELD.fullmatch(name) and text for name, text in values.items()):
@@ -528,9 +534,9 @@ def _adjust_view(
     return page_view
 
 
-def _shows_seats_only(call: HttpRequest) -> bool:
+def _shows_seats_only(request: HttpRequest) -> bool:
     """Whether the request is for the embedded list of free seats, which has no form."""
-    return is_framed(call) and call.scope["path"].endswith("/seats")
+    return is_framed(request) and request.scope["path"].endswith("/seats")
 
 
 def _waiting_text(view: EventView, language: str) -> str:

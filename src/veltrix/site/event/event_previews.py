@@ -89,18 +89,18 @@ class EventPreviewOperations:
         body=(BodySchema(EventIn, example=_EXAMPLE),),
         answers={200: BodySchema(None, "text/html", "The page as it will be when registration is open")},
     )
-    async def unsaved(self, call: HttpRequest) -> HttpResponse:
+    async def unsaved(self, request: HttpRequest) -> HttpResponse:
         """Render the page of the event in the request body, without storing it."""
-        call.query()
-        body = await call.json(_decoder, self._settings.current.body_max_bytes)
+        request.query()
+        body = await request.json(_decoder, self._settings.current.body_max_bytes)
         spec, faults = parse_event_spec(body, KeyedHashes(b""))
         faults += faults_in_body(check_spec(spec), body)
         if faults:
             raise invalid_body(*faults)
         now_ms = self._ports.clock.now_ms()
-        event = Event(_UNSAVED_EVENT_ID, call.organizer_key.organizer, spec, "", now_ms, now_ms)
+        event = Event(_UNSAVED_EVENT_ID, request.organizer_key.organizer, spec, "", now_ms, now_ms)
         pools = tuple(PoolView(pool.key, pool.capacity, 0, pool.capacity) for pool in spec.pools)
-        return await self._render(call, EventView(event, pools, 0, 0, 0))
+        return await self._render(request, EventView(event, pools, 0, 0, 0))
 
     @Operation(
         "GET",
@@ -112,9 +112,9 @@ class EventPreviewOperations:
         answers=_RESPONSES,
         problems=("unknown_event",),
     )
-    async def read(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        event = (await load_own_event(self._event_cache, call)).event
+    async def read(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        event = (await load_own_event(self._event_cache, request)).event
         number = await self._link_numbers.get(event.organizer, event.id)
         return self._url_response(event, None if number is None else number.value)
 
@@ -130,10 +130,10 @@ class EventPreviewOperations:
         answers=_RESPONSES,
         problems=("unknown_event",),
     )
-    async def share(self, call: HttpRequest) -> HttpResponse:
+    async def share(self, request: HttpRequest) -> HttpResponse:
         """Return the preview link, creating it if there is none."""
-        await call.discard_body(self._settings.current.body_max_bytes)
-        event = (await load_own_event(self._event_cache, call)).event
+        await request.discard_body(self._settings.current.body_max_bytes)
+        event = (await load_own_event(self._event_cache, request)).event
         number = int.from_bytes(self._random_bytes.token(_NUMBER_BYTES), "big")
         now_ms = self._ports.clock.now_ms()
         record = self._link_numbers.new(
@@ -141,7 +141,7 @@ class EventPreviewOperations:
             expires_ms=now_ms + limits.PREVIEW_DAYS * limits.DAY_MS,
         )  # fmt: skip
         await self._link_numbers.add(record)
-        return await self.read(call)
+        return await self.read(request)
 
     @Operation(
         "DELETE",
@@ -153,16 +153,16 @@ class EventPreviewOperations:
         answers={204: None},
         problems=("unknown_event",),
     )
-    async def end(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        event = (await load_own_event(self._event_cache, call)).event
+    async def end(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        event = (await load_own_event(self._event_cache, request)).event
         await self._link_numbers.remove(event.organizer, event.id)
         return HttpResponse(204)
 
     @html_page("GET", "/preview/{preview}", "previewPage", Audience.COLLEAGUE, "not_found")
-    async def draft(self, call: HttpRequest) -> HttpResponse:
+    async def draft(self, request: HttpRequest) -> HttpResponse:
         """Show the page of a draft, or redirect to the public page once the event is no longer a draft."""
-        preview = self._links.signer.read_preview(call.params["preview"])
+        preview = self._links.signer.read_preview(request.params["preview"])
         view = None if preview is None else await self._ports.queries.event(preview.event)
         if preview is None or view is None:
             raise Problem("not_found")
@@ -171,14 +171,14 @@ class EventPreviewOperations:
         if number is None or not self._links.signer.preview_holds(preview, number.value):
             raise Problem("not_found")
         if event.status is not EventStatus.DRAFT:
-            return self._pages.redirect(call, f"/e/{event.id}")
-        return await self._render(call, view)
+            return self._pages.redirect(request, f"/e/{event.id}")
+        return await self._render(request, view)
 
-    async def _render(self, call: HttpRequest, view: EventView) -> HttpResponse:
+    async def _render(self, request: HttpRequest, view: EventView) -> HttpResponse:
         """Render the page as it will look when the event is open, with registration disabled."""
-        await self._pages.load_branding(call, view.event.organizer, view.event.id)
+        await self._pages.load_branding(request, view.event.organizer, view.event.id)
         as_open = replace(view, event=replace(view.event, status=EventStatus.OPEN))
-        return self._event_pages.preview(call, as_open)
+        return self._event_pages.preview(request, as_open)
 
     def _url_response(self, event: Event, number: int | None) -> HttpResponse:
         """Respond with the preview URL; for an event that is no longer a draft, with its public URL."""

@@ -93,15 +93,15 @@ class PosterOperations:
         },
         problems=("unknown_event",),
     )
-    async def code(self, call: HttpRequest) -> HttpResponse:
+    async def code(self, request: HttpRequest) -> HttpResponse:
         """The QR code as SVG or PNG, or a PDF poster that contains it."""
-        file_format = call.query("format").get("format", "svg")
+        file_format = request.query("format").get("format", "svg")
         if file_format not in _MEDIA_TYPES:
             raise invalid_query("format", "wrong_value", expected=", ".join(_MEDIA_TYPES))
-        event = (await load_own_event(self._event_cache, call)).event
+        event = (await load_own_event(self._event_cache, request)).event
         url = (await self._addresses.for_event(event.id)).url or self._links.named_page(event)
         if file_format == "pdf":
-            return await self._poster(call, event, url)
+            return await self._poster(request, event, url)
         image = poster_qr_file(url, file_format, _PIXELS_PER_MODULE)
         disposition = f'attachment; filename="{event.spec.slug}-qr.{file_format}"'.encode()
         return HttpResponse(
@@ -109,14 +109,14 @@ class PosterOperations:
         )
 
     @html_page("GET", "/e/{event}/preview.png", "eventPreview", Audience.EVERYBODY)
-    async def preview(self, call: HttpRequest) -> HttpResponse:
+    async def preview(self, request: HttpRequest) -> HttpResponse:
         """The image that messengers show with a link to the event. It is stored per language, and rendered
         again only when its content changes."""
-        event_id = call.params["event"]
+        event_id = request.params["event"]
         view = await self._ports.queries.event(event_id) if is_id(EVENT, event_id) else None
         if view is None or view.event.status is EventStatus.DRAFT:
             raise Problem("unknown_event")
-        event, language = view.event, language_of(url_language(call), view.event.spec.title.default)
+        event, language = view.event, language_of(url_language(request), view.event.spec.title.default)
         data = poster_data(event, await self._brandings.find(event.organizer, event.id), language)
         content_hash = hashlib.sha256(msgspec.json.encode(data)).hexdigest()
         record_id = f"{event.id}.{language}"
@@ -139,14 +139,14 @@ class PosterOperations:
         ]
         return HttpResponse(200, image.png, headers, _MEDIA_TYPES["png"].encode(), private=False)
 
-    async def _poster(self, call: HttpRequest, event: Event, url: str) -> HttpResponse:
+    async def _poster(self, request: HttpRequest, event: Event, url: str) -> HttpResponse:
         branding = await self._brandings.find(event.organizer, event.id)
-        data = poster_data(event, branding, language_of(call.language, event.spec.title.default))
+        data = poster_data(event, branding, language_of(request.language, event.spec.title.default))
         data |= {"people": [{"code": url}], "address": url.partition("://")[2]}
         if branding.picture and (image := await self._images.content(branding.picture)):
             data["picture"] = list(image)
         return pdf_response(
-            await cancel_on_disconnect(call, render_pdf(self._isolation, "poster", data)),
+            await cancel_on_disconnect(request, render_pdf(self._isolation, "poster", data)),
             f"{event.spec.slug}-poster",
         )
 

@@ -66,7 +66,7 @@ class _PendingRegistrationSource:
         demand: DemandEstimator,
         queue: PartitionWatchers,
         deliverability: DeliverabilityChecker,
-        call: HttpRequest,
+        request: HttpRequest,
         standing: QueueEntry,
         task: asyncio.Task[HttpResponse],
     ) -> None:
@@ -77,7 +77,7 @@ class _PendingRegistrationSource:
         self._demand = demand
         self._queue = queue
         self._deliverability = deliverability
-        self._call = call
+        self._call = request
         self._standing = standing
         self._task = task
         self._client: StreamClient | None = None
@@ -178,27 +178,27 @@ class QueuedRegistrationOperations:
         "POST", "/line/{event}", "registerInLine", "Register from the event's page", documented=False,
         open_to=Audience.EVERYBODY, keyed=True, waits=True, if_match=True,
     )  # fmt: skip
-    async def register(self, call: HttpRequest) -> HttpResponse | EventStreamResponse:
+    async def register(self, request: HttpRequest) -> HttpResponse | EventStreamResponse:
         """Register. Closing the page only ends the stream; the registration is still decided.
 
         `gets=seat` means that the button promised a seat: if the registration would be waitlisted, the
         response is the free seats instead. That check is skipped while there is a queue, because it would
         cost the visitor their position, and the queue shows the demand anyway.
         """
-        if not is_id(EVENT, call.params["event"]):
+        if not is_id(EVENT, request.params["event"]):
             raise Problem("unknown_event")
         body, standing = (
-            await self._register.parse_body(call),
+            await self._register.parse_body(request),
             QueueEntry(),
         )  # a stream discards an unread body
-        begin = cache(partial(self._start_registration, call, body, standing))
+        begin = cache(partial(self._start_registration, request, body, standing))
         if self._held is not None:  # start the earlier registration first, and ignore its seat check
             self._held()
             self._held = None
-        elif call.query("gets").get("gets") == "seat" and not self._has_queue(call.params["event"]):
+        elif request.query("gets").get("gets") == "seat" and not self._has_queue(request.params["event"]):
             self._held = begin
             try:
-                seats = await self._free_seats_if_waitlisted(call, body)
+                seats = await self._free_seats_if_waitlisted(request, body)
                 if seats is not None and self._held is begin:
                     return json_response(seats)
             finally:
@@ -208,7 +208,7 @@ class QueuedRegistrationOperations:
         await asyncio.wait({task}, timeout=self._settings.current.line_shown_after_s)
         if task.done():
             return task.result()
-        queue = self._position_streams.watchers(partition_of(call.params["event"]))
+        queue = self._position_streams.watchers(partition_of(request.params["event"]))
         source = _PendingRegistrationSource(
             self._settings,
             self._links,
@@ -217,16 +217,16 @@ class QueuedRegistrationOperations:
             self._demand,
             queue,
             self._deliverability,
-            call,
+            request,
             standing,
             task,
         )
         return self._hub.admit(source, "")
 
     def _start_registration(
-        self, call: HttpRequest, body: RegisterBody, standing: QueueEntry
+        self, request: HttpRequest, body: RegisterBody, standing: QueueEntry
     ) -> asyncio.Task[HttpResponse]:
-        deciding = self._register.submit_registration(call, body, standing)
+        deciding = self._register.submit_registration(request, body, standing)
         task = asyncio.create_task(deciding, name="registration/from a page")
         self._tasks.add(task)
         task.add_done_callback(self._discard_task)
@@ -236,14 +236,14 @@ class QueuedRegistrationOperations:
         gateway = self._submitter.gateway
         return gateway.intake.waiting or gateway.progress[partition_of(event)].undecided > 0
 
-    async def _free_seats_if_waitlisted(self, call: HttpRequest, body: RegisterBody) -> Seats | None:
+    async def _free_seats_if_waitlisted(self, request: HttpRequest, body: RegisterBody) -> Seats | None:
         """The free seats, if this registration is new and would join the waitlist."""
-        event = call.params["event"]
+        event = request.params["event"]
         view = await self._queries.event(event)
         if view is None or not would_be_waitlisted(view, [seat.category for seat in body.seats]):
             return None
         command = self._submitter.command_id(
-            self._submitter.request(call, REGISTER), await self._event_cache.find(event)
+            self._submitter.request(request, REGISTER), await self._event_cache.find(event)
         )
         return seats_out(view) if await self._queries.decision(command) is None else None
 

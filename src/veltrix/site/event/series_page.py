@@ -79,15 +79,15 @@ class SeriesPages:
         self.store = store
         self._event_cache: OrderedDict[str, tuple[float, EventView | None]] = OrderedDict()
 
-    async def page(self, call: HttpRequest, organizer: str, series_id: str) -> HttpResponse:
+    async def page(self, request: HttpRequest, organizer: str, series_id: str) -> HttpResponse:
         """Raises `Problem` unknown_event."""
         series = await self.find(organizer, series_id)
         now_ms = self._clock.now_ms()
         upcoming = public_occurrences(series, now_ms)
         next_free = await self._next_occurrences(upcoming, only_free=not series.only_together)
         candidates = next_free or [await self._last_occurrence(series)]
-        await self._pages.load_branding(call, organizer, candidates[0].event.id)
-        event, language = self._pages.translated(call, candidates[0].event), self._pages.language(call)
+        await self._pages.load_branding(request, organizer, candidates[0].event.id)
+        event, language = self._pages.translated(request, candidates[0].event), self._pages.language(request)
         pass_sale = await self._pass_sale_event(series)
         few_remaining = (
             None if pass_sale is None else _remaining_if_too_few(pass_sale.event.spec, series, now_ms)
@@ -100,11 +100,11 @@ class SeriesPages:
         feed_url = f"{self._settings.current.base_url}/e/{organizer}/{series_id}/calendar.ics"
         course_state = await self._course_state(series, course)
         next_rows = [
-            self._occurrence_view(call, event_state, course_state)
+            self._occurrence_view(request, event_state, course_state)
             for event_state in candidates[:_NEXT_SHOWN_MAX]
         ]
         response = self._pages.page(
-            call,
+            request,
             "series.html",
             event=event_view(event, language, now_ms),
             rule=describe_recurrence(
@@ -119,17 +119,17 @@ class SeriesPages:
             several=len(next_free) > 1 and allows_booking(candidates[0].event.spec, now_ms, whole=False),
             whole=course_state,
             over=not next_free and await self._is_over(series),
-            course=self._course_view(call, course) if course else None,
+            course=self._course_view(request, course) if course else None,
             sale="" if pass_sale is None else pass_sale.event.id,
             cards=[]
             if pass_sale is None or few_remaining == 0
             else event_view(
-                self._pages.translated(call, pass_sale.event), language, now_ms, pass_sale.pools
+                self._pages.translated(request, pass_sale.event), language, now_ms, pass_sale.pools
             ).on_sale,
             few=few_remaining,
-            **await self._calendar_context(call, series, upcoming, next_free, course_state, now_ms),
+            **await self._calendar_context(request, series, upcoming, next_free, course_state, now_ms),
             here=f"/e/{organizer}/{series_id}",
-            cover=Markup(cover_svg(series_id, call.branding.colour)),  # noqa: S704 - contains no user input
+            cover=Markup(cover_svg(series_id, request.branding.colour)),  # noqa: S704 - contains no user input
             feed=feed_url,
             subscribe=f"webcal://{feed_url.partition('://')[2]}",
         )
@@ -139,7 +139,7 @@ class SeriesPages:
 
     async def _calendar_context(
         self,
-        call: HttpRequest,
+        request: HttpRequest,
         series: Series,
         upcoming: Sequence[Occurrence],
         next_free: Sequence[EventView],
@@ -148,17 +148,17 @@ class SeriesPages:
     ) -> dict[str, Any]:
         """Template variables for the calendar of the requested month, by default that of the next free
         occurrence."""
-        language = self._pages.language(call)
+        language = self._pages.language(request)
         months = [occurrence.starts[:7] for occurrence in upcoming]
         default_month = min(months, default=f"{local_day(now_ms, series.zone):%Y-%m}")
         default_month = next_free[0].event.spec.starts_local[:7] if next_free else default_month
-        month = month_or_default(lenient_query(call.scope).get("month", ""), default_month)
+        month = month_or_default(lenient_query(request.scope).get("month", ""), default_month)
         first_day = datetime.strptime(month, "%Y-%m").replace(tzinfo=UTC).date()
         return {
             "month": format_month(first_day, language),
             "weeks": weeks_of(first_day),
             "by_day": await self._by_day(
-                call,
+                request,
                 [occurrence for occurrence in upcoming if occurrence.starts.startswith(month)],
                 course_state,
             ),
@@ -273,21 +273,21 @@ class SeriesPages:
         return last is not None and last.event.spec.ends_ms() <= self._clock.now_ms()
 
     async def _by_day(
-        self, call: HttpRequest, occurrences: Sequence[Occurrence], course_state: str
+        self, request: HttpRequest, occurrences: Sequence[Occurrence], course_state: str
     ) -> dict[int, list[OccurrenceView]]:
         """Group a month's occurrences by day of the month, leaving out drafts."""
         by_day: dict[int, list[OccurrenceView]] = {}
         for occurrence in occurrences:
             view = await self._load_event(occurrence)
             if view is not None and view.event.status is not EventStatus.DRAFT:
-                row = self._occurrence_view(call, view, course_state)
+                row = self._occurrence_view(request, view, course_state)
                 by_day.setdefault(row.day, []).append(row)
         return by_day
 
-    def _course_view(self, call: HttpRequest, occurrences: Sequence[EventView]) -> CourseView:
-        language, now_ms = self._pages.language(call), self._clock.now_ms()
+    def _course_view(self, request: HttpRequest, occurrences: Sequence[EventView]) -> CourseView:
+        language, now_ms = self._pages.language(request), self._clock.now_ms()
         event = event_view(
-            self._pages.translated(call, occurrences[0].event), language, now_ms, occurrences[0].pools
+            self._pages.translated(request, occurrences[0].event), language, now_ms, occurrences[0].pools
         )
         prices = booking_prices(event, occurrences, language)
         return CourseView(len(occurrences), [(ticket.title, prices[ticket.key]) for ticket in event.on_sale])
@@ -325,10 +325,10 @@ class SeriesPages:
                 self._event_cache.popitem(last=False)
         return cached[1]
 
-    def _occurrence_view(self, call: HttpRequest, view: EventView, course_state: str) -> OccurrenceView:
+    def _occurrence_view(self, request: HttpRequest, view: EventView, course_state: str) -> OccurrenceView:
         """Build the view of an occurrence. A course (see `course_state`) has no waitlist, and is available
         entirely or not at all."""
-        language, now_ms = self._pages.language(call), self._clock.now_ms()
+        language, now_ms = self._pages.language(request), self._clock.now_ms()
         words, spec = texts(language, "pages"), view.event.spec
         page_view = event_view(view.event, language, now_ms, view.pools, view.waiting)
         bookable = not page_view.closed and not page_view.waits
@@ -343,7 +343,7 @@ class SeriesPages:
             note = words["several_called_off"]
         starts = datetime.fromisoformat(spec.starts_local)
         when = format_local_datetime(spec.starts_local, language)
-        venue = spec.read_by(self._pages.preferred_languages(call)).venue
+        venue = spec.read_by(self._pages.preferred_languages(request)).venue
         venue_name = "" if venue is None else venue.best(language)
         return OccurrenceView(view.event.id, starts.day, f"{starts:%H:%M}", when, note, bookable, venue_name)
 

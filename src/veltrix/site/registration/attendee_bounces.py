@@ -77,30 +77,32 @@ class AttendeeBouncePages:
         self._friends = friends
 
     @html_page("GET", "/r/{link}/friend", "friendPage", Audience.EVERYBODY)
-    async def redirect_to_registration(self, call: HttpRequest) -> HttpResponse:
+    async def redirect_to_registration(self, request: HttpRequest) -> HttpResponse:
         """The form's URL was opened with GET: redirect to the registration."""
-        return self._pages.redirect(call, f"/r/{quote(call.params['link'])}")
+        return self._pages.redirect(request, f"/r/{quote(request.params['link'])}")
 
     @html_page("POST", "/r/{link}/friend", "friendForm", Audience.CONTACT)
-    async def correct_address(self, call: HttpRequest) -> HttpResponse:
+    async def correct_address(self, request: HttpRequest) -> HttpResponse:
         """Correct an attendee's address, so that the ticket is sent there."""
-        values, subject = await self._pages.read_registration_form(call)
+        values, subject = await self._pages.read_registration_form(request)
         number, email = parse_seat_number(values), values.get("email", "")[: limits.EMAIL_MAX_CHARS + 1]
         try:
-            request = self._pages.request(subject, "friend", values)
-            if number not in [attendee.number for attendee in await self._friends.unreached(call, subject)]:
+            identity = self._pages.request(subject, "friend", values)
+            if number not in [
+                attendee.number for attendee in await self._friends.unreached(request, subject)
+            ]:
                 if await self._attendee_has_address(subject, number, email):  # the form was sent twice
-                    return self._pages.redirect(call, f"/r/{subject.link}", _DONE_QUERY)
+                    return self._pages.redirect(request, f"/r/{subject.link}", _DONE_QUERY)
                 raise Problem(Refusal.UNKNOWN_SEAT.value)
             assert number is not None, "it is among them"
             attendee_subject, command = await self._corrections.build_guest_email_command(
-                subject, number, email, request
+                subject, number, email, identity
             )
             return await self._pages.submit_and_redirect(
-                call, attendee_subject, request, command, canonical_json(values).decode()
+                request, attendee_subject, identity, command, canonical_json(values).decode()
             )
         except Problem as problem:
-            return await self._registration_pages.page(call, subject, problem=problem, typed=values)
+            return await self._registration_pages.page(request, subject, problem=problem, typed=values)
 
     async def _attendee_has_address(
         self, subject: RegistrationAccess, number: int | None, email: str

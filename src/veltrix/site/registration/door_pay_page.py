@@ -42,41 +42,41 @@ class DoorPayPages:
         self._payments = payments
 
     @html_page("GET", "/pay/{payer}", "doorPayPage", Audience.PAYER)
-    async def show(self, call: HttpRequest) -> HttpResponse:
+    async def show(self, request: HttpRequest) -> HttpResponse:
         """Show the amount due, or that the registration is paid."""
-        return await self._render(call, await self._subject(call))
+        return await self._render(request, await self._subject(request))
 
     @html_page("POST", "/pay/{payer}", "doorPayForm", Audience.PAYER)
-    async def pay(self, call: HttpRequest) -> HttpResponse:
+    async def pay(self, request: HttpRequest) -> HttpResponse:
         """Start an online payment, and forward to the provider's checkout."""
-        subject = await self._subject(call)
-        values = await self._pages.fields(call)
-        request = self._pages.request(subject, "pay", values)
+        subject = await self._subject(request)
+        values = await self._pages.fields(request)
+        identity = self._pages.request(subject, "pay", values)
         try:
-            record = await self._pay_pages.begin(call, subject, request, at_door=True)
+            record = await self._pay_pages.begin(request, subject, identity, at_door=True)
         except Problem as problem:
-            return await self._render(call, subject, problem)
-        return self._pay_pages.forward_to_provider(call, record, _page_path(call))
+            return await self._render(request, subject, problem)
+        return self._pay_pages.forward_to_provider(request, record, _page_path(request))
 
     @html_page("GET", "/pay/{payer}/pay", "doorPayWait", Audience.PAYER)
-    async def wait(self, call: HttpRequest) -> HttpResponse:
+    async def wait(self, request: HttpRequest) -> HttpResponse:
         """Wait until the provider has opened the payment."""
-        subject = await self._subject(call)
+        subject = await self._subject(request)
         record = await self._payments.opened(subject.entry.event.organizer, subject.registration)
-        return self._pay_pages.forward_to_provider(call, record, _page_path(call))
+        return self._pay_pages.forward_to_provider(request, record, _page_path(request))
 
     @html_page("GET", "/pay/{payer}/paid", "doorPayBack", Audience.PAYER)
-    async def return_from_provider(self, call: HttpRequest) -> HttpResponse:
+    async def return_from_provider(self, request: HttpRequest) -> HttpResponse:
         """The payer returns from the provider: check the payment's status."""
-        subject = await self._subject(call)
+        subject = await self._subject(request)
         record = await self._payments.opened(subject.entry.event.organizer, subject.registration)
         if record is not None:
             await self._payments.advance(record)
-        return self._pages.redirect(call, _page_path(call))
+        return self._pages.redirect(request, _page_path(request))
 
-    async def _subject(self, call: HttpRequest) -> RegistrationAccess:
+    async def _subject(self, request: HttpRequest) -> RegistrationAccess:
         """The registration that the QR code's token refers to. Raises `Problem`."""
-        token = call.params["payer"]
+        token = request.params["payer"]
         link = self._signer.read_payer(token)
         registration = None
         if link is not None:
@@ -86,14 +86,14 @@ class DoorPayPages:
         subject = await self._registrations.resolve_link(
             self._signer.link(registration.id, registration.holder)
         )
-        await self._pages.load_branding(call, subject.entry.event.organizer, subject.entry.event.id)
+        await self._pages.load_branding(request, subject.entry.event.organizer, subject.entry.event.id)
         return subject
 
     async def _render(
-        self, call: HttpRequest, subject: RegistrationAccess, problem: Problem | None = None
+        self, request: HttpRequest, subject: RegistrationAccess, problem: Problem | None = None
     ) -> HttpResponse:
-        event, registration = self._pages.translated(call, subject.entry.event), subject.registration
-        language, due = self._pages.language(call), amount_due_minor(subject.registration)
+        event, registration = self._pages.translated(request, subject.entry.event), subject.registration
+        language, due = self._pages.language(request), amount_due_minor(subject.registration)
         online, open_payment = (
             await self._online_sales.accepts_real_payments(event),
             await self._payments.opened(event.organizer, registration),
@@ -103,20 +103,20 @@ class DoorPayPages:
         ):  # the button continues this payment
             due = open_payment.value.amount_minor or due
         response = self._pages.page(
-            call,
+            request,
             "door_pay.html",
             title=event.spec.title.best(language),
-            here=_page_path(call),
+            here=_page_path(request),
             key=self._pages.new_idempotency_key(),
             due=amount(due, registration.seats[0].currency, language) if due else "",
             valid=registration.status is RegistrationStatus.CONFIRMED,
             online=online,
-            problem=None if problem is None else problem.body(language, call.trace_id),
+            problem=None if problem is None else problem.body(language, request.trace_id),
         )
         if problem is not None:
             response.status = problem.status
         return response
 
 
-def _page_path(call: HttpRequest) -> str:
-    return f"/pay/{call.params['payer']}"
+def _page_path(request: HttpRequest) -> str:
+    return f"/pay/{request.params['payer']}"

@@ -64,22 +64,22 @@ class EditRegistrationPages:
         self._corrections = corrections
 
     @html_page("GET", "/r/{link}/change", "changePage", Audience.HOLDER)
-    async def page(self, call: HttpRequest) -> HttpResponse:
-        subject = await self._registrations.resolve_for_page(call)
+    async def page(self, request: HttpRequest) -> HttpResponse:
+        subject = await self._registrations.resolve_for_page(request)
         if not can_change(subject.registration, subject.entry.event):
-            return self._pages.redirect(call, f"/r/{subject.link}")
-        await self._pages.load_branding(call, subject.entry.event.organizer, subject.entry.event.id)
+            return self._pages.redirect(request, f"/r/{subject.link}")
+        await self._pages.load_branding(request, subject.entry.event.organizer, subject.entry.event.id)
         fields = await self._stored_fields(subject)
-        return self._render(call, subject, fields | {SEEN: field_hashes(fields)})
+        return self._render(request, subject, fields | {SEEN: field_hashes(fields)})
 
     @html_page("POST", "/r/{link}/change", "changeForm", Audience.HOLDER)
-    async def save(self, call: HttpRequest) -> HttpResponse:
+    async def save(self, request: HttpRequest) -> HttpResponse:
         """Save the fields that the user changed. Changes that others made since the page was opened are
         kept."""
         pages = self._pages
-        values, subject = await pages.read_registration_form(call)
+        values, subject = await pages.read_registration_form(request)
         if "email" in values and await self._is_claimed_by_other(subject, values["email"]):
-            response = pages.page(call, "taken.html")
+            response = pages.page(request, "taken.html")
             response.status = HTTPStatus.CONFLICT
             return response
         stored_fields = await self._stored_fields(subject)
@@ -88,34 +88,34 @@ class EditRegistrationPages:
         )
         merged_fields = merged_fields | {SEEN: field_hashes(stored_fields)}
         if RERENDER_FIELD in values:
-            return self._render(call, subject, merged_fields)
+            return self._render(request, subject, merged_fields)
         try:
             body = _build_change_body(stored_fields, merged_fields, subject)
             if _changes_nothing(body, stored_fields):  # skip the command, which would send a mail
-                return pages.redirect(call, f"/r/{subject.link}", "&done=change")
+                return pages.redirect(request, f"/r/{subject.link}", "&done=change")
             if subject.is_unclaimed and body.contact is not None:  # mail the attendee in their own language
-                body.contact.locale = pages.mail_locale(call, subject.entry.event)
-            request = pages.request(subject, "change", values)
-            command = await self._corrections.build_command(body, subject, request)
+                body.contact.locale = pages.mail_locale(request, subject.entry.event)
+            identity = pages.request(subject, "change", values)
+            command = await self._corrections.build_command(body, subject, identity)
             return await pages.submit_and_redirect(
-                call, subject, request, command, canonical_json(values).decode()
+                request, subject, identity, command, canonical_json(values).decode()
             )
         except Problem as problem:
-            return self._render(call, subject, merged_fields, problem)
+            return self._render(request, subject, merged_fields, problem)
 
     @html_page("POST", "/r/{link}/permissions", "permissionForm", Audience.HOLDER)
-    async def set_consent(self, call: HttpRequest) -> HttpResponse:
+    async def set_consent(self, request: HttpRequest) -> HttpResponse:
         """Give or withdraw a consent. That is possible as long as the registration exists."""
-        values, subject = await self._pages.read_registration_form(call)
+        values, subject = await self._pages.read_registration_form(request)
         answers: dict[str, Any] = {values.get("question", "")[:64]: bool(values.get("allow"))}
         number = parse_seat_number(values)
         body = ChangeBody(answers=answers)
         if number is not None and subject.seat is None:
             body = ChangeBody(seats=[SeatChange(number, answers=answers)])
-        request = self._pages.request(subject, "permissions", values)
-        command = await self._corrections.build_command(body, subject, request)
+        identity = self._pages.request(subject, "permissions", values)
+        command = await self._corrections.build_command(body, subject, identity)
         return await self._pages.submit_and_redirect(
-            call, subject, request, command, canonical_json(values).decode()
+            request, subject, identity, command, canonical_json(values).decode()
         )
 
     async def _is_claimed_by_other(self, subject: RegistrationAccess, email: str) -> bool:
@@ -150,14 +150,14 @@ class EditRegistrationPages:
 
     def _render(
         self,
-        call: HttpRequest,
+        request: HttpRequest,
         subject: RegistrationAccess,
         values: dict[str, str],
         problem: Problem | None = None,
     ) -> HttpResponse:
         pages = self._pages
-        event = _with_selected_choices(pages.translated(call, subject.entry.event), values)
-        language = pages.language(call)
+        event = _with_selected_choices(pages.translated(request, subject.entry.event), values)
+        language = pages.language(request)
         errors = (
             {} if problem is None else faults_by_field(translate_faults(problem.errors, language), language)
         )
@@ -166,7 +166,7 @@ class EditRegistrationPages:
                 f"s0.{field}" if field.startswith("q.") else field: text for field, text in errors.items()
             }
         response = pages.page(
-            call,
+            request,
             "edit.html",
             event=event_view(event, language, self._clock.now_ms()),
             link=subject.link,
@@ -177,7 +177,7 @@ class EditRegistrationPages:
             seats=_editable_seats(subject),
             values=values,
             errors=errors,
-            problem=None if problem is None else problem.body(language, call.trace_id),
+            problem=None if problem is None else problem.body(language, request.trace_id),
         )
         if problem is not None:
             response.status = problem.status

@@ -150,9 +150,9 @@ class AddressProofs:
         except (DecryptionError, msgspec.DecodeError, binascii.Error, ValueError):
             return None
 
-    async def resolve(self, call: HttpRequest) -> tuple[_ConfirmationToken, Registration, CachedEvent]:
+    async def resolve(self, request: HttpRequest) -> tuple[_ConfirmationToken, Registration, CachedEvent]:
         """Resolve the confirmation link in the path. Raises `Problem` address_link_over."""
-        token = self.decrypt(call.params["proof"], _token_decoder, _PURPOSE, _PURPOSE)
+        token = self.decrypt(request.params["proof"], _token_decoder, _PURPOSE, _PURPOSE)
         if token is None:
             raise Problem("address_link_over")
         registration = await self._reads.find(lambda: self._ports.queries.registration(token.registration))
@@ -201,34 +201,34 @@ class EmailChangeOperations:
         )
 
     @html_page("GET", "/r/{link}/address", "addressPage", Audience.HOLDER)
-    async def page(self, call: HttpRequest) -> HttpResponse:
+    async def page(self, request: HttpRequest) -> HttpResponse:
         """Show the form for the new address, and the delivery status of the confirmation mail."""
-        subject, query = await self._registrations.resolve_for_page(call), lenient_query(call.scope)
+        subject, query = await self._registrations.resolve_for_page(request), lenient_query(request.scope)
         sent = self._proofs.decrypt(
             query.get("sent", ""), _sent_mail_decoder, subject.registration.id, _SENT_PURPOSE
         )
         if sent is None:
             person = await self._person(subject.registration, subject.seat)
             return await self._render_form(
-                call, subject, {"email": suggest_email_correction(person.email) or ""}
+                request, subject, {"email": suggest_email_correction(person.email) or ""}
             )
         fields = {"email": suggest_email_correction(sent.email) or sent.email}
-        return await self._render_form(call, subject, fields, sent=sent)
+        return await self._render_form(request, subject, fields, sent=sent)
 
     @html_page("POST", "/r/{link}/address", "addressForm", Audience.HOLDER)
-    async def request_change_from_page(self, call: HttpRequest) -> HttpResponse:
+    async def request_change_from_page(self, request: HttpRequest) -> HttpResponse:
         """Mail a confirmation link to the address in the form."""
-        values, subject = await self._pages.read_registration_form(call)
+        values, subject = await self._pages.read_registration_form(request)
         if RERENDER_FIELD in values:
-            return await self._render_form(call, subject, values)
+            return await self._render_form(request, subject, values)
         try:
             sent = await self._send_confirmation_link(
-                call, subject, values.get("email", "")[: limits.EMAIL_MAX_CHARS + 1]
+                request, subject, values.get("email", "")[: limits.EMAIL_MAX_CHARS + 1]
             )
         except Problem as problem:
-            return await self._render_form(call, subject, values, problem)
+            return await self._render_form(request, subject, values, problem)
         token = self._proofs.encrypt(sent, subject.registration.id, _SENT_PURPOSE)
-        return self._pages.redirect(call, f"/r/{subject.link}/address", f"&sent={token}")
+        return self._pages.redirect(request, f"/r/{subject.link}/address", f"&sent={token}")
 
     @Operation(
         "POST",
@@ -243,31 +243,31 @@ class EmailChangeOperations:
         answers={204: None},
         problems=(*BY_REF_CHANGING, "person_erased", "too_many_requests"),
     )
-    async def ask(self, call: HttpRequest) -> HttpResponse:
-        body = await call.json(_decoder, self._settings.current.body_max_bytes)
-        await self._send_confirmation_link(call, await self._registrations.resolve(call), body.email)
+    async def ask(self, request: HttpRequest) -> HttpResponse:
+        body = await request.json(_decoder, self._settings.current.body_max_bytes)
+        await self._send_confirmation_link(request, await self._registrations.resolve(request), body.email)
         return HttpResponse(204)
 
     @html_page("GET", "/a/{proof}", "newAddressPage", Audience.ADDRESSEE, "address_link_over")
-    async def show(self, call: HttpRequest) -> HttpResponse:
+    async def show(self, request: HttpRequest) -> HttpResponse:
         """Show the page behind the confirmation link, with a button to confirm."""
-        token, registration, entry = await self._proofs.resolve(call)
+        token, registration, entry = await self._proofs.resolve(request)
         new_link = self._link_if_confirmed(token, registration)
         if new_link is not None:
-            return self._pages.redirect(call, f"/r/{new_link}")
-        return await self._render_confirmation(call, token, registration, entry)
+            return self._pages.redirect(request, f"/r/{new_link}")
+        return await self._render_confirmation(request, token, registration, entry)
 
     @html_page("POST", "/a/{proof}", "newAddressForm", Audience.ADDRESSEE, "address_link_over")
-    async def confirm_from_page(self, call: HttpRequest) -> HttpResponse:
+    async def confirm_from_page(self, request: HttpRequest) -> HttpResponse:
         """Change the address, and redirect to the registration's new link."""
-        require_media_type(call.headers.get(b"content-type"), FORM_MEDIA_TYPES)
-        await call.body(self._settings.current.body_max_bytes)
-        token, registration, entry = await self._proofs.resolve(call)
+        require_media_type(request.headers.get(b"content-type"), FORM_MEDIA_TYPES)
+        await request.body(self._settings.current.body_max_bytes)
+        token, registration, entry = await self._proofs.resolve(request)
         try:
-            link = await self._confirm(call, token, registration, entry)
+            link = await self._confirm(request, token, registration, entry)
         except Problem as problem:
-            return await self._render_confirmation(call, token, registration, entry, problem)
-        return self._pages.redirect(call, f"/r/{link}", "&done=address")
+            return await self._render_confirmation(request, token, registration, entry, problem)
+        return self._pages.redirect(request, f"/r/{link}", "&done=address")
 
     @Operation(
         "POST",
@@ -287,13 +287,13 @@ class EmailChangeOperations:
             "upgrade_in_progress",
         ),
     )
-    async def confirm(self, call: HttpRequest) -> HttpResponse:
-        await call.discard_body(self._settings.current.body_max_bytes)
-        link = await self._confirm(call, *await self._proofs.resolve(call))
+    async def confirm(self, request: HttpRequest) -> HttpResponse:
+        await request.discard_body(self._settings.current.body_max_bytes)
+        link = await self._confirm(request, *await self._proofs.resolve(request))
         return json_response(AddressConfirmed(link, self._links.page(link)))
 
     async def _send_confirmation_link(
-        self, call: HttpRequest, subject: RegistrationAccess, email: str
+        self, request: HttpRequest, subject: RegistrationAccess, email: str
     ) -> _SentMail:
         """Validate the new address, and mail a confirmation link to it. Raises `Problem`."""
         registration, event = subject.registration, subject.entry.event
@@ -303,7 +303,9 @@ class EmailChangeOperations:
         if registration.status not in ACTIVE:
             raise Problem(Refusal.NOT_ACTIVE.value)
         person = await self._person(registration, subject.seat)
-        wait_s = self._rate_limits.take(self._rate_limits.address(call.scope, call.headers), registration.id)
+        wait_s = self._rate_limits.take(
+            self._rate_limits.address(request.scope, request.headers), registration.id
+        )
         if wait_s:
             raise Problem("too_many_requests").retry_after(wait_s)
         until_h = self._ports.clock.now_ms() // _HOUR_MS + limits.ADDRESS_LINK_H + 1
@@ -328,7 +330,7 @@ class EmailChangeOperations:
         return self._links.signer.link(token.registration, holder)
 
     async def _confirm(
-        self, call: HttpRequest, token: _ConfirmationToken, registration: Registration, entry: CachedEvent
+        self, request: HttpRequest, token: _ConfirmationToken, registration: Registration, entry: CachedEvent
     ) -> str:
         """Change the address, and notify the old one. Returns the new link. Raises `Problem`."""
         new_link = self._link_if_confirmed(token, registration)
@@ -337,28 +339,31 @@ class EmailChangeOperations:
         old_contact = await self._person(registration, token.seat)
         if same_email(old_contact.email, token.email):
             return self._link(token, token.holder)
-        request = RequestIdentity(
-            "POST /a/{proof}", token.registration, call.params["proof"][:256], False, Actor.REGISTRANT
+        request_identity = RequestIdentity(
+            "POST /a/{proof}", token.registration, request.params["proof"][:256], False, Actor.REGISTRANT
         )
         subject = RegistrationAccess(registration, entry, token.holder)
         body = ChangeBody(contact=ContactChange(email=token.email))
         command: Transfer | ChangeAnswers
         if token.seat:
             subject, command = await self._corrections.build_guest_email_command(
-                subject, token.seat, token.email, request
+                subject, token.seat, token.email, request_identity
             )
         else:
-            command = await self._corrections.build_command(body, subject, request)
+            command = await self._corrections.build_command(body, subject, request_identity)
         envelope = self._submitter.envelope(
-            request, entry, command, fingerprint_content((request.route, registration.id), body)
+            request_identity,
+            entry,
+            command,
+            fingerprint_content((request_identity.route, registration.id), body),
         )
         subject.add_preconditions(envelope)
         async with self._corrections.following.propagating(None, registration, command):
             outcome = await self._submitter.gateway.append_and_wait(
-                envelope, entry.partition, self._submitter.gateway.wait_default_s, call.trace
+                envelope, entry.partition, self._submitter.gateway.wait_default_s, request.trace
             )
         if isinstance(outcome, DecidedCommand) and outcome.decision.outcome is not Outcome.ACCEPTED:
-            raise self._submitter.refused(call, outcome)
+            raise self._submitter.refused(request, outcome)
         await self._notify_old_address(
             entry.event, old_contact, for_all=await self._applies_to_booking(registration, token.seat)
         )
@@ -389,7 +394,7 @@ class EmailChangeOperations:
 
     async def _render_form(
         self,
-        call: HttpRequest,
+        request: HttpRequest,
         subject: RegistrationAccess,
         values: dict[str, str],
         problem: Problem | None = None,
@@ -397,15 +402,15 @@ class EmailChangeOperations:
         sent: _SentMail | None = None,
     ) -> HttpResponse:
         pages, event = self._pages, subject.entry.event
-        await pages.load_branding(call, event.organizer, event.id)
-        language, person = pages.language(call), await self._person(subject.registration, subject.seat)
+        await pages.load_branding(request, event.organizer, event.id)
+        language, person = pages.language(request), await self._person(subject.registration, subject.seat)
         status = None if sent is None else await self._mailer.status(sent.letter)
         return pages.render_form(
-            call,
+            request,
             "address.html",
             values,
             problem,
-            event=event_view(pages.translated(call, event), language, self._ports.clock.now_ms()),
+            event=event_view(pages.translated(request, event), language, self._ports.clock.now_ms()),
             link=subject.link,
             redraws=f"/r/{subject.link}/address",
             present=person.email,
@@ -416,21 +421,21 @@ class EmailChangeOperations:
         )
 
     async def _render_confirmation(
-        self, call: HttpRequest, token: _ConfirmationToken, registration: Registration, entry: CachedEvent,
+        self, request: HttpRequest, token: _ConfirmationToken, registration: Registration, entry: CachedEvent,
         problem: Problem | None = None,
     ) -> HttpResponse:  # fmt: skip
         pages, event = self._pages, entry.event
-        await pages.load_branding(call, event.organizer, event.id)
-        language = pages.language(call)
+        await pages.load_branding(request, event.organizer, event.id)
+        language = pages.language(request)
         response = pages.page(
-            call,
+            request,
             "new_address.html",
-            event=event_view(pages.translated(call, event), language, self._ports.clock.now_ms()),
-            path=f"/a/{call.params['proof']}?lang={language}",
+            event=event_view(pages.translated(request, event), language, self._ports.clock.now_ms()),
+            path=f"/a/{request.params['proof']}?lang={language}",
             email=token.email,
             for_all=await self._applies_to_booking(registration, token.seat),
             friends=not token.seat and any(seat.box for seat in registration.mailed_tickets()),
-            problem=None if problem is None else problem.body(language, call.trace_id),
+            problem=None if problem is None else problem.body(language, request.trace_id),
         )
         if problem is not None:
             response.status = problem.status

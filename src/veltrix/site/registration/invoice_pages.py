@@ -41,30 +41,32 @@ class InvoicePages:
         self._invoices = invoices
 
     @html_page("GET", "/r/{link}/invoice", "invoicePage", Audience.EVERYBODY)
-    async def redirect_to_registration(self, call: HttpRequest) -> HttpResponse:
+    async def redirect_to_registration(self, request: HttpRequest) -> HttpResponse:
         """The form's URL was opened with GET: redirect to the registration."""
-        return self._pages.redirect(call, f"/r/{call.params['link']}")
+        return self._pages.redirect(request, f"/r/{request.params['link']}")
 
     @html_page("POST", "/r/{link}/invoice", "invoiceForm", Audience.CONTACT)
-    async def issue(self, call: HttpRequest) -> HttpResponse:
+    async def issue(self, request: HttpRequest) -> HttpResponse:
         """Issue an invoice to the buyer named in the form."""
-        values, subject = await self._pages.read_registration_form(call)
+        values, subject = await self._pages.read_registration_form(request)
         page_subject, subject = subject, await self._invoices.together.first(subject, None)
-        request = self._pages.request(subject, "invoice", values)
+        identity = self._pages.request(subject, "invoice", values)
         buyer = Buyer(**{name: values.get(name, "").strip() for name in BUYER_FIELDS})
 
         async def submit(command: IssueInvoice) -> HttpResponse:
             content = msgspec.json.encode(buyer).decode()
-            return await self._pages.submit_and_redirect(call, subject, request, command, content)
+            return await self._pages.submit_and_redirect(request, subject, identity, command, content)
 
         try:
-            await self._invoices.write(subject, buyer, self._pages.language(call), submit)
+            await self._invoices.write(subject, buyer, self._pages.language(request), submit)
         except Problem as problem:
             if is_decided(problem):
-                page_subject = await self._registrations.resolve_for_page(call)
+                page_subject = await self._registrations.resolve_for_page(request)
             form_values = {f"buyer.{name}": getattr(buyer, name) for name in BUYER_FIELDS}
-            return await self._registration_pages.page(call, page_subject, problem=problem, typed=form_values)
-        return self._pages.redirect(call, f"/r/{page_subject.link}", "&done=invoice#invoice")
+            return await self._registration_pages.page(
+                request, page_subject, problem=problem, typed=form_values
+            )
+        return self._pages.redirect(request, f"/r/{page_subject.link}", "&done=invoice#invoice")
 
 
 class InvoicePart:
@@ -74,11 +76,11 @@ class InvoicePart:
         self._pages = pages
         self._invoices = invoices
 
-    async def part(self, call: HttpRequest, subject: RegistrationAccess) -> dict[str, Any] | None:
+    async def part(self, request: HttpRequest, subject: RegistrationAccess) -> dict[str, Any] | None:
         """The template data: the invoices, and a form if there is something to pay for. None without the
         organizer's invoice details, or if there is nothing to show."""
         subject = await self._invoices.together.first(subject, None)
-        registration, language = subject.registration, self._pages.language(call)
+        registration, language = subject.registration, self._pages.language(request)
         paid_minor = 0 if registration.payment is UNSET else registration.payment.paid_minor
         has_costs = registration.invoices or registration.total_minor() or paid_minor
         if subject.seat is not None or not (has_costs or await self._invoices.total_minor(subject)):

@@ -82,42 +82,42 @@ class MailPreferencePages:
         self._tickets = tickets
 
     @_preferences_page("GET", _UNSUBSCRIBE_ROUTE, "unsubscribePage", Audience.SUBSCRIBER)
-    async def show_by_token(self, call: HttpRequest) -> HttpResponse:
+    async def show_by_token(self, request: HttpRequest) -> HttpResponse:
         """The page behind the unsubscribe link of a mail."""
-        organizer, addresses = self._recipient_from_token(call)
-        return await self._render(call, organizer, addresses, _unsubscribe_path(call))
+        organizer, addresses = self._recipient_from_token(request)
+        return await self._render(request, organizer, addresses, _unsubscribe_path(request))
 
     @_preferences_page("POST", _UNSUBSCRIBE_ROUTE, "unsubscribe", Audience.SUBSCRIBER)
-    async def unsubscribe(self, call: HttpRequest) -> HttpResponse:
+    async def unsubscribe(self, request: HttpRequest) -> HttpResponse:
         """Save a choice from the page, or from a mail client's one-click unsubscribe button."""
-        organizer, addresses = self._recipient_from_token(call)
-        content_type = media_type(call.headers.get(b"content-type"))
+        organizer, addresses = self._recipient_from_token(request)
+        content_type = media_type(request.headers.get(b"content-type"))
         if content_type:
-            require_media_type(call.headers.get(b"content-type"), _FORM_MEDIA_TYPES)
-        raw = await call.body(self._settings.current.body_max_bytes)
+            require_media_type(request.headers.get(b"content-type"), _FORM_MEDIA_TYPES)
+        raw = await request.body(self._settings.current.body_max_bytes)
         if _ONE_CLICK_FIELD in raw and _ONE_CLICK in raw:
-            await self._set_subscription(organizer, addresses, call.params["category"], subscribed=False)
-            return await self._render(call, organizer, addresses, _unsubscribe_path(call), done=STOP)
-        return await self._save_form(call, raw, organizer, addresses, _unsubscribe_path(call))
+            await self._set_subscription(organizer, addresses, request.params["category"], subscribed=False)
+            return await self._render(request, organizer, addresses, _unsubscribe_path(request), done=STOP)
+        return await self._save_form(request, raw, organizer, addresses, _unsubscribe_path(request))
 
     @_preferences_page("GET", "/r/{link}/mail", "mailChoicesPage", Audience.HOLDER)
-    async def show_by_link(self, call: HttpRequest) -> HttpResponse:
+    async def show_by_link(self, request: HttpRequest) -> HttpResponse:
         """Show the preferences behind a registration's link, read-only."""
-        subject = await self._registrations.resolve_for_page(call)
+        subject = await self._registrations.resolve_for_page(request)
         organizer, addresses = await self._recipient_from_link(subject)
         return await self._render(
-            call, organizer, addresses, f"/r/{subject.link}/mail", back=f"/r/{subject.link}"
+            request, organizer, addresses, f"/r/{subject.link}/mail", back=f"/r/{subject.link}"
         )
 
     @_preferences_page("POST", "/r/{link}/mail", "mailChoicesForm", Audience.HOLDER)
-    async def send_preferences_link(self, call: HttpRequest) -> HttpResponse:
+    async def send_preferences_link(self, request: HttpRequest) -> HttpResponse:
         """Send the ticket mail again, because it contains the link that changes the preferences."""
-        require_media_type(call.headers.get(b"content-type"), _FORM_MEDIA_TYPES[:1])
-        await call.body(self._settings.current.body_max_bytes)
-        subject = await self._registrations.resolve_for_page(call)
+        require_media_type(request.headers.get(b"content-type"), _FORM_MEDIA_TYPES[:1])
+        await request.body(self._settings.current.body_max_bytes)
+        subject = await self._registrations.resolve_for_page(request)
         await self._recipient_from_link(subject)
         await self._tickets.send_to(subject.entry, subject.person)
-        return self._pages.redirect(call, f"/r/{subject.link}/mail", "&done=sent")
+        return self._pages.redirect(request, f"/r/{subject.link}/mail", "&done=sent")
 
     @Operation(
         "GET",
@@ -131,9 +131,9 @@ class MailPreferencePages:
         answers=_RESPONSES,
         problems=(*BY_REF, "person_erased"),
     )
-    async def read(self, call: HttpRequest) -> HttpResponse:
-        call.query()
-        organizer, addresses = await self._recipient_from_link(await self._registrations.resolve(call))
+    async def read(self, request: HttpRequest) -> HttpResponse:
+        request.query()
+        organizer, addresses = await self._recipient_from_link(await self._registrations.resolve(request))
         return json_response(Preferences(await self._subscriptions(organizer, addresses)))
 
     @Operation(
@@ -153,22 +153,22 @@ class MailPreferencePages:
         answers=_RESPONSES,
         problems=(*BY_REF, "person_erased", "organizers_only"),
     )
-    async def change(self, call: HttpRequest) -> HttpResponse:
-        body = await call.json(_decoder, self._settings.current.body_max_bytes)
+    async def change(self, request: HttpRequest) -> HttpResponse:
+        body = await request.json(_decoder, self._settings.current.body_max_bytes)
         unknown = [name for name in body.categories if name not in CATEGORIES]
         if unknown:
             expected = {"expected": ", ".join(CATEGORIES)}
             raise invalid_body(*(FieldFault("/categories", "wrong_value", expected) for _ in unknown[:1]))
-        subject = await self._registrations.resolve(call)
+        subject = await self._registrations.resolve(request)
         organizer, addresses = await self._recipient_from_link(subject)
         for category, subscribed in body.categories.items():
             await self._set_subscription(organizer, addresses, category, subscribed=subscribed)
         return json_response(Preferences(await self._subscriptions(organizer, addresses)))
 
-    def _recipient_from_token(self, call: HttpRequest) -> tuple[str, list[str]]:
+    def _recipient_from_token(self, request: HttpRequest) -> tuple[str, list[str]]:
         """The organizer and address hash of an unsubscribe link. Raises `Problem` unknown_choice."""
-        organizer, category = call.params["organizer"], call.params["category"]
-        address = self._signer.read_choice(call.params["token"], organizer, category)
+        organizer, category = request.params["organizer"], request.params["category"]
+        address = self._signer.read_choice(request.params["token"], organizer, category)
         if address is None or category not in CATEGORIES:
             raise Problem("unknown_choice")
         return organizer, [address]
@@ -183,14 +183,14 @@ class MailPreferencePages:
         return organizer, address_hashes(self._hashes, organizer, stored_email_forms(person.email))
 
     async def _save_form(
-        self, call: HttpRequest, raw: bytes, organizer: str, addresses: Sequence[str], path: str
+        self, request: HttpRequest, raw: bytes, organizer: str, addresses: Sequence[str], path: str
     ) -> HttpResponse:
         values = read_form(raw)
         category, choice = values.get("category", ""), values.get("choice", "")
         if category not in CATEGORIES or choice not in (STOP, RECEIVE):
             raise invalid_body()
         await self._set_subscription(organizer, addresses, category, subscribed=choice == RECEIVE)
-        return self._pages.redirect(call, path, f"&done={choice}")
+        return self._pages.redirect(request, path, f"&done={choice}")
 
     async def _set_subscription(
         self, organizer: str, addresses: Sequence[str], category: str, *, subscribed: bool
@@ -218,7 +218,7 @@ class MailPreferencePages:
 
     async def _render(
         self,
-        call: HttpRequest,
+        request: HttpRequest,
         organizer: str,
         addresses: Sequence[str],
         path: str,
@@ -226,10 +226,10 @@ class MailPreferencePages:
         back: str = "",
         done: str = "",
     ) -> HttpResponse:
-        language = self._pages.language(call)
-        await self._pages.load_branding(call, organizer)
+        language = self._pages.language(request)
+        await self._pages.load_branding(request, organizer)
         if not done:
-            done = lenient_query(call.scope).get("done", "")
+            done = lenient_query(request.scope).get("done", "")
         recipient = (organizer, addresses[0])
         suppressions = await suppressions_of(self._notification_ports, organizer, addresses)
         receives_nothing = any(suppression.category == EVERY_CATEGORY for suppression in suppressions)
@@ -242,9 +242,9 @@ class MailPreferencePages:
         }
         suppressed = {suppression.category for suppression in suppressions}
         return self._pages.page(
-            call,
+            request,
             "mail_preferences.html",
-            organizer=call.branding.name or organizer,
+            organizer=request.branding.name or organizer,
             path=f"{path}?lang={language}",
             back=f"{back}?lang={language}" if back else "",
             nothing=receives_nothing,
@@ -256,5 +256,5 @@ class MailPreferencePages:
         )
 
 
-def _unsubscribe_path(call: HttpRequest) -> str:
-    return "/u/{organizer}/{category}/{token}".format_map(call.params)
+def _unsubscribe_path(request: HttpRequest) -> str:
+    return "/u/{organizer}/{category}/{token}".format_map(request.params)

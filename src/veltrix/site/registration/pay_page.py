@@ -41,17 +41,17 @@ class PayPages:
         self._clock = clock
 
     @html_page("POST", "/r/{link}/pay", "payForm", Audience.CONTACT)
-    async def pay(self, call: HttpRequest) -> HttpResponse:
+    async def pay(self, request: HttpRequest) -> HttpResponse:
         """Start a payment, and forward to the provider's checkout."""
-        values, subject = await self._pages.read_registration_form(call)
-        request = self._pages.request(subject, "pay", values)
+        values, subject = await self._pages.read_registration_form(request)
+        identity = self._pages.request(subject, "pay", values)
         try:
-            record = await self.begin(call, subject, request)
+            record = await self.begin(request, subject, identity)
         except Problem as problem:
             if is_decided(problem):
-                subject = await self._registrations.resolve_for_page(call)
-            return await self._registration_pages.page(call, subject, problem=problem)
-        return self.forward_to_provider(call, record, f"/r/{subject.link}")
+                subject = await self._registrations.resolve_for_page(request)
+            return await self._registration_pages.page(request, subject, problem=problem)
+        return self.forward_to_provider(request, record, f"/r/{subject.link}")
 
     async def _open_payment(self, subject: RegistrationAccess) -> Record[PaymentRecord] | None:
         """The open payment that this page's button started. It may cover only other occurrences of the
@@ -64,34 +64,34 @@ class PayPages:
 
     async def begin(
         self,
-        call: HttpRequest,
+        request: HttpRequest,
         subject: RegistrationAccess,
-        request: RequestIdentity,
+        identity: RequestIdentity,
         *,
         at_door: bool = False,
     ) -> Record[PaymentRecord]:
         """Start the payment of a registration's amount due. Raises `Problem`."""
 
         async def submit(command: OpenPayment) -> HttpResponse:
-            return await self._pages.submit_and_redirect(call, subject, request, command, command.payment)
+            return await self._pages.submit_and_redirect(request, subject, identity, command, command.payment)
 
-        organizer, language = subject.entry.event.organizer, self._pages.language(call)
+        organizer, language = subject.entry.event.organizer, self._pages.language(request)
         return await self._payments.begin(
             organizer, subject.registration, language, submit, at_door=at_door, on_page=True
         )
 
     @html_page("GET", "/r/{link}/pay", "payPage", Audience.CONTACT)
-    async def wait(self, call: HttpRequest) -> HttpResponse:
+    async def wait(self, request: HttpRequest) -> HttpResponse:
         """Wait until the provider has opened the payment."""
-        subject = await self._registrations.resolve_for_page(call)
-        await self._pages.load_branding(call, subject.entry.event.organizer, subject.entry.event.id)
-        return self.forward_to_provider(call, await self._open_payment(subject), f"/r/{subject.link}")
+        subject = await self._registrations.resolve_for_page(request)
+        await self._pages.load_branding(request, subject.entry.event.organizer, subject.entry.event.id)
+        return self.forward_to_provider(request, await self._open_payment(subject), f"/r/{subject.link}")
 
     @html_page("GET", "/r/{link}/paid", "paidPage", Audience.CONTACT)
-    async def return_from_provider(self, call: HttpRequest) -> HttpResponse:
+    async def return_from_provider(self, request: HttpRequest) -> HttpResponse:
         """The payer returns from the provider: check the payment's status. If the provider does not report it
         now, the page does not ask for payment, because the payer may have paid."""
-        subject, now_ms = await self._registrations.resolve_for_page(call), self._clock.now_ms()
+        subject, now_ms = await self._registrations.resolve_for_page(request), self._clock.now_ms()
         record = await self._payments.opened(subject.entry.event.organizer, subject.registration)
         if record is not None:
             record = await self._payments.advance(record)
@@ -99,20 +99,20 @@ class PayPages:
         if record is not None and record.value.stage is not Stage.PAID:
             unsure = record.value.stage is Stage.OPEN and record.value.looked_ms < now_ms
             done = "paying" if unsure else "unpaid"
-        return self._pages.redirect(call, f"/r/{subject.link}", f"&done={done}")
+        return self._pages.redirect(request, f"/r/{subject.link}", f"&done={done}")
 
     def forward_to_provider(
-        self, call: HttpRequest, record: Record[PaymentRecord] | None, return_path: str
+        self, request: HttpRequest, record: Record[PaymentRecord] | None, return_path: str
     ) -> HttpResponse:
         """Render the page that forwards to the provider, or redirect to `return_path` if no payment is open.
         Forwarding cannot be a redirect, because the CSP (`form-action`) lets a form lead only to this
         site."""
         if record is None or record.value.stage not in (Stage.WAITING, Stage.OPEN):
             unopened = record is None or record.value.problem
-            return self._pages.redirect(call, return_path, "&done=unopened" if unopened else "")
+            return self._pages.redirect(request, return_path, "&done=unopened" if unopened else "")
         wait_s = self._payments.wait_s(record)
         return self._pages.page(
-            call,
+            request,
             "pay.html",
             here=return_path,
             url=record.value.url,
@@ -129,37 +129,37 @@ class PracticeCheckoutPages:
         self._practice = practice
 
     @html_page("GET", "/practice-payments/{payment}", "practicePaymentPage", Audience.EVERYBODY)
-    async def show(self, call: HttpRequest) -> HttpResponse:
-        return self._render(call, await self._load_payment(call))
+    async def show(self, request: HttpRequest) -> HttpResponse:
+        return self._render(request, await self._load_payment(request))
 
     @html_page("POST", "/practice-payments/{payment}", "practicePaymentForm", Audience.EVERYBODY)
-    async def pay(self, call: HttpRequest) -> HttpResponse:
+    async def pay(self, request: HttpRequest) -> HttpResponse:
         """Simulate a payment or a declined card, or return without paying."""
-        require_media_type(call.headers.get(b"content-type"), FORM_MEDIA_TYPES)
-        action = read_form(await call.body(limits.PROVIDER_NOTICE_MAX_BYTES)).get("do", "")
-        record = await self._load_payment(call)
+        require_media_type(request.headers.get(b"content-type"), FORM_MEDIA_TYPES)
+        action = read_form(await request.body(limits.PROVIDER_NOTICE_MAX_BYTES)).get("do", "")
+        record = await self._load_payment(request)
         if action == "decline":
-            return self._pages.redirect(call, f"/practice-payments/{record.id}", "&declined=1")
+            return self._pages.redirect(request, f"/practice-payments/{record.id}", "&declined=1")
         if action == "pay":
             record = await self._practice.end(record.id, ProviderPaymentState.PAID)
         return HttpResponse(303, b"", [(b"location", record.value.back_url.encode()), *SECURITY_HEADERS])
 
-    async def _load_payment(self, call: HttpRequest) -> Record[PracticePayment]:
+    async def _load_payment(self, request: HttpRequest) -> Record[PracticePayment]:
         try:
-            return await self._practice.found(call.params["payment"])
+            return await self._practice.found(request.params["payment"])
         except Rejected:
             raise Problem("not_found") from None
 
-    def _render(self, call: HttpRequest, record: Record[PracticePayment]) -> HttpResponse:
+    def _render(self, request: HttpRequest, record: Record[PracticePayment]) -> HttpResponse:
         payment = record.value
-        price = amount(payment.amount_minor, payment.currency, self._pages.language(call))
+        price = amount(payment.amount_minor, payment.currency, self._pages.language(request))
         finished = payment.state is not ProviderPaymentState.OPEN
         return self._pages.page(
-            call,
+            request,
             "practice_payment.html",
             title=payment.title,
             price=price,
-            declined=not finished and "declined" in lenient_query(call.scope),
+            declined=not finished and "declined" in lenient_query(request.scope),
             over=finished,
             back_url=payment.back_url,
         )

@@ -30,15 +30,15 @@ class RefundAccountPages:
         self._registration_pages = registration_pages
 
     @html_page("GET", "/r/{link}/refund-account", "refundAccountPage", Audience.EVERYBODY)
-    async def redirect_to_registration(self, call: HttpRequest) -> HttpResponse:
+    async def redirect_to_registration(self, request: HttpRequest) -> HttpResponse:
         """The form's URL was opened with GET: redirect to the registration."""
-        return self._pages.redirect(call, f"/r/{quote(call.params['link'])}")
+        return self._pages.redirect(request, f"/r/{quote(request.params['link'])}")
 
     @html_page("POST", "/r/{link}/refund-account", "refundAccountForm", Audience.CONTACT)
-    async def save(self, call: HttpRequest) -> HttpResponse:
+    async def save(self, request: HttpRequest) -> HttpResponse:
         """Store the bank account for all occurrences of the booking whose refunds the page shows as one
         sum."""
-        values, subject = await self._pages.read_registration_form(call)
+        values, subject = await self._pages.read_registration_form(request)
         summed = await self._booked_occurrences.cancelled_with(subject.registration)
         occurrences = [
             occurrence for occurrence in summed if may_owe_transfer(occurrence.registration)
@@ -47,5 +47,5 @@ class RefundAccountPages:
             account = account_of(values.get("account_holder", ""), values.get("iban", ""))
             await self._refund_files.enter_for_all(occurrences, account)
         except Problem as problem:
-            return await self._registration_pages.page(call, subject, problem=problem, typed=values)
-        return self._pages.redirect(call, f"/r/{subject.link}", "&done=refund_account")
+            return await self._registration_pages.page(request, subject, problem=problem, typed=values)
+        return self._pages.redirect(request, f"/r/{subject.link}", "&done=refund_account")

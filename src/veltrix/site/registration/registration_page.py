@@ -165,7 +165,7 @@ class RegistrationRenderer:
 
     async def page(
         self,
-        call: HttpRequest,
+        request: HttpRequest,
         subject: RegistrationAccess,
         message: str = "",
         problem: Problem | None = None,
@@ -173,9 +173,9 @@ class RegistrationRenderer:
     ) -> HttpResponse:
         """Render the page with a message or a problem. `typed` holds the form values to show again."""
         pages = self._pages
-        await pages.load_branding(call, subject.entry.event.organizer, subject.entry.event.id)
-        registration, event = subject.registration, pages.translated(call, subject.entry.event)
-        language, now_ms = pages.language(call), self._clock.now_ms()
+        await pages.load_branding(request, subject.entry.event.organizer, subject.entry.event.id)
+        registration, event = subject.registration, pages.translated(request, subject.entry.event)
+        language, now_ms = pages.language(request), self._clock.now_ms()
         viewer = await self._viewers.viewer(subject, event, language, now_ms)
         refund_account, fixed = await self._viewers.refund_account(subject, viewer)
         errors = (
@@ -185,9 +185,9 @@ class RegistrationRenderer:
         trouble = DeliveryProblem.NONE
         if view.email:
             trouble = await self._mail_reach.mail_trouble(event.organizer, view.email)
-        parts = {name: await part(call, subject) for name, part in self._parts.items()}
+        parts = {name: await part(request, subject) for name, part in self._parts.items()}
         response = pages.page(
-            call,
+            request,
             "registration.html",
             back=refund_account,
             fixed=fixed,
@@ -203,9 +203,9 @@ class RegistrationRenderer:
             single=subject.seat,
             version=registration.version,
             key=pages.new_idempotency_key(),
-            wallets=wallets_for_device(call.headers, self._settings.current.wallets),
+            wallets=wallets_for_device(request.headers, self._settings.current.wallets),
             said=message,
-            problem=None if problem is None else problem.body(language, call.trace_id),
+            problem=None if problem is None else problem.body(language, request.trace_id),
         )
         if problem is not None:
             response.status = problem.status
@@ -234,23 +234,23 @@ class RegistrationPages:
         self._renderer = renderer
 
     @html_page("GET", "/r/{link}", "registrationPage", Audience.HOLDER)
-    async def show(self, call: HttpRequest) -> HttpResponse:
+    async def show(self, request: HttpRequest) -> HttpResponse:
         """Show the page. An unclaimed ticket redirects to its form, and on the day of the event the link
         redirects to the tickets."""
-        subject = await self._registrations.resolve_for_page(call)
+        subject = await self._registrations.resolve_for_page(request)
         registration = subject.registration
-        query = lenient_query(call.scope)
+        query = lenient_query(request.scope)
         await self._payments.poll_soon(subject.entry.event.organizer, registration)
         if subject.is_unclaimed and can_change(registration, subject.entry.event):
-            return self._pages.redirect(call, f"/r/{subject.link}/change")
+            return self._pages.redirect(request, f"/r/{subject.link}/change")
         if not query.keys() & {"all", "done"} and should_show_tickets_first(subject, self._clock.now_ms()):
-            return self._pages.redirect(call, f"/r/{subject.link}/tickets")
-        response = await self._renderer.page(call, subject, self._confirmation(call, subject))
+            return self._pages.redirect(request, f"/r/{subject.link}/tickets")
+        response = await self._renderer.page(request, subject, self._confirmation(request, subject))
         if query.get("done") == "register" and subject.seat is None:
             # The event's page then asks before the same address is registered again.
             response.headers.append(
                 self._recent_cookie.set_cookie_header(
-                    call.headers,
+                    request.headers,
                     registration.event,
                     registration.person,
                     registration.decided_ms,
@@ -262,36 +262,36 @@ class RegistrationPages:
     @html_page("GET", "/r/{link}/confirm", "confirmPage", Audience.EVERYBODY)
     @html_page("GET", "/r/{link}/cancel", "cancelPage", Audience.EVERYBODY)
     @html_page("GET", "/r/{link}/addons", "addonsPage", Audience.EVERYBODY)
-    async def redirect_to_registration(self, call: HttpRequest) -> HttpResponse:
+    async def redirect_to_registration(self, request: HttpRequest) -> HttpResponse:
         """A form's URL was opened with GET, for example by a reload: redirect to the registration."""
-        return self._pages.redirect(call, f"/r/{quote(call.params['link'])}")
+        return self._pages.redirect(request, f"/r/{quote(request.params['link'])}")
 
     @html_page("POST", "/r/{link}/confirm", "confirmForm", Audience.CONTACT)
-    async def confirm(self, call: HttpRequest) -> HttpResponse:
-        values, subject = await self._pages.read_registration_form(call)
-        return await self._submit(call, "confirm", values, subject, ConfirmHold(subject.registration.id))
+    async def confirm(self, request: HttpRequest) -> HttpResponse:
+        values, subject = await self._pages.read_registration_form(request)
+        return await self._submit(request, "confirm", values, subject, ConfirmHold(subject.registration.id))
 
     @html_page("POST", "/r/{link}/cancel", "cancelForm", Audience.HOLDER)
-    async def cancel(self, call: HttpRequest) -> HttpResponse:
+    async def cancel(self, request: HttpRequest) -> HttpResponse:
         """Cancel the registration, a ticket or an add-on."""
-        values, subject = await self._pages.read_registration_form(call)
+        values, subject = await self._pages.read_registration_form(request)
         try:
             await self._registrations.check_cancellable_separately(subject)
         except Problem as problem:
-            return await self._renderer.page(call, subject, problem=problem)
+            return await self._renderer.page(request, subject, problem=problem)
         command = Cancel(subject.registration.id, parse_seat_number(values))
-        return await self._submit(call, "cancel", values, subject, command)
+        return await self._submit(request, "cancel", values, subject, command)
 
     @html_page("POST", "/r/{link}/addons", "addonsForm", Audience.CONTACT)
-    async def add_addon(self, call: HttpRequest) -> HttpResponse:
-        values, subject = await self._pages.read_registration_form(call)
+    async def add_addon(self, request: HttpRequest) -> HttpResponse:
+        values, subject = await self._pages.read_registration_form(request)
         category = values.get("category", "")[:_KEY_MAX_CHARS]
         command = ChooseAddOn(subject.registration.id, parse_seat_number(values) or 0, category)
-        return await self._submit(call, "addons", values, subject, command)
+        return await self._submit(request, "addons", values, subject, command)
 
     async def _submit(
         self,
-        call: HttpRequest,
+        request: HttpRequest,
         name: str,
         values: dict[str, str],
         subject: RegistrationAccess,
@@ -304,21 +304,21 @@ class RegistrationPages:
             content = str(parse_seat_number(values))
             if isinstance(command, ChooseAddOn):
                 content += f" {command.category}"
-            request = self._pages.request(subject, name, values)
-            return await self._pages.submit_and_redirect(call, subject, request, command, content)
+            identity = self._pages.request(subject, name, values)
+            return await self._pages.submit_and_redirect(request, subject, identity, command, content)
         except Problem as problem:
             if is_decided(problem):
-                subject = await self._registrations.resolve_for_page(call)
-            return await self._renderer.page(call, subject, problem=problem)
+                subject = await self._registrations.resolve_for_page(request)
+            return await self._renderer.page(request, subject, problem=problem)
 
-    def _confirmation(self, call: HttpRequest, subject: RegistrationAccess) -> str:
+    def _confirmation(self, request: HttpRequest, subject: RegistrationAccess) -> str:
         """The confirmation message after a redirect, if it is still true."""
-        query, text = lenient_query(call.scope), texts(self._pages.language(call), "pages")
+        query, text = lenient_query(request.scope), texts(self._pages.language(request), "pages")
         registration: Registration = subject.registration
         done, number, status = query.get("done", ""), query.get("seat", ""), registration.status
         seat = next((candidate for candidate in registration.seats if str(candidate.number) == number), None)
         if done == "cancel" and status is not RegistrationStatus.CANCELLED:
-            return self._cancellation_message(call, subject, seat) if seat and not seat.active else ""
+            return self._cancellation_message(request, subject, seat) if seat and not seat.active else ""
         if done == "addons" and (seat is None or not seat.active):
             return ""
         is_due = registration.payment_state() is PaymentState.DUE
@@ -327,17 +327,17 @@ class RegistrationPages:
         if done in _HIDDEN_IF_EVENT_CANCELLED and subject.entry.event.status is EventStatus.CANCELLED:
             return ""
         if done == "invoice":
-            return str(texts(self._pages.language(call), "invoices")["page"]["done"])
+            return str(texts(self._pages.language(request), "invoices")["page"]["done"])
         return text.get(f"done_{done}", "") if _STATUS_AFTER_ACTION.get(done, status) is status else ""
 
-    def _cancellation_message(self, call: HttpRequest, subject: RegistrationAccess, seat: Seat) -> str:
+    def _cancellation_message(self, request: HttpRequest, subject: RegistrationAccess, seat: Seat) -> str:
         """The message that confirms a cancellation: it names an add-on by its title, and a ticket by its
         position."""
-        text: Mapping[str, str] = texts(self._pages.language(call), "pages")
+        text: Mapping[str, str] = texts(self._pages.language(request), "pages")
         if seat.addon is UNSET:
             return text["done_seat"].format(number=subject.registration.place_of(seat.number))
-        category = self._pages.translated(call, subject.entry.event).spec.category(seat.category)
-        title = category.title.best(self._pages.language(call)) if category else seat.category
+        category = self._pages.translated(request, subject.entry.event).spec.category(seat.category)
+        title = category.title.best(self._pages.language(request)) if category else seat.category
         return text["done_addon"].format(addon=title)
 
 

@@ -62,21 +62,21 @@ class TicketTransferPages:
         self._offers = offers
 
     @html_page("GET", "/r/{link}/offer", "offerMadePage", Audience.EVERYBODY, *BY_LINK)
-    async def redirect_to_registration(self, call: HttpRequest) -> HttpResponse:
+    async def redirect_to_registration(self, request: HttpRequest) -> HttpResponse:
         """The URL of the button was opened with GET: redirect to the registration."""
-        return self._pages.redirect(call, f"/r/{quote(call.params['link'])}")
+        return self._pages.redirect(request, f"/r/{quote(request.params['link'])}")
 
     @html_page("POST", "/r/{link}/offer", "offerForm", Audience.HOLDER, *BY_LINK)
-    async def create_offer(self, call: HttpRequest) -> HttpResponse:
+    async def create_offer(self, request: HttpRequest) -> HttpResponse:
         """Show an offer link to share. Nothing is stored or changed, so this can be repeated."""
-        values, subject = await self._pages.read_registration_form(call)
+        values, subject = await self._pages.read_registration_form(request)
         number = parse_seat_number(values) or 0
         try:
             offer = await self._offers.build_offer(subject, number)
         except Problem as problem:
-            return await self._registration_pages.page(call, subject, problem=problem)
-        await self._pages.load_branding(call, subject.entry.event.organizer, subject.entry.event.id)
-        event, language = self._pages.translated(call, subject.entry.event), self._pages.language(call)
+            return await self._registration_pages.page(request, subject, problem=problem)
+        await self._pages.load_branding(request, subject.entry.event.organizer, subject.entry.event.id)
+        event, language = self._pages.translated(request, subject.entry.event), self._pages.language(request)
         text, view = texts(language, "pages"), event_view(event, language, self._ports.clock.now_ms())
         waitlisted = subject.registration.status is RegistrationStatus.WAITLISTED
         message = text["offer_message_waits" if waitlisted else "offer_message"].format(
@@ -84,7 +84,7 @@ class TicketTransferPages:
         )
         subject_line = text["offer_subject_waits" if waitlisted else "offer_subject"].format(title=view.title)
         return self._pages.page(
-            call,
+            request,
             "offer_made.html",
             event=view,
             link=subject.link,
@@ -99,60 +99,62 @@ class TicketTransferPages:
         )
 
     @html_page("GET", "/o/{offer}", "offerPage", Audience.RECEIVER, "offer_over")
-    async def show(self, call: HttpRequest) -> HttpResponse:
+    async def show(self, request: HttpRequest) -> HttpResponse:
         """Show the offered ticket, and the form to accept it."""
-        return await self._render_offer(call, {"key": self._pages.new_idempotency_key()})
+        return await self._render_offer(request, {"key": self._pages.new_idempotency_key()})
 
     @html_page("POST", "/o/{offer}", "acceptForm", Audience.RECEIVER, "offer_over")
-    async def accept(self, call: HttpRequest) -> HttpResponse:
+    async def accept(self, request: HttpRequest) -> HttpResponse:
         """Accept the ticket, and redirect to the new holder's page."""
-        require_media_type(call.headers.get(b"content-type"), FORM_MEDIA_TYPES)
-        values = read_form(await call.body(self._settings.current.body_max_bytes))
+        require_media_type(request.headers.get(b"content-type"), FORM_MEDIA_TYPES)
+        values = read_form(await request.body(self._settings.current.body_max_bytes))
         if RERENDER_FIELD in values:
-            return await self._render_offer(call, values)
+            return await self._render_offer(request, values)
         if not is_strong_key(values.get("key", "")):
             raise Problem("weak_key")
-        request = RequestIdentity(
-            _ROUTE, call.params["offer"].lower(), values["key"][:256], False, Actor.REGISTRANT
+        request_identity = RequestIdentity(
+            _ROUTE, request.params["offer"].lower(), values["key"][:256], False, Actor.REGISTRANT
         )
         try:
-            subject, seat = await self._offers.resolve_offer(call.params["offer"])
+            subject, seat = await self._offers.resolve_offer(request.params["offer"])
         except Problem:
-            earlier_path = await self._accepted_before(call.params["offer"], request)
+            earlier_path = await self._accepted_before(request.params["offer"], request_identity)
             if earlier_path is None:
                 raise
-            return self._pages.redirect(call, earlier_path)
+            return self._pages.redirect(request, earlier_path)
         try:
             return self._pages.redirect(
-                call, await self._transfer_ticket(call, values, request, subject, seat)
+                request, await self._transfer_ticket(request, values, request_identity, subject, seat)
             )
         except Problem as problem:
             values["key"] = self._pages.new_idempotency_key()
-            return await self._render_offer(call, values, problem)
+            return await self._render_offer(request, values, problem)
 
     async def _transfer_ticket(
         self,
-        call: HttpRequest,
+        request: HttpRequest,
         values: dict[str, str],
-        request: RequestIdentity,
+        identity: RequestIdentity,
         subject: RegistrationAccess,
         seat: Seat,
     ) -> str:
         """Transfer the ticket. Returns the path of the new holder's page. Raises `Problem`."""
         event = subject.entry.event
         body = _build_transfer_body(values, subject, seat, self._settings.current.private_domains)
-        locale = self._pages.mail_locale(call, event)
-        command = await self._registrations.transfer_command(subject, body, request, locale)
-        content = fingerprint_content((request.route, subject.registration.id), canonical_json(body).decode())
-        envelope = self._submitter.envelope(request, subject.entry, command, content)
+        locale = self._pages.mail_locale(request, event)
+        command = await self._registrations.transfer_command(subject, body, identity, locale)
+        content = fingerprint_content(
+            (identity.route, subject.registration.id), canonical_json(body).decode()
+        )
+        envelope = self._submitter.envelope(identity, subject.entry, command, content)
         subject.add_preconditions(envelope)
         outcome = await self._submitter.gateway.append_and_wait(
-            envelope, subject.entry.partition, self._submitter.gateway.wait_default_s, call.trace
+            envelope, subject.entry.partition, self._submitter.gateway.wait_default_s, request.trace
         )
         updated_registration: Registration | None = None
         if isinstance(outcome, DecidedCommand):
             if outcome.decision.outcome is not Outcome.ACCEPTED:
-                raise self._submitter.refused(call, outcome)
+                raise self._submitter.refused(request, outcome)
             updated_registration = None if outcome.own is None else outcome.own.fact.registration
         if updated_registration is None:  # not decided yet
             split = await self._registrations.transfer_splits_off(
@@ -196,12 +198,12 @@ class TicketTransferPages:
         return f"/r/{self._new_link(prior_decision[1].fact.registration or registration, seat)}"
 
     async def _render_offer(
-        self, call: HttpRequest, values: dict[str, str], problem: Problem | None = None
+        self, request: HttpRequest, values: dict[str, str], problem: Problem | None = None
     ) -> HttpResponse:
-        pages, token = self._pages, call.params["offer"]
+        pages, token = self._pages, request.params["offer"]
         subject, seat = await self._offers.resolve_offer(token)
-        await pages.load_branding(call, subject.entry.event.organizer, subject.entry.event.id)
-        event, language = pages.translated(call, subject.entry.event), pages.language(call)
+        await pages.load_branding(request, subject.entry.event.organizer, subject.entry.event.id)
+        event, language = pages.translated(request, subject.entry.event), pages.language(request)
         page_view = event_view(event, language, self._ports.clock.now_ms())
         offer = await self._offers.describe_offer(token, language)
         registration = subject.registration
@@ -213,7 +215,7 @@ class TicketTransferPages:
             {} if problem is None else faults_by_field(translate_faults(problem.errors, language), language)
         )
         response = pages.page(
-            call,
+            request,
             "offer.html",
             event=page_view,
             giver=offer.giver or texts(language, "pages")["somebody"],
@@ -229,7 +231,7 @@ class TicketTransferPages:
             key=values.get("key") or pages.new_idempotency_key(),
             values=values,
             errors=errors,
-            problem=None if problem is None else problem.body(language, call.trace_id),
+            problem=None if problem is None else problem.body(language, request.trace_id),
         )
         if problem is not None:
             response.status = problem.status

@@ -36,7 +36,7 @@ class TransferredTicketRefundSection:
         self._records = records
         self._booked_occurrences = booked_occurrences
 
-    async def messages(self, call: HttpRequest, subject: RegistrationAccess) -> list[str]:
+    async def messages(self, request: HttpRequest, subject: RegistrationAccess) -> list[str]:
         """The messages for the previous holder about transferred tickets that were cancelled or refunded."""
         previous = subject.registration
         if subject.seat is not None or not transferred_registration_ids(previous):
@@ -57,13 +57,13 @@ class TransferredTicketRefundSection:
             remaining = await self._paid_by_previous_holder(subject, transferred, payment.money or ())
             failed = any([await self._refund_failed(subject, current, money) for money in remaining])
             messages += self._ticket_messages(
-                call, subject, current, payment, refunds, remaining, failed=failed
+                request, subject, current, payment, refunds, remaining, failed=failed
             )
         return messages
 
     def _ticket_messages(
         self,
-        call: HttpRequest,
+        request: HttpRequest,
         subject: RegistrationAccess,
         new_registration: Registration,
         payment: Payment,
@@ -74,7 +74,7 @@ class TransferredTicketRefundSection:
     ) -> Iterator[str]:
         """The messages about one transferred ticket. `refunds` and `remaining` cover only what the previous
         holder paid."""
-        language, zone = self._pages.language(call), subject.entry.event.spec.time_zone
+        language, zone = self._pages.language(request), subject.entry.event.spec.time_zone
         text, currency = texts(language, "pages"), new_registration.seats[0].currency
 
         def format_amount(minor: int) -> str:

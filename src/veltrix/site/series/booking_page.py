@@ -313,9 +313,9 @@ class BookingPart:
         self._purchases = purchases
         self._booked_occurrences = booked_occurrences
 
-    async def together(self, call: HttpRequest, subject: RegistrationAccess) -> BookingSectionView | None:
+    async def together(self, request: HttpRequest, subject: RegistrationAccess) -> BookingSectionView | None:
         """The booking's other occurrences that the same person still holds, or that were cancelled."""
-        registration, language = subject.registration, self._pages.language(call)
+        registration, language = subject.registration, self._pages.language(request)
         if subject.seat is not None:
             return None
         occurrences = await self._booked_occurrences.occurrences_of(registration)
@@ -477,54 +477,58 @@ class BookingPages:
         self._booking_actions = booking_actions
 
     @html_page("GET", "/e/{organizer}/{slug}/dates", "datesPage", Audience.EVERYBODY)
-    async def show(self, call: HttpRequest) -> HttpResponse:
+    async def show(self, request: HttpRequest) -> HttpResponse:
         """Show the selection of occurrences and tickets or, once tickets are chosen, the order form with the
         total."""
-        query, organizer, series = lenient_query(call.scope), call.params["organizer"], call.params["slug"]
+        query, organizer, series = (
+            lenient_query(request.scope),
+            request.params["organizer"],
+            request.params["slug"],
+        )
         if series.startswith(SERIES) and not await self._series_pages.bookable_occurrences(organizer, series):
             # That page explains why.
-            return self._pages.redirect(call, f"/e/{quote(organizer)}/{quote(series)}")
+            return self._pages.redirect(request, f"/e/{quote(organizer)}/{quote(series)}")
         return await self._render(
-            call, query, orders=any(name == "ticket" or name.startswith(QUANTITY_PREFIX) for name in query)
+            request, query, orders=any(name == "ticket" or name.startswith(QUANTITY_PREFIX) for name in query)
         )
 
     @html_page("POST", "/e/{organizer}/{slug}/dates", "datesForm", Audience.EVERYBODY, "dates_refused")
-    async def book(self, call: HttpRequest) -> HttpResponse:
+    async def book(self, request: HttpRequest) -> HttpResponse:
         """Book the chosen occurrences, and redirect to the first registration."""
-        values = await self._pages.fields(call)
+        values = await self._pages.fields(request)
         if RERENDER_FIELD in values:
             copy_first_seat(values, values[RERENDER_FIELD], ())
-            return await self._render(call, values, orders=True)
-        bookable, is_course = await self._bookable_occurrences(call)
+            return await self._render(request, values, orders=True)
+        bookable, is_course = await self._bookable_occurrences(request)
         if not _terms_unchanged(values, bookable, whole=is_course):
-            response = await self._render(call, values, orders=True, changed=True)
+            response = await self._render(request, values, orders=True, changed=True)
             response.status = 409
             return response
         key = values.get("key", "")
         if not is_strong_key(key):
             raise Problem("weak_key")
-        request = RequestIdentity(ROUTE, PUBLIC, key[:256], False, Actor.REGISTRANT)
+        request_identity = RequestIdentity(ROUTE, PUBLIC, key[:256], False, Actor.REGISTRANT)
         try:
-            body = await self._body(call, values)
-            booking = await self._operations.create_booking(call, body, request)
+            body = await self._body(request, values)
+            booking = await self._operations.create_booking(request, body, request_identity)
             for _ in range(_POLLS_MAX):
                 if booking.value.stage is not BookingStage.TAKING:
                     break
                 await asyncio.sleep(_POLL_INTERVAL_S)
-                booking = await self._operations.create_booking(call, body, request)
+                booking = await self._operations.create_booking(request, body, request_identity)
             else:
                 raise Problem("overloaded").retry_after(1)
         except Problem as problem:
             if problem.code == "dates_refused":  # seats may be free on the next attempt
                 values["key"] = next_idempotency_key(key)
-            return await self._render(call, values, orders=True, problem=problem)
+            return await self._render(request, values, orders=True, problem=problem)
         first_registration = await self._ports.queries.registration(booking.value.dates[0].registration)
         assert first_registration is not None, "its date was taken"
         return self._pages.redirect(
-            call, f"/r/{self._signer.link(first_registration.id, 1)}", "&done=register"
+            request, f"/r/{self._signer.link(first_registration.id, 1)}", "&done=register"
         )
 
-    async def _body(self, call: HttpRequest, values: dict[str, str]) -> BookingBody:
+    async def _body(self, request: HttpRequest, values: dict[str, str]) -> BookingBody:
         """Build the API request body, with the same tickets and answers for every occurrence. Raises
         `Problem`."""
         events = [
@@ -532,7 +536,7 @@ class BookingPages:
         ]
         spec = (await self._event_cache.find(events[0] if events else "")).event.spec
         _apply_ticket_choice(values, spec)
-        registration_body = register_body_from_form(values, spec, self._pages.language(call))
+        registration_body = register_body_from_form(values, spec, self._pages.language(request))
         occurrences = [DateIn(event, registration_body.seats, registration_body.answers) for event in events]
         return BookingBody(
             registration_body.contact,
@@ -542,24 +546,24 @@ class BookingPages:
         )
 
     @html_page("POST", "/r/{link}/dates/cancel", "datesCancelForm", Audience.CONTACT)
-    async def cancel_booking(self, call: HttpRequest) -> HttpResponse:
+    async def cancel_booking(self, request: HttpRequest) -> HttpResponse:
         """Cancel all occurrences of the booking that can still be cancelled."""
-        values, subject = await self._pages.read_registration_form(call)
-        request = self._pages.request(subject, "dates/cancel", values)
+        values, subject = await self._pages.read_registration_form(request)
+        identity = self._pages.request(subject, "dates/cancel", values)
         try:
-            await self._booking_actions.cancel(None, subject.registration, request.key)
+            await self._booking_actions.cancel(None, subject.registration, identity.key)
         except Problem as problem:
-            return await self._registration_pages.page(call, subject, problem=problem)
-        return self._pages.redirect(call, f"/r/{subject.link}", "&done=dates")
+            return await self._registration_pages.page(request, subject, problem=problem)
+        return self._pages.redirect(request, f"/r/{subject.link}", "&done=dates")
 
     @html_page("GET", "/r/{link}/dates/cancel", "datesCancelPage", Audience.EVERYBODY)
-    async def redirect_to_registration(self, call: HttpRequest) -> HttpResponse:
+    async def redirect_to_registration(self, request: HttpRequest) -> HttpResponse:
         """The form's URL was opened with GET: redirect to the registration."""
-        return self._pages.redirect(call, f"/r/{call.params['link']}")
+        return self._pages.redirect(request, f"/r/{request.params['link']}")
 
-    async def _bookable_occurrences(self, call: HttpRequest) -> tuple[list[EventView], bool]:
+    async def _bookable_occurrences(self, request: HttpRequest) -> tuple[list[EventView], bool]:
         """The bookable occurrences, and whether they are a course. Raises `Problem`."""
-        organizer, series = call.params["organizer"], call.params["slug"]
+        organizer, series = request.params["organizer"], request.params["slug"]
         bookable = (
             await self._series_pages.bookable_occurrences(organizer, series)
             if series.startswith(SERIES)
@@ -574,7 +578,7 @@ class BookingPages:
 
     async def _render(
         self,
-        call: HttpRequest,
+        request: HttpRequest,
         values: dict[str, str],
         *,
         orders: bool,
@@ -583,11 +587,11 @@ class BookingPages:
     ) -> HttpResponse:
         """Render the selection or, with `orders`, the order form. `changed`: the occurrences differ from
         those that the visitor saw."""
-        organizer, series = call.params["organizer"], call.params["slug"]
-        bookable, is_course = await self._bookable_occurrences(call)
+        organizer, series = request.params["organizer"], request.params["slug"]
+        bookable, is_course = await self._bookable_occurrences(request)
         values = values | {"all": "1"} if is_course else values
-        await self._pages.load_branding(call, organizer, bookable[0].event.id)
-        event, language = self._pages.translated(call, bookable[0].event), self._pages.language(call)
+        await self._pages.load_branding(request, organizer, bookable[0].event.id)
+        event, language = self._pages.translated(request, bookable[0].event), self._pages.language(request)
         now_ms, terms = self._ports.clock.now_ms(), event.spec.payment
         limiting_occurrence = _limiting_occurrence(bookable, is_course=is_course)
         page_view = _booking_event_view(bookable[0], event, language, now_ms, limiting_occurrence)
@@ -598,13 +602,13 @@ class BookingPages:
             _selection_errors(selected, tickets, page_view.seats_most, language) if orders else []
         )
         # After a POST, keep the filled-in order form; it shows which occurrence was refused.
-        orders = orders and bool(selected and tickets) and (call.method == "POST" or not selection_errors)
+        orders = orders and bool(selected and tickets) and (request.method == "POST" or not selection_errors)
         priced = [category for category in page_view.on_sale if not orders or category in tickets]
         choices = _occurrence_choices(bookable, selected, priced, language, now_ms, course)
         total = sum(ticket_price_minor(occurrence, ticket) for occurrence in selected for ticket in tickets)
         details = await self._issuer_details.offered(organizer)
         return self._pages.render_form(
-            call,
+            request,
             "dates.html",
             values,
             problem,

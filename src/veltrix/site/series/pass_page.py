@@ -143,7 +143,7 @@ class PassPart:
         self._store = store
         self._passes = passes
 
-    async def of_visit(self, call: HttpRequest, subject: RegistrationAccess) -> PassLinkView | None:
+    async def of_visit(self, request: HttpRequest, subject: RegistrationAccess) -> PassLinkView | None:
         """The link from a visit's page to its pass; None unless the same person holds both."""
         registration, event = subject.registration, subject.entry.event
         visit = registration.visit
@@ -152,7 +152,7 @@ class PassPart:
         visit_pass = await self._ports.queries.registration(visit.card)
         if visit_pass is None or not await is_same_person(self._ports.vault, visit_pass, registration):
             return None
-        words, note = texts(self._pages.language(call), "pages"), ""
+        words, note = texts(self._pages.language(request), "pages"), ""
         if visit_pass.status is RegistrationStatus.CONFIRMED:
             is_restored = event.status is EventStatus.CANCELLED or not has_visit(registration)
             if is_restored and all(use.id != visit.id for use in state_of(visit_pass).uses):
@@ -163,10 +163,10 @@ class PassPart:
                 note = words["card_visit_spent"]
         return PassLinkView(self._signer.link(visit_pass.id, visit_pass.holder), note)
 
-    async def part(self, call: HttpRequest, subject: RegistrationAccess) -> PassSectionView | None:
+    async def part(self, request: HttpRequest, subject: RegistrationAccess) -> PassSectionView | None:
         """The pass section; None if the registration is not a pass."""
         visit_pass, event = subject.registration, subject.entry.event
-        spec, now_ms, language = event.spec, self._ports.clock.now_ms(), self._pages.language(call)
+        spec, now_ms, language = event.spec, self._ports.clock.now_ms(), self._pages.language(request)
         if subject.seat is not None or not cards_of(spec, visit_pass):
             return None
         (personal_data,) = await decrypt_registrations(self._ports.vault, [visit_pass])
@@ -187,7 +187,7 @@ class PassPart:
         bookable = left and paid and now_ms < until_ms and not visit_pass.is_practice
         ticket = cards_of(spec, visit_pass)[0].ticket
         series = spec.series and await self._store.get_cached(event.organizer, spec.series.id)
-        after = lenient_query(call.scope).get("after", "")
+        after = lenient_query(request.scope).get("after", "")
         offers: list[EventView] = []
         if bookable and series:
             offers = await self._bookable_occurrences(series, ticket, begins_ms, until_ms, taken, after)
@@ -299,59 +299,61 @@ class PassPages:
         self._mailer = mailer
 
     @html_page("POST", "/r/{link}/visits", "visitForm", Audience.CONTACT, "card_too_early")
-    async def book(self, call: HttpRequest) -> HttpResponse:
+    async def book(self, request: HttpRequest) -> HttpResponse:
         """Book an occurrence with the pass, and redirect to the pass's page."""
-        values, subject = await self._pages.read_registration_form(call)
+        values, subject = await self._pages.read_registration_form(request)
         try:
-            request = self._pages.request(subject, "visits", values)
-            visit = await self._passes.book_visit(subject, request, values.get("event", ""))
+            identity = self._pages.request(subject, "visits", values)
+            visit = await self._passes.book_visit(subject, identity, values.get("event", ""))
         except Problem as problem:
             return await self._registration_pages.page(
-                call, await self._registrations.resolve_for_page(call), problem=problem
+                request, await self._registrations.resolve_for_page(request), problem=problem
             )
         done = "visit" if visit.value.stage is VisitStage.BOOKED else "pending"
-        return self._pages.redirect(call, f"/r/{subject.link}", f"&done={done}")
+        return self._pages.redirect(request, f"/r/{subject.link}", f"&done={done}")
 
     @html_page("GET", "/r/{link}/visits", "visitPage", Audience.EVERYBODY)
-    async def redirect_to_registration(self, call: HttpRequest) -> HttpResponse:
+    async def redirect_to_registration(self, request: HttpRequest) -> HttpResponse:
         """The form's URL was opened with GET: redirect to the pass's page."""
-        return self._pages.redirect(call, f"/r/{call.params['link']}")
+        return self._pages.redirect(request, f"/r/{request.params['link']}")
 
     @html_page("GET", "/r/{link}/withdraw", "withdrawPage", Audience.CONTACT)
-    async def withdrawal_form(self, call: HttpRequest) -> HttpResponse:
+    async def withdrawal_form(self, request: HttpRequest) -> HttpResponse:
         """Show the confirmation step of a withdrawal, which asks for a name and an address for the
         confirmation mail."""
-        return await self._render_withdrawal_form(call, await self._registrations.resolve_for_page(call))
+        return await self._render_withdrawal_form(
+            request, await self._registrations.resolve_for_page(request)
+        )
 
     @html_page("POST", "/r/{link}/withdraw", "withdrawForm", Audience.CONTACT, "no_card")
-    async def withdraw(self, call: HttpRequest) -> HttpResponse:
+    async def withdraw(self, request: HttpRequest) -> HttpResponse:
         """Withdraw from the purchase, and confirm that by mail."""
-        values, subject = await self._pages.read_registration_form(call)
+        values, subject = await self._pages.read_registration_form(request)
         name, email = values.get("name", ""), values.get("email", "")
         try:
             contact = Contact(name[: limits.NAME_MAX_CHARS], email[: limits.EMAIL_MAX_CHARS])
             if faults := list(check_contact("", contact, self._settings.current.private_domains)):
                 raise invalid_body(*faults)
-            request = self._pages.request(subject, "withdraw", values)
+            identity = self._pages.request(subject, "withdraw", values)
             command = await self._passes.build_withdrawal(subject)
-            response = await self._pages.submit_and_redirect(call, subject, request, command, "")
+            response = await self._pages.submit_and_redirect(request, subject, identity, command, "")
         except Problem as problem:
-            return await self._render_withdrawal_form(call, subject, values, problem)
-        await self._send_withdrawal_confirmation(call, subject, contact)
+            return await self._render_withdrawal_form(request, subject, values, problem)
+        await self._send_withdrawal_confirmation(request, subject, contact)
         return response
 
     async def _render_withdrawal_form(
         self,
-        call: HttpRequest,
+        request: HttpRequest,
         subject: RegistrationAccess,
         values: dict[str, str] | None = None,
         problem: Problem | None = None,
     ) -> HttpResponse:
-        visit_pass, event = subject.registration, self._pages.translated(call, subject.entry.event)
-        spec, now_ms, language = event.spec, self._ports.clock.now_ms(), self._pages.language(call)
+        visit_pass, event = subject.registration, self._pages.translated(request, subject.entry.event)
+        spec, now_ms, language = event.spec, self._ports.clock.now_ms(), self._pages.language(request)
         if not may_withdraw(spec, visit_pass, now_ms):
-            return self._pages.redirect(call, f"/r/{subject.link}")
-        await self._pages.load_branding(call, event.organizer, event.id)
+            return self._pages.redirect(request, f"/r/{subject.link}")
+        await self._pages.load_branding(request, event.organizer, event.id)
         (personal_data,) = await decrypt_registrations(self._ports.vault, [visit_pass])
         person = personal_data.person
         defaults = {} if person is None else {"name": person.name, "email": person.email}
@@ -365,7 +367,7 @@ class PassPages:
         fee_minor, currency = after_withdrawal.kept_minor(), visit_pass.seats[0].currency
         paid_minor = visit_pass.payment.paid_minor if visit_pass.payment else 0
         return self._pages.render_form(
-            call,
+            request,
             "withdraw.html",
             values or defaults,
             problem,
@@ -377,13 +379,13 @@ class PassPages:
         )
 
     async def _send_withdrawal_confirmation(
-        self, call: HttpRequest, subject: RegistrationAccess, contact: Contact
+        self, request: HttpRequest, subject: RegistrationAccess, contact: Contact
     ) -> None:
         """Mail the confirmation of a withdrawal, with its time, if the form gave an address other than the
         contact's."""
         if self._mailer is None:
             return
-        event, language = subject.entry.event, language_of(self._pages.language(call))
+        event, language = subject.entry.event, language_of(self._pages.language(request))
         (personal_data,) = await decrypt_registrations(self._ports.vault, [subject.registration])
         is_contact_address = personal_data.person is not None and canonical_email(
             personal_data.person.email

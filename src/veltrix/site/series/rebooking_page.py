@@ -52,7 +52,7 @@ class RebookingPart:
         self._rebookings = rebookings
         self._refunds = refunds
 
-    async def part(self, call: HttpRequest, subject: RegistrationAccess) -> dict[str, Any] | None:
+    async def part(self, request: HttpRequest, subject: RegistrationAccess) -> dict[str, Any] | None:
         """The template data for rebooking; None if there is nothing to show.
 
         `dates` lists the alternative occurrences (event id, start, free seats), and `due` is the amount due
@@ -61,12 +61,12 @@ class RebookingPart:
         """
         if subject.seat is not None:
             return None
-        if instead := await self._replacement(call, subject):
+        if instead := await self._replacement(request, subject):
             return {"dates": [], "instead": instead, "why": ""}
-        if why := await self._refusal_reason(call, subject):
+        if why := await self._refusal_reason(request, subject):
             return {"dates": [], "instead": None, "why": why, "series": ""}
         alternatives = await self._rebookings.alternatives(subject.registration, subject.entry.event)
-        language, event = self._pages.language(call), subject.entry.event
+        language, event = self._pages.language(request), subject.entry.event
         series = "" if event.spec.series is None else f"/e/{event.organizer}/{event.spec.series.id}"
         if alternatives is None:
             is_cancelled = event.status is EventStatus.CANCELLED and subject.registration.status in ACTIVE
@@ -98,9 +98,9 @@ class RebookingPart:
             "series": series,
         }
 
-    async def _refusal_reason(self, call: HttpRequest, subject: RegistrationAccess) -> str:
+    async def _refusal_reason(self, request: HttpRequest, subject: RegistrationAccess) -> str:
         """Why this registration cannot be rebooked although the series allows it; otherwise empty."""
-        registration, words = subject.registration, texts(self._pages.language(call), "pages")
+        registration, words = subject.registration, texts(self._pages.language(request), "pages")
         is_visit = registration.visit is not UNSET
         if not (registration.is_practice or is_visit) or not await self._rebookings.series_if_allowed(
             registration, subject.entry.event
@@ -108,7 +108,7 @@ class RebookingPart:
             return ""
         return str(words["date_by_card" if is_visit else "date_practice"])
 
-    async def _replacement(self, call: HttpRequest, subject: RegistrationAccess) -> tuple[str, str] | None:
+    async def _replacement(self, request: HttpRequest, subject: RegistrationAccess) -> tuple[str, str] | None:
         """The start time and link of the registration that replaced this one."""
         replacement = await self._rebookings.find_replacement(
             subject.entry.event.organizer, subject.registration
@@ -116,14 +116,16 @@ class RebookingPart:
         if replacement is None or not await is_same_person(self._vault, subject.registration, replacement):
             return None
         spec = (await self._event_cache.find(replacement.event)).event.spec
-        when = format_local_datetime(spec.starts_local, self._pages.language(call))
+        when = format_local_datetime(spec.starts_local, self._pages.language(request))
         return when, self._signer.link(replacement.id, replacement.holder)
 
-    async def refund_section(self, call: HttpRequest, subject: RegistrationAccess) -> str:
+    async def refund_section(self, request: HttpRequest, subject: RegistrationAccess) -> str:
         """The formatted refund that can be claimed for a cancelled occurrence; empty if there is none."""
         minor = await self.claim_minor(subject)
         return (
-            amount(minor, subject.registration.seats[0].currency, self._pages.language(call)) if minor else ""
+            amount(minor, subject.registration.seats[0].currency, self._pages.language(request))
+            if minor
+            else ""
         )
 
     async def claim_minor(self, subject: RegistrationAccess) -> int:
@@ -164,9 +166,9 @@ class RebookingPages:
         self._part = part
 
     @html_page("POST", "/r/{link}/money-back", "moneyBackForm", Audience.CONTACT)
-    async def claim_refund(self, call: HttpRequest) -> HttpResponse:
+    async def claim_refund(self, request: HttpRequest) -> HttpResponse:
         """Refund a cancelled occurrence, as if the organizer had decided to."""
-        _, subject = await self._pages.read_registration_form(call)
+        _, subject = await self._pages.read_registration_form(request)
         registration, done = subject.registration, ""
         if await self._part.claim_minor(subject):
             command, name = ReturnMoney(registration.id), f"{registration.id}/{registration.version}"
@@ -174,12 +176,12 @@ class RebookingPages:
             await self._submitter.announcer.announce(subject.entry.event.organizer, registration, command)
             if await self._system_commands.submit_named(subject.entry, command, "money back", name) is None:
                 done = "&done=pending"
-        return self._pages.redirect(call, f"/r/{subject.link}", done)
+        return self._pages.redirect(request, f"/r/{subject.link}", done)
 
     @html_page("POST", "/r/{link}/date", "dateForm", Audience.CONTACT, "date_taken")
-    async def rebook(self, call: HttpRequest) -> HttpResponse:
+    async def rebook(self, request: HttpRequest) -> HttpResponse:
         """Rebook to the chosen occurrence, and redirect to the new registration."""
-        values, subject = await self._pages.read_registration_form(call)
+        values, subject = await self._pages.read_registration_form(request)
         if subject.seat is not None:
             raise Problem("organizers_only")
         try:
@@ -187,15 +189,15 @@ class RebookingPages:
                 subject.registration, subject.entry.event, values.get("date", "")
             )
         except Problem as problem:
-            return await self._registration_pages.page(call, subject, problem=problem)
+            return await self._registration_pages.page(request, subject, problem=problem)
         new_registration = await self._queries.registration(new_id)
         if new_registration is None:
             raise Problem("overloaded").retry_after(1)
         link = self._signer.link(new_registration.id, new_registration.holder)
-        return self._pages.redirect(call, f"/r/{link}", "&done=date")
+        return self._pages.redirect(request, f"/r/{link}", "&done=date")
 
     @html_page("GET", "/r/{link}/money-back", "moneyBackPage", Audience.EVERYBODY)
     @html_page("GET", "/r/{link}/date", "datePage", Audience.EVERYBODY)
-    async def redirect_to_registration(self, call: HttpRequest) -> HttpResponse:
+    async def redirect_to_registration(self, request: HttpRequest) -> HttpResponse:
         """A form's URL was opened with GET: redirect to the registration."""
-        return self._pages.redirect(call, f"/r/{call.params['link']}")
+        return self._pages.redirect(request, f"/r/{request.params['link']}")

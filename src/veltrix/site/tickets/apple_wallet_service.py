@@ -66,30 +66,30 @@ class AppleWalletOperations:
         self._updates = updates
 
     @_operation("POST", _DEVICE_ROUTE + "/{serial}", "register")
-    async def register(self, call: HttpRequest) -> HttpResponse:
+    async def register(self, request: HttpRequest) -> HttpResponse:
         """Register a phone for updates of a wallet pass that was added to it."""
-        content = await self._content(call)
-        body = await call.json(_registration_decoder, self._settings.current.body_max_bytes)
-        device = call.params["device"]
+        content = await self._content(request)
+        body = await request.json(_registration_decoder, self._settings.current.body_max_bytes)
+        device = request.params["device"]
         if len(device) > limits.EXTERNAL_REF_MAX_CHARS:
             raise Problem("not_found")
         is_new = await self._updates.add_phone(content, device, body.push_token)
         return HttpResponse(201 if is_new else 200)
 
     @_operation("DELETE", _DEVICE_ROUTE + "/{serial}", "unregister")
-    async def unregister(self, call: HttpRequest) -> HttpResponse:
+    async def unregister(self, request: HttpRequest) -> HttpResponse:
         """Unregister a phone from a wallet pass that was removed from it."""
-        self._authenticate(call)
-        await self._updates.remove_phone(call.params["serial"], call.params["device"])
+        self._authenticate(request)
+        await self._updates.remove_phone(request.params["serial"], request.params["device"])
         return HttpResponse(200)
 
     @_operation("GET", _DEVICE_ROUTE, "changed")
-    async def changed(self, call: HttpRequest) -> HttpResponse:
+    async def changed(self, request: HttpRequest) -> HttpResponse:
         """List the phone's wallet passes that changed since the cursor `passesUpdatedSince`."""
-        phone = await self._updates.phones.get(_NO_ORGANIZER, call.params["device"])
+        phone = await self._updates.phones.get(_NO_ORGANIZER, request.params["device"])
         if phone is None:
             raise Problem("not_found")
-        since = lenient_query(call.scope).get("passesUpdatedSince", "")
+        since = lenient_query(request.scope).get("passesUpdatedSince", "")
         since_ms = int(since) if since.isascii() and since.isdecimal() else -1
         changed_ms_by_serial = {}
         for serial in phone.value.passes:
@@ -103,44 +103,44 @@ class AppleWalletOperations:
         )
 
     @_operation("GET", "/wallet/{language}/v1/passes/{type}/{serial}", "latest")
-    async def latest(self, call: HttpRequest) -> HttpResponse:
+    async def latest(self, request: HttpRequest) -> HttpResponse:
         """The current version of a wallet pass, or 304."""
-        content, passes = await self._content(call), self._settings.current.apple_passes
+        content, passes = await self._content(request), self._settings.current.apple_passes
         assert passes is not None, "checked with the token"
         record = await self._updates.passes.get(_NO_ORGANIZER, content.serial)
         changed_s = 0 if record is None else record.value.changed_ms // 1000
-        if changed_s and changed_s <= _parse_http_date(call.headers.get(b"if-modified-since", b"")):
+        if changed_s and changed_s <= _parse_http_date(request.headers.get(b"if-modified-since", b"")):
             return HttpResponse(304)
         headers = [(b"last-modified", formatdate(changed_s, usegmt=True).encode())] if changed_s else []
         return HttpResponse(200, passes.write(content, self._updates.service(content)), headers, PKPASS)
 
     @_operation("POST", "/wallet/{language}/v1/log", "log", Audience.EVERYBODY)
-    async def log(self, call: HttpRequest) -> HttpResponse:
+    async def log(self, request: HttpRequest) -> HttpResponse:
         """Log the first few error messages that a phone reports."""
-        body = await call.json(_log_decoder, self._settings.current.body_max_bytes)
+        body = await request.json(_log_decoder, self._settings.current.body_max_bytes)
         for message in body.logs[:3]:
             _log.info("wallet_complained", said=message[:300])
         return HttpResponse(200)
 
-    async def _content(self, call: HttpRequest) -> WalletPassContent:
+    async def _content(self, request: HttpRequest) -> WalletPassContent:
         """Authenticate the request, and load the current content of the wallet pass in the path. Raises
         `Problem`."""
-        self._authenticate(call)
-        serial = parse_serial(call.params["serial"])
+        self._authenticate(request)
+        serial = parse_serial(request.params["serial"])
         content = None
         if serial is not None:
-            content = await self._updates.content(serial, language_of(call.params["language"]))
+            content = await self._updates.content(serial, language_of(request.params["language"]))
         if content is None:
             raise Problem("not_found")
         return content
 
-    def _authenticate(self, call: HttpRequest) -> None:
+    def _authenticate(self, request: HttpRequest) -> None:
         """Raise `Problem` unless updates are enabled and the request has the wallet pass's token."""
         passes = self._settings.current.apple_passes
-        if passes is None or self._updates.pushes is None or call.params["type"] != passes.type:
+        if passes is None or self._updates.pushes is None or request.params["type"] != passes.type:
             raise Problem("not_found")
-        authorization = call.headers.get(b"authorization", b"").decode("latin-1")
-        expected = _AUTH_SCHEME + self._updates.token(call.params["serial"])
+        authorization = request.headers.get(b"authorization", b"").decode("latin-1")
+        expected = _AUTH_SCHEME + self._updates.token(request.params["serial"])
         if not hmac.compare_digest(authorization.encode(), expected.encode()):
             raise Problem("unauthorized")
 

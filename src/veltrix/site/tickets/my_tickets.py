@@ -106,22 +106,22 @@ class MyTicketsOperations:
         )
 
     @html_page("GET", "/tickets", "myTicketsPage", Audience.EVERYBODY)
-    async def page(self, call: HttpRequest) -> HttpResponse:
+    async def page(self, request: HttpRequest) -> HttpResponse:
         """Show the form for the address, or the confirmation after it was submitted."""
-        return self._render(call, {}, sent=lenient_query(call.scope).get("done") == "sent")
+        return self._render(request, {}, sent=lenient_query(request.scope).get("done") == "sent")
 
     @html_page("POST", "/tickets", "myTicketsForm", Audience.EVERYBODY)
-    async def send_from_page(self, call: HttpRequest) -> HttpResponse:
-        require_media_type(call.headers.get(b"content-type"), FORM_MEDIA_TYPES)
-        values = read_form(await call.body(self._settings.current.body_max_bytes))
+    async def send_from_page(self, request: HttpRequest) -> HttpResponse:
+        require_media_type(request.headers.get(b"content-type"), FORM_MEDIA_TYPES)
+        values = read_form(await request.body(self._settings.current.body_max_bytes))
         if RERENDER_FIELD in values:
-            return self._render(call, values)
+            return self._render(request, values)
         try:
             email = values.get("email", "")[: limits.EMAIL_MAX_CHARS + 1]
-            self._start_lookup(call, email, self._pages.language(call))
+            self._start_lookup(request, email, self._pages.language(request))
         except Problem as problem:
-            return self._render(call, values, problem)
-        return self._pages.redirect(call, "/tickets", "&done=sent")
+            return self._render(request, values, problem)
+        return self._pages.redirect(request, "/tickets", "&done=sent")
 
     @Operation(
         "POST",
@@ -136,16 +136,16 @@ class MyTicketsOperations:
         answers={204: None},
         problems=("too_many_requests",),
     )
-    async def send(self, call: HttpRequest) -> HttpResponse:
-        body = await call.json(TICKETS_DECODER, self._settings.current.body_max_bytes)
-        self._start_lookup(call, body.email)
+    async def send(self, request: HttpRequest) -> HttpResponse:
+        body = await request.json(TICKETS_DECODER, self._settings.current.body_max_bytes)
+        self._start_lookup(request, body.email)
         return HttpResponse(204)
 
-    def _start_lookup(self, call: HttpRequest, email: str, language: str | None = None) -> None:
+    def _start_lookup(self, request: HttpRequest, email: str, language: str | None = None) -> None:
         """Start the lookup in a background task. Without `language`, the mail uses the contact's locale.
         Raises `Problem` for an invalid address or too many requests."""
         canonical = email_spellings("/email", email)[0]
-        wait_s = self._rate_limits.take(self._rate_limits.address(call.scope, call.headers))
+        wait_s = self._rate_limits.take(self._rate_limits.address(request.scope, request.headers))
         if wait_s or len(self._tasks) >= _PENDING_LOOKUPS_MAX:
             raise Problem("too_many_requests").retry_after(wait_s or limits.MY_TICKETS_ASKED_S)
         task = asyncio.create_task(
@@ -265,10 +265,15 @@ class MyTicketsOperations:
         await self._mailer.send(organizer, email, "", mail, once=f"my tickets {period}")
 
     def _render(
-        self, call: HttpRequest, values: dict[str, str], problem: Problem | None = None, *, sent: bool = False
+        self,
+        request: HttpRequest,
+        values: dict[str, str],
+        problem: Problem | None = None,
+        *,
+        sent: bool = False,
     ) -> HttpResponse:
         return self._pages.render_form(
-            call, "my_tickets.html", values, problem, redraws="/tickets", sent=sent
+            request, "my_tickets.html", values, problem, redraws="/tickets", sent=sent
         )
 
 

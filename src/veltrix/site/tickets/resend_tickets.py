@@ -93,26 +93,29 @@ class ResendTicketsOperations:
         )
 
     @html_page("GET", "/tickets/{event}", "ticketsPage", Audience.EVERYBODY, "unknown_event")
-    async def page(self, call: HttpRequest) -> HttpResponse:
+    async def page(self, request: HttpRequest) -> HttpResponse:
         """Show the form for the address, or the confirmation after it was submitted."""
         return self._render(
-            call, await self._load_event(call), {}, sent=lenient_query(call.scope).get("done") == "sent"
+            request,
+            await self._load_event(request),
+            {},
+            sent=lenient_query(request.scope).get("done") == "sent",
         )
 
     @html_page(
         "POST", "/tickets/{event}", "ticketsForm", Audience.EVERYBODY, "unknown_event", "upgrade_in_progress"
     )
-    async def send_from_page(self, call: HttpRequest) -> HttpResponse:
-        require_media_type(call.headers.get(b"content-type"), FORM_MEDIA_TYPES)
-        values = read_form(await call.body(self._settings.current.body_max_bytes))
-        entry = await self._load_event(call)
+    async def send_from_page(self, request: HttpRequest) -> HttpResponse:
+        require_media_type(request.headers.get(b"content-type"), FORM_MEDIA_TYPES)
+        values = read_form(await request.body(self._settings.current.body_max_bytes))
+        entry = await self._load_event(request)
         if RERENDER_FIELD in values:
-            return self._render(call, entry, values)
+            return self._render(request, entry, values)
         try:
-            await self._send(call, entry, values.get("email", "")[: limits.EMAIL_MAX_CHARS + 1])
+            await self._send(request, entry, values.get("email", "")[: limits.EMAIL_MAX_CHARS + 1])
         except Problem as problem:
-            return self._render(call, entry, values, problem)
-        return self._pages.redirect(call, f"/tickets/{entry.event.id}", "&done=sent")
+            return self._render(request, entry, values, problem)
+        return self._pages.redirect(request, f"/tickets/{entry.event.id}", "&done=sent")
 
     @Operation(
         "POST",
@@ -127,9 +130,9 @@ class ResendTicketsOperations:
         answers={204: None},
         problems=("unknown_event", "too_many_requests", "upgrade_in_progress"),
     )
-    async def send(self, call: HttpRequest) -> HttpResponse:
-        body = await call.json(TICKETS_DECODER, self._settings.current.body_max_bytes)
-        await self._send(call, await self._load_event(call), body.email)
+    async def send(self, request: HttpRequest) -> HttpResponse:
+        body = await request.json(TICKETS_DECODER, self._settings.current.body_max_bytes)
+        await self._send(request, await self._load_event(request), body.email)
         return HttpResponse(204)
 
     @Operation(
@@ -144,30 +147,32 @@ class ResendTicketsOperations:
         answers={204: None},
         problems=(*BY_REF, "organizers_only", "upgrade_in_progress"),
     )
-    async def send_for_registration(self, call: HttpRequest) -> HttpResponse:
+    async def send_for_registration(self, request: HttpRequest) -> HttpResponse:
         """Resend the tickets of a registration's contact, once for each Idempotency-Key."""
-        await call.discard_body(self._settings.current.body_max_bytes)
-        subject = await self._registrations.resolve(call)
-        request = self._registrations.build_request(call, "POST", "tickets", subject)
-        idempotency_key = f"tickets {subject.registration.id} {request.credential} {request.key}"
+        await request.discard_body(self._settings.current.body_max_bytes)
+        subject = await self._registrations.resolve(request)
+        request_identity = self._registrations.build_request(request, "POST", "tickets", subject)
+        idempotency_key = (
+            f"tickets {subject.registration.id} {request_identity.credential} {request_identity.key}"
+        )
         person = subject.registration.person
         await queue_ticket_resend(
             self._clock, self._rules, self._settings_store, subject.entry, {person: idempotency_key}
         )
         return HttpResponse(204)
 
-    async def _load_event(self, call: HttpRequest) -> CachedEvent:
-        entry = await self._event_cache.find(call.params["event"])
+    async def _load_event(self, request: HttpRequest) -> CachedEvent:
+        entry = await self._event_cache.find(request.params["event"])
         if entry.event.status is EventStatus.DRAFT:
             raise Problem("unknown_event")
-        await self._pages.load_branding(call, entry.event.organizer, entry.event.id)
+        await self._pages.load_branding(request, entry.event.organizer, entry.event.id)
         return entry
 
-    async def _send(self, call: HttpRequest, entry: CachedEvent, email: str) -> None:
+    async def _send(self, request: HttpRequest, entry: CachedEvent, email: str) -> None:
         """Resend the tickets of an address. Raises `Problem` if it is invalid or the rate limit is
         exceeded."""
         person = entry.hashes.person(email_spellings("/email", email)[0])
-        client = self._rate_limits.address(call.scope, call.headers)
+        client = self._rate_limits.address(request.scope, request.headers)
         wait_s = self._rate_limits.take(client, entry.event.id, once=person)
         if wait_s:
             raise Problem("too_many_requests").retry_after(wait_s)
@@ -184,17 +189,17 @@ class ResendTicketsOperations:
 
     def _render(
         self,
-        call: HttpRequest,
+        request: HttpRequest,
         entry: CachedEvent,
         values: dict[str, str],
         problem: Problem | None = None,
         *,
         sent: bool = False,
     ) -> HttpResponse:
-        pages, event = self._pages, self._pages.translated(call, entry.event)
-        language = pages.language(call)
+        pages, event = self._pages, self._pages.translated(request, entry.event)
+        language = pages.language(request)
         return pages.render_form(
-            call,
+            request,
             "tickets_again.html",
             values,
             problem,

@@ -54,13 +54,13 @@ class TicketDownloads:
         self._pdfs_in_progress = 0
 
     @html_page("GET", "/r/{link}/calendar.ics", "ticketCalendar", Audience.HOLDER)
-    async def calendar(self, call: HttpRequest) -> HttpResponse:
+    async def calendar(self, request: HttpRequest) -> HttpResponse:
         """The event as an iCalendar file. It has the same UID as the entry in the mails, and a SEQUENCE (a
         fact's number) at least as high. It contains no secret link or ticket code, because calendars are
         often shared."""
-        tickets = await self._tickets.load_valid_tickets(call)
+        tickets = await self._tickets.load_valid_tickets(request)
         head = await self._ports.queries.head(tickets.subject.entry.partition)
-        spec, subject, language = tickets.event.spec, tickets.subject, self._pages.language(call)
+        spec, subject, language = tickets.event.spec, tickets.subject, self._pages.language(request)
         entry = build_calendar_entry(
             sanitize_multiline(spec.title.best(language)),
             sanitize_multiline(spec.venue.best(language)) if spec.venue else None,
@@ -81,37 +81,37 @@ class TicketDownloads:
         return HttpResponse(200, calendar.to_ical(), _attachment_headers(f"{spec.slug}.ics"), _CALENDAR)
 
     @html_page("GET", "/r/{link}/tickets.pdf", "ticketFile", Audience.HOLDER)
-    async def tickets_pdf(self, call: HttpRequest) -> HttpResponse:
+    async def tickets_pdf(self, request: HttpRequest) -> HttpResponse:
         """The tickets as PDF. Concurrent rendering is limited, to leave capacity for registrations during a
         rush."""
-        tickets = await self._tickets.load_valid_tickets(call)
+        tickets = await self._tickets.load_valid_tickets(request)
         if self._pdfs_in_progress >= limits.TICKET_FILES_AT_ONCE:
             raise Problem("overloaded").retry_after(5)
         self._pdfs_in_progress += 1
         try:
             pdf = await cancel_on_disconnect(
-                call, render_pdf(self._isolation, "tickets", self._pdf_data(call, tickets))
+                request, render_pdf(self._isolation, "tickets", self._pdf_data(request, tickets))
             )
         finally:
             self._pdfs_in_progress -= 1
         return pdf_response(pdf, f"{tickets.event.spec.slug}-tickets")
 
     @html_page("GET", "/r/{link}/apple-wallet/{seat}", "applePass", Audience.HOLDER)
-    async def apple_wallet_pass(self, call: HttpRequest) -> HttpResponse:
+    async def apple_wallet_pass(self, request: HttpRequest) -> HttpResponse:
         passes = self._settings.current.apple_passes
         if passes is None:
             raise Problem("not_found")
-        content = await self._wallet_pass_content(call)
+        content = await self._wallet_pass_content(request)
         pkpass = passes.write(content, self._updates.service(content))
         return HttpResponse(200, pkpass, _attachment_headers(f"{content.seat}.pkpass"), PKPASS)
 
     @html_page("GET", "/r/{link}/google-wallet/{seat}", "googlePass", Audience.HOLDER)
-    async def google_wallet_pass(self, call: HttpRequest) -> HttpResponse:
+    async def google_wallet_pass(self, request: HttpRequest) -> HttpResponse:
         """Redirect to Google's page that adds the ticket to the wallet."""
         passes = self._settings.current.google_passes
         if passes is None:
             raise Problem("not_found")
-        content, now_s = await self._wallet_pass_content(call), self._ports.clock.now_ms() // 1000
+        content, now_s = await self._wallet_pass_content(request), self._ports.clock.now_ms() // 1000
         try:
             location = await self._updates.short_link(content, passes, now_s)
         except PortError as error:  # fall back to a self-contained link, which gets no updates
@@ -121,26 +121,26 @@ class TicketDownloads:
             303, b"", [(b"location", location.encode()), *SECURITY_HEADERS], b"text/html; charset=utf-8"
         )
 
-    async def _wallet_pass_content(self, call: HttpRequest) -> WalletPassContent:
+    async def _wallet_pass_content(self, request: HttpRequest) -> WalletPassContent:
         """The wallet pass content of the ticket in the path. Raises `Problem` not_found if the ticket is not
         valid."""
-        tickets = await self._tickets.load_valid_tickets(call)
-        seat_number = call.params["seat"]
+        tickets = await self._tickets.load_valid_tickets(request)
+        seat_number = request.params["seat"]
         seat = next((candidate for candidate in tickets.seats if str(candidate.number) == seat_number), None)
         if seat is None:
             raise Problem("not_found")
-        registration, language = tickets.subject.registration, self._pages.language(call)
+        registration, language = tickets.subject.registration, self._pages.language(request)
         return pass_content(
-            self._links, registration, tickets.event, tickets.view, seat, call.branding, language
+            self._links, registration, tickets.event, tickets.view, seat, request.branding, language
         )
 
-    def _pdf_data(self, call: HttpRequest, tickets: ValidTickets) -> dict[str, Any]:
-        language = self._pages.language(call)
+    def _pdf_data(self, request: HttpRequest, tickets: ValidTickets) -> dict[str, Any]:
+        language = self._pages.language(request)
         page_view = event_view(tickets.event, language, self._ports.clock.now_ms())
         return {
             "title": sanitize_multiline(page_view.title),
             "language": language,
-            "organizer": sanitize_multiline(call.branding.name),
+            "organizer": sanitize_multiline(request.branding.name),
             "when": page_view.when,
             "venue": sanitize_multiline(page_view.venue or ""),
             "people": [

@@ -39,20 +39,20 @@ class TicketPage:
         self._tickets = tickets
 
     @html_page("GET", "/r/{link}/tickets", "ticketPage", Audience.HOLDER)
-    async def show(self, call: HttpRequest) -> HttpResponse:
+    async def show(self, request: HttpRequest) -> HttpResponse:
         """Show the valid tickets behind the link, or redirect to the registration if there are none."""
         pages = self._pages
-        tickets = await self._find_tickets(call)
+        tickets = await self._find_tickets(request)
         if tickets is None:
-            return pages.redirect(call, f"/r/{call.params['link']}", FULL_PAGE_QUERY)
-        spec, language = tickets.event.spec, pages.language(call)
+            return pages.redirect(request, f"/r/{request.params['link']}", FULL_PAGE_QUERY)
+        spec, language = tickets.event.spec, pages.language(request)
         facts, registration = event_time_and_venue(spec, language), tickets.subject.registration
         days = {
             seat.number: ticket_validity(spec, registration.categories_of(seat.number), language)
             for seat in tickets.seats
         }
         response = pages.page(
-            call,
+            request,
             "tickets.html",
             it=tickets.view,
             seats=tickets.seats,
@@ -63,28 +63,28 @@ class TicketPage:
             link=tickets.subject.link,
             single=tickets.subject.seat,
             version=registration.version,
-            wallets=wallets_for_device(call.headers, self._settings.current.wallets),
+            wallets=wallets_for_device(request.headers, self._settings.current.wallets),
         )
         # The service worker deletes its copy then, because the page contains names.
         response.headers.append((b"x-keep-until", str(spec.ends_ms()).encode()))
         return response
 
     @html_page("GET", "/r/{link}/wallet", "toWallet", Audience.HOLDER)
-    async def wallet(self, call: HttpRequest) -> HttpResponse:
+    async def wallet(self, request: HttpRequest) -> HttpResponse:
         """The wallet link in mails, which cannot know the phone's wallet. Redirects to the wallet pass if
         there is one ticket and one wallet, and otherwise to the ticket page."""
-        tickets = await self._find_tickets(call)
+        tickets = await self._find_tickets(request)
         if tickets is None:
-            return self._pages.redirect(call, f"/r/{call.params['link']}", FULL_PAGE_QUERY)
-        wallets = wallets_for_device(call.headers, self._settings.current.wallets)
+            return self._pages.redirect(request, f"/r/{request.params['link']}", FULL_PAGE_QUERY)
+        wallets = wallets_for_device(request.headers, self._settings.current.wallets)
         path = f"/r/{tickets.subject.link}"
         if len(tickets.seats) == len(wallets) == 1:
-            return self._pages.redirect(call, f"{path}/{wallets[0]}-wallet/{tickets.seats[0].number}")
-        return self._pages.redirect(call, f"{path}/tickets")
+            return self._pages.redirect(request, f"{path}/{wallets[0]}-wallet/{tickets.seats[0].number}")
+        return self._pages.redirect(request, f"{path}/tickets")
 
-    async def _find_tickets(self, call: HttpRequest) -> ValidTickets | None:
+    async def _find_tickets(self, request: HttpRequest) -> ValidTickets | None:
         try:
-            return await self._tickets.load_valid_tickets(call)
+            return await self._tickets.load_valid_tickets(request)
         except Problem as problem:
             if problem.code != "not_found":
                 raise
@@ -93,7 +93,7 @@ class TicketPage:
     @Operation(
         "GET", "/r/worker.js", "ticketWorker", "Keeps tickets", open_to=Audience.EVERYBODY, documented=False
     )
-    async def worker(self, call: HttpRequest) -> HttpResponse:
+    async def worker(self, request: HttpRequest) -> HttpResponse:
         """The service worker that caches the page for offline use. Its path determines its scope."""
         return self._pages.file("ticket_worker.js")
 

@@ -44,14 +44,14 @@ class ValidTicketLoader:
         self._pages = pages
         self._registrations = registrations
 
-    async def load_valid_tickets(self, call: HttpRequest) -> ValidTickets:
+    async def load_valid_tickets(self, request: HttpRequest) -> ValidTickets:
         """The valid tickets behind the link of a request. Raises `Problem` not_found if there is none."""
         pages = self._pages
-        subject = await self._registrations.resolve_for_page(call)
-        await pages.load_branding(call, subject.entry.event.organizer, subject.entry.event.id)
-        event = pages.translated(call, subject.entry.event)
+        subject = await self._registrations.resolve_for_page(request)
+        await pages.load_branding(request, subject.entry.event.organizer, subject.entry.event.id)
+        event = pages.translated(request, subject.entry.event)
         (personal_data,) = await decrypt_registrations(self._ports.vault, [subject.registration])
-        language, now_ms = pages.language(call), self._ports.clock.now_ms()
+        language, now_ms = pages.language(request), self._ports.clock.now_ms()
         builder = RegistrationViewBuilder(
             subject.registration,
             event,

@@ -168,7 +168,7 @@ async def test_several_orders_are_appended_together(
 
 async def test_mails_to_an_address_can_be_emptied(notification_settings: Subject[NotificationSettingsStore]):
     """Their actions stay, and so does what went to others, to members, or is from another organizer."""
-    kind = AdminActionKind.TEST_MAIL
+    kind = AdminActionKind.DIRECT_MAIL
     mails = [
         AdminAction(kind, "org", 1, addresses=("ada",), payload=b"sealed", by="key_1"),
         AdminAction(kind, "org", 1, payload=b"sealed"),
