@@ -23,10 +23,13 @@ from veltrix.ports.system import Clock
 
 _RATE_SPAN_MIN_S: Final = 1.0
 _RATE_SPAN_S: Final = 4.0
-_GUESSED_S: Final = 2.0
+_BLEND_S: Final = 2.0
+"""For this long after the ramp-up, the measured rate is blended with that of the previous rush."""
 _RAMP_UP_MIN_S: Final = 0.5
-_STRETCH_MARKS: Final = 3
+_PEAK_SAMPLES: Final = 3
+"""The best rate is measured over this many consecutive samples."""
 _RUSH_MIN: Final = 500
+"""After this many decisions, the ramp-up is over and the rate counts as steady."""
 _RUSH_MIN_S: Final = 1.0
 
 
@@ -39,16 +42,16 @@ class PartitionProgress:
     """
 
     __slots__ = (
-        "_began",
-        "_begins_in_s",
+        "_busy_since",
         "_by_event",
         "_lag",
-        "_marks",
+        "_last_ramp_up_s",
+        "_last_rush_per_s",
         "_moved_offset",
         "_moved_s",
-        "_settled",
-        "_usual_beginning_s",
-        "_usual_per_s",
+        "_ramp_up_left_s",
+        "_samples",
+        "_steady_since",
         "appending",
         "end_offset",
         "next_offset",
@@ -69,11 +72,11 @@ class PartitionProgress:
         self._moved_s: float | None = None
         self._moved_offset = 0
         self._lag = Lag()
-        self._usual_per_s = 0.0
-        self._began: tuple[float, int] | None = None
-        self._settled: tuple[float, int] | None = None
-        self._usual_beginning_s = self._begins_in_s = 0.0
-        self._marks: deque[tuple[float, int]] = deque()
+        self._last_rush_per_s = 0.0
+        self._busy_since: tuple[float, int] | None = None
+        self._steady_since: tuple[float, int] | None = None
+        self._last_ramp_up_s = self._ramp_up_left_s = 0.0
+        self._samples: deque[tuple[float, int]] = deque()
         self._by_event: dict[str, deque[int]] = {}
 
     @property
@@ -109,7 +112,7 @@ class PartitionProgress:
         return True
 
     def queue_position(self, offset: int) -> int:
-        """An upper bound of the undecided commands before this offset. Works for `OFFSET_UNKNOWN` too."""
+        """An upper bound of the undecided commands before this offset. An offset beyond the log is last."""
         return max(0, min(offset, self.end_offset) - self.next_offset)
 
     def estimated_wait_s(self, offset: int) -> float | None:
@@ -122,7 +125,7 @@ class PartitionProgress:
         `estimated_wait_s`."""
         if self.rate_per_s <= 0:
             return None
-        wait_s = (ahead + 1) / self.rate_per_s + self._begins_in_s
+        wait_s = (ahead + 1) / self.rate_per_s + self._ramp_up_left_s
         return round(wait_s, 1) if wait_s <= limits.ESTIMATED_WAIT_MAX_S else None
 
     @property
@@ -147,47 +150,47 @@ class PartitionProgress:
         A rush ramps up slowly while thousands of requests are still being parsed. Until then the previous
         rush's rate is the best estimate, scaled down if this one takes longer to ramp up.
         """
-        steady_since = self._settled
+        steady_since = self._steady_since
         if not busy:
             if (
                 steady_since is not None
-                and self._began is not None
+                and self._busy_since is not None
                 and now_s - steady_since[0] >= _RUSH_MIN_S
             ):
-                self._usual_beginning_s = max(steady_since[0] - self._began[0], _RAMP_UP_MIN_S)
-                self._usual_per_s = (self.next_offset - steady_since[1]) / (now_s - steady_since[0])
-            self.rate_per_s = self._usual_per_s or self.rate_per_s
-            self._marks.clear()
-            self._began = self._settled = None
-            self._begins_in_s = 0.0
+                self._last_ramp_up_s = max(steady_since[0] - self._busy_since[0], _RAMP_UP_MIN_S)
+                self._last_rush_per_s = (self.next_offset - steady_since[1]) / (now_s - steady_since[0])
+            self.rate_per_s = self._last_rush_per_s or self.rate_per_s
+            self._samples.clear()
+            self._busy_since = self._steady_since = None
+            self._ramp_up_left_s = 0.0
             return
-        if self._began is None:
-            self._began = now_s, self.next_offset
-        if steady_since is None and self.next_offset - self._began[1] >= _RUSH_MIN:
-            steady_since = self._settled = now_s, self.next_offset
-            if self._usual_per_s:
-                self._marks.clear()
-        ramp_up_s = (now_s if steady_since is None else steady_since[0]) - self._began[0]
-        self._begins_in_s = 0.0
-        if not self._usual_per_s:
+        if self._busy_since is None:
+            self._busy_since = now_s, self.next_offset
+        if steady_since is None and self.next_offset - self._busy_since[1] >= _RUSH_MIN:
+            steady_since = self._steady_since = now_s, self.next_offset
+            if self._last_rush_per_s:
+                self._samples.clear()
+        ramp_up_s = (now_s if steady_since is None else steady_since[0]) - self._busy_since[0]
+        self._ramp_up_left_s = 0.0
+        if not self._last_rush_per_s:
             self._update_first_rush_rate(now_s, crowded=crowded)
             return
-        slowdown = self._usual_beginning_s / max(ramp_up_s, _RAMP_UP_MIN_S)
+        slowdown = self._last_ramp_up_s / max(ramp_up_s, _RAMP_UP_MIN_S)
         if steady_since is None:
-            self._begins_in_s = max(0.0, self._usual_beginning_s - ramp_up_s)
-            self.rate_per_s = self._usual_per_s * min(1.0, slowdown)
+            self._ramp_up_left_s = max(0.0, self._last_ramp_up_s - ramp_up_s)
+            self.rate_per_s = self._last_rush_per_s * min(1.0, slowdown)
             return
         span_s, decided = self._sample_window(now_s, now_s - _RATE_SPAN_S)
-        guessed_s = max(0.0, _GUESSED_S - now_s + steady_since[0])
-        if span_s + guessed_s > 0:
-            self.rate_per_s = (decided + guessed_s * slowdown * self._usual_per_s) / (span_s + guessed_s)
+        blend_s = max(0.0, _BLEND_S - now_s + steady_since[0])
+        if span_s + blend_s > 0:
+            self.rate_per_s = (decided + blend_s * slowdown * self._last_rush_per_s) / (span_s + blend_s)
 
     def _update_first_rush_rate(self, now_s: float, *, crowded: bool) -> None:
         """Update the rate during the first rush. During its ramp-up, use the mean of the average and the best
         rate so far; there is no estimate while the intake is still crowded."""
-        marks, steady_since, oldest_s = self._marks, self._settled, now_s - _RATE_SPAN_S
-        if len(marks) == 1 and marks[0][1] == self.next_offset:
-            marks.clear()  # it has not begun yet
+        samples, steady_since, oldest_s = self._samples, self._steady_since, now_s - _RATE_SPAN_S
+        if len(samples) == 1 and samples[0][1] == self.next_offset:
+            samples.clear()  # it has not begun yet
         is_steady = steady_since is not None and now_s - steady_since[0] >= _RATE_SPAN_MIN_S
         if steady_since is not None and is_steady:
             oldest_s = max(oldest_s, steady_since[0])
@@ -197,18 +200,20 @@ class PartitionProgress:
         elif crowded:
             self.rate_per_s = 0.0
         elif span_s >= _RATE_SPAN_MIN_S:
-            stretches = zip(marks, islice(marks, min(_STRETCH_MARKS, len(marks) - 1), None), strict=False)
+            stretches = zip(
+                samples, islice(samples, min(_PEAK_SAMPLES, len(samples) - 1), None), strict=False
+            )
             fastest = max((end[1] - start[1]) / (end[0] - start[0]) for start, end in stretches)
             self.rate_per_s = (fastest + decided / span_s) / 2
 
     def _sample_window(self, now_s: float, oldest_s: float) -> tuple[float, int]:
         """Take a sample. Returns the time since the first sample from `oldest_s` on, and the commands decided
         in that time."""
-        marks = self._marks
-        marks.append((now_s, self.next_offset))
-        while marks[0][0] < oldest_s:
-            marks.popleft()
-        return now_s - marks[0][0], self.next_offset - marks[0][1]
+        samples = self._samples
+        samples.append((now_s, self.next_offset))
+        while samples[0][0] < oldest_s:
+            samples.popleft()
+        return now_s - samples[0][0], self.next_offset - samples[0][1]
 
 
 _log = get_logger("registration")
