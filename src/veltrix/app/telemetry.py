@@ -31,19 +31,18 @@ _TLS_SECTIONS: Final = ("kafka", "postgres", "etcd", "smtp", "openid", "wallet")
 
 def metrics_of(service: str, clock: Clock) -> Metrics:
     """Metrics of one cluster process; `service` is its kind."""
-    metrics = Metrics(__version__, service, catalogue.GROUPS_OF[service] | catalogue.CLUSTER_GROUPS)
-    return _with_clock(metrics, clock)
+    return _metrics(service, catalogue.GROUPS_OF[service] | catalogue.CLUSTER_GROUPS, clock)
 
 
 def embedded_metrics(clock: Clock) -> Metrics:
     """Metrics of the embedded platform."""
     groups = frozenset().union(*catalogue.GROUPS_OF.values()) | catalogue.EMBEDDED_GROUPS
     groups -= {catalogue.COORDINATE}
-    return _with_clock(Metrics(__version__, "embedded", groups), clock)
+    return _metrics("embedded", groups, clock)
 
 
-def _with_clock(metrics: Metrics, clock: Clock) -> Metrics:
-    metrics.hot.timed(clock.monotonic_s)
+def _metrics(service: str, groups: frozenset[str], clock: Clock) -> Metrics:
+    metrics = Metrics(__version__, service, groups, clock.monotonic_s)
     metrics.lines(line_counts)
     return metrics
 

@@ -19,19 +19,16 @@ _PLACES: Final = ("accepted", "refused")
 class HotEvents:
     """Counts commands by event. With `decides`, this process knows their decisions and counts these, too."""
 
-    def __init__(self, most: int = limits.HOT_EVENTS_MAX, *, decides: bool = True) -> None:
+    def __init__(
+        self, monotonic_s: Callable[[], float], most: int = limits.HOT_EVENTS_MAX, *, decides: bool = True
+    ) -> None:
         self._most = most
         self._places = _PLACES if decides else ()
         self._now: dict[str, list[int]] = {}
         self._before: dict[str, list[int]] = {}
-        self._clock: Callable[[], float] | None = None
-        self._began_s = 0.0
-        self._before_s = 0.0
-
-    def timed(self, monotonic_s: Callable[[], float]) -> None:
-        """Set the clock. Without one, counts never expire and rates are 0."""
-        self._clock = monotonic_s
+        self._monotonic_s = monotonic_s
         self._began_s = monotonic_s()
+        self._before_s = 0.0
 
     def count(self, event: str, outcome: str) -> None:
         """One more command of the event."""
@@ -76,8 +73,8 @@ class HotEvents:
 
     def _merged(self) -> tuple[float, dict[str, list[int]]]:
         """The covered seconds and the counts by event, of this window and the previous one."""
-        now_s = self._clock() if self._clock is not None else 0.0
-        if self._clock is not None and now_s - self._began_s >= WINDOW_S:
+        now_s = self._monotonic_s()
+        if now_s - self._began_s >= WINDOW_S:
             self._before, self._before_s = self._now, now_s - self._began_s
             self._now, self._began_s = {}, now_s
         total = {event: list(counts) for event, counts in self._before.items()}

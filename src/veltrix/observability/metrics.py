@@ -247,11 +247,16 @@ class EngineMetrics:
 class Metrics(EngineMetrics):
     """All metrics of a process. Methods are cheap and never raise; call them from the event loop only.
 
-    `groups` selects the groups of the catalogue that the page shows (default: all).
+    `groups` selects the groups of the catalogue that the page shows (default: all). `monotonic_s` is the
+    clock of the busiest events; by default it stands still, so counts never expire and rates are 0.
     """
 
     def __init__(
-        self, version: str = __version__, service: str = "", groups: frozenset[str] | None = None
+        self,
+        version: str = __version__,
+        service: str = "",
+        groups: frozenset[str] | None = None,
+        monotonic_s: Callable[[], float] = lambda: 0.0,
     ) -> None:
         super().__init__()
         self._groups = groups
@@ -303,7 +308,7 @@ class Metrics(EngineMetrics):
         self._of_notices_and_checks()
         number(catalogue.BUILD).child(version, platform.python_version(), service).set(1)
         self._answers: dict[tuple[str, str, int], tuple[Number, Histogram]] = {}
-        self.hot = HotEvents(decides=self._decides)
+        self.hot = HotEvents(monotonic_s, decides=self._decides)
         """The busiest events."""
         self._hot_rate = number(catalogue.HOT_RATE)
 

@@ -24,8 +24,8 @@ def filled(into: HotEvents, **counts: int) -> HotEvents:
 
 def test_the_busiest_come_first_with_what_became_of_their_commands():
     """Events are ranked by commands; accepted and refused ones are told apart, rates are by the second."""
-    hand, hot = Hand(), HotEvents()
-    hot.timed(hand)
+    hand = Hand()
+    hot = HotEvents(hand)
     filled(hot, a=3, b=5)
     hot.count("a", "refused")
     hot.count("a", "duplicate")
@@ -40,8 +40,8 @@ def test_the_busiest_come_first_with_what_became_of_their_commands():
 
 def test_what_was_hot_is_forgotten_after_two_windows():
     """An event that nobody asks for any more leaves the list, a window after it left the count."""
-    hand, hot = Hand(), HotEvents()
-    hot.timed(hand)
+    hand = Hand()
+    hot = HotEvents(hand)
     filled(hot, a=2)
     hand.s = WINDOW_S
     assert [row["event"] for row in hot.top(5)] == ["a"]
@@ -52,7 +52,7 @@ def test_what_was_hot_is_forgotten_after_two_windows():
 
 def test_a_flood_of_events_does_not_push_out_the_hot_one():
     """With more events than there is room for, memory is bounded, and who has a real share is kept."""
-    hot = filled(HotEvents(most=100), hot=500)
+    hot = filled(HotEvents(Hand(), most=100), hot=500)
     for number in range(10_000):
         hot.count(f"once-{number}", "accepted")
     assert len(hot._now) <= 100
