@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AsyncExitStack, closing
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Protocol
 
 from starlette.types import ASGIApp
@@ -39,7 +39,7 @@ from veltrix.app.erasure_check import refuse_remembered
 from veltrix.app.http_server import connections_of, listen_on, open_to, served, uncancel
 from veltrix.app.log_check import LogCheck
 from veltrix.app.notification_ports import optional_stores_of
-from veltrix.app.operations_server import OperationsApp, Status
+from veltrix.app.operations_server import OperationsApp, State, Status
 from veltrix.app.people_search import people_search
 from veltrix.app.registration import RegistrationPorts, registration_of
 from veltrix.app.reply_slots import SlotReplies
@@ -89,7 +89,7 @@ class _Service(Protocol):
     async def stop(self) -> None: ...
 
 
-@dataclass(slots=True)
+@dataclass(frozen=True, slots=True)
 class _Process:
     """A service and what runs with it. `app` answers HTTP after the start, `background` holds its background
     tasks, `apply` takes over changed cluster settings, and `diagnose` says what is wrong."""
@@ -214,14 +214,13 @@ async def _processing(to: EngineSetup) -> _Process:
         "partitions_sound": lambda: not service.failed and not service.stuck,
     }
     process = _with_engines(to.metrics, service, coordinator, kafka.check, postgres, checks, service.diagnose)
-    process.background = [*process.background, to.compares_clocks(ledger, coordinator.tell_clock)]
+    background = [*process.background, to.compares_clocks(ledger, coordinator.tell_clock)]
 
     def apply(config: Config) -> None:
         apply_logging(config)
         service.reconfigure(config.processing.batch_max, config.processing.tick_interval_s)
 
-    process.apply = apply
-    return process
+    return replace(process, background=background, apply=apply)
 
 
 async def _ticker(to: EngineSetup) -> _Process:
@@ -243,15 +242,14 @@ async def _ticker(to: EngineSetup) -> _Process:
     service = _TickerService(ticker)
     checks = {"campaigning": service.ticks}
     process = _with_engines(to.metrics, service, coordinator, kafka.check, postgres, checks, ticker.diagnose)
-    process.background = [*process.background, to.compares_clocks(ledger, coordinator.tell_clock)]
+    background = [*process.background, to.compares_clocks(ledger, coordinator.tell_clock)]
 
     def apply(config: Config) -> None:
         apply_logging(config)
         ticker.interval_s = config.processing.tick_interval_s
         ticker.rules_version = config.processing.rules_version
 
-    process.apply = apply
-    return process
+    return replace(process, background=background, apply=apply)
 
 
 async def _notification(to: EngineSetup) -> _Process:
@@ -354,32 +352,30 @@ async def run(kind: Kind, config: Config, *, ready: Callable[[Running], None] | 
     section = config.http if is_api else config.operations
     backlog = config.http.backlog if is_api else limits.OPERATIONS_BACKLOG
     clock = ClusterClock()
-    metrics, status = metrics_of(kind.value, clock), Status()
+    metrics = metrics_of(kind.value, clock)
+    operations = OperationsApp(Status(State.STARTING), metrics)
     if not is_api:
-        metrics.readiness(status.read)
+        metrics.readiness(operations.readiness)
     watch_certificates(metrics, config)
-    app = OperationsApp(status, metrics)
     with closing(
         listen_on("http" if is_api else "operations", section.host, section.port, backlog)
     ) as listener:
         port = listener.getsockname()[1]
         connections = connections_of(config.http if is_api else None, metrics)
         async with (
-            served(app, [listener], backlog, metrics, connections) as serving,
+            served(operations, [listener], backlog, metrics, connections) as serving,
             AsyncExitStack() as stack,
         ):
             to = EngineSetup(kind, config, metrics, clock, stack)
-            status.diagnose = to.startup_wait.diagnose
+            operations.enter(Status(State.STARTING, diagnose=to.startup_wait.diagnose))
             process = await _opened(to, port, connections)
             await stack.enter_async_context(
                 following_settings(to.cluster_settings(), config, process.apply, metrics.settings_applied)
             )
-            status.checks = process.checks
-            status.diagnose = lambda: [*process.diagnose(), *to.diagnose_clocks()]
+            operations.enter(_status(State.STARTING, process, to))
             await process.service.start()
             background = [asyncio.ensure_future(run()) for run in (*process.background, to.jumps.run)]
-            app.app = process.app
-            status.started = True
+            operations.enter(_status(State.RUNNING, process, to))
             try:
                 if ready is not None:
                     ready(_running(kind, config, process, section.host, port))
@@ -387,11 +383,17 @@ async def run(kind: Kind, config: Config, *, ready: Callable[[Running], None] | 
             except asyncio.CancelledError:
                 uncancel()
             finally:
-                status.stopping = True
+                operations.enter(_status(State.STOPPING, process, to))
                 await process.service.stop()
                 for task in background:
                     task.cancel()
                 await asyncio.gather(*background, return_exceptions=True)
+
+
+def _status(state: State, process: _Process, to: EngineSetup) -> Status:
+    """The status of a process that is connected to its engines."""
+    api = None if state is State.STARTING else process.app
+    return Status(state, process.checks, lambda: [*process.diagnose(), *to.diagnose_clocks()], api)
 
 
 def _running(kind: Kind, config: Config, process: _Process, host: str, port: int) -> Running:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
+from enum import Enum, auto
 from typing import Final
 
 from msgspec.structs import asdict
@@ -18,18 +19,33 @@ Headers = list[tuple[bytes, bytes]]
 PROBES: Final = ("/livez", "/readyz", "/metrics", "/hot-events")
 
 
-@dataclass(slots=True)
-class Status:
-    """The readiness of a process. `checks` run on each request, `diagnose` explains what they find."""
+class State(Enum):
+    """Where a process is in its life cycle."""
 
-    started: bool = False
-    stopping: bool = False
+    STARTING = auto()
+    RUNNING = auto()
+    STOPPING = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class Status:
+    """The state and readiness of a process. `checks` run on each request, `diagnose` explains what they find.
+
+    `api` is the HTTP application of a started service that has one; it answers all requests.
+    """
+
+    state: State = State.STARTING
     checks: dict[str, Callable[[], bool]] = field(default_factory=dict)
     diagnose: Callable[[], Iterable[Diagnosis]] = tuple
+    api: ASGIApp | None = None
 
     def read(self) -> dict[str, bool]:
         """Each check with its result."""
-        return {"started": self.started, "not_stopping": not self.stopping} | read(self.checks)
+        return {
+            "started": self.state is not State.STARTING,
+            "not_stopping": self.state is not State.STOPPING,
+            **read(self.checks),
+        }
 
 
 def read(checks: Mapping[str, Callable[[], bool]]) -> dict[str, bool]:
@@ -38,16 +54,23 @@ def read(checks: Mapping[str, Callable[[], bool]]) -> dict[str, bool]:
 
 
 class OperationsApp:
-    """Answers `/livez`, `/readyz`, `/metrics` and `/hot-events`, until `app` is set and takes over."""
+    """Answers `/livez`, `/readyz`, `/metrics` and `/hot-events`, unless the status has an `api`."""
 
     def __init__(self, status: Status, metrics: Metrics) -> None:
         self._status = status
         self._metrics = metrics
-        self.app: ASGIApp | None = None
+
+    def enter(self, status: Status) -> None:
+        """Answer according to this status from now on."""
+        self._status = status
+
+    def readiness(self) -> dict[str, bool]:
+        """Each check of the current status with its result."""
+        return self._status.read()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        if self.app is not None:
-            await self.app(scope, receive, send)
+        if self._status.api is not None:
+            await self._status.api(scope, receive, send)
             return
         if scope["type"] != "http":
             return
@@ -58,7 +81,7 @@ class OperationsApp:
 
     def _answer(self, scope: Scope) -> tuple[int, bytes, Headers]:
         path = scope["path"]
-        if path not in PROBES and not self._status.started:  # clients retry
+        if path not in PROBES and self._status.state is State.STARTING:  # clients retry
             return _problem(503, "This process is starting.", [(b"retry-after", b"1")])
         if scope["method"] not in ("GET", "HEAD"):
             return _problem(405, "Only GET and HEAD are allowed.", [(b"allow", b"GET, HEAD")])

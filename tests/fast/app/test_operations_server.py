@@ -5,7 +5,7 @@ from __future__ import annotations
 import httpx
 import pytest
 
-from veltrix.app.operations_server import PROBES, OperationsApp, Status
+from veltrix.app.operations_server import PROBES, OperationsApp, State, Status
 from veltrix.observability.metrics import Metrics
 
 
@@ -32,6 +32,6 @@ async def test_probes_answer_from_the_first_moment_and_are_only_read(path):
 
 async def test_what_is_not_there_is_said_so():
     """A process without an API names what it has."""
-    answer = await ask(Status(started=True), "GET", "/v1/events")
+    answer = await ask(Status(State.RUNNING), "GET", "/v1/events")
     assert answer.status_code == 404
     assert "/livez" in answer.json()["detail"]
