@@ -24,7 +24,9 @@ from veltrix.domain.credentials import Signer
 from veltrix.door.ticket_list import DoorTicketReader
 from veltrix.events.operations import load_own_event
 from veltrix.ports.access import Scope
+from veltrix.ports.documents import Documents
 from veltrix.ports.registration import Ports
+from veltrix.ports.system import Entropy
 from veltrix.records.actors import ActorDirectory
 from veltrix.records.store import Record, RecordStore
 from veltrix.schemas.registration_requests import Key, check_line, parse_instant
@@ -156,8 +158,8 @@ _decoder = msgspec.json.Decoder(DoorLinkIn)
 class DoorDevices:
     """The store of the devices that scan tickets at the door."""
 
-    def __init__(self, ports: Ports, signer: Signer) -> None:
-        self.records = RecordStore(ports.documents, signer, ports.entropy, "door_device", DoorDevice)
+    def __init__(self, documents: Documents, entropy: Entropy, signer: Signer) -> None:
+        self.records = RecordStore(documents, signer, entropy, "door_device", DoorDevice)
 
     async def device_name(self, organizer: str, actor: str) -> str:
         """The name of a device, such as of the member who opened the page."""
@@ -184,7 +186,7 @@ class DoorAccess:
         self._actors = actors
         self._tickets = tickets
         self.links = RecordStore(ports.documents, signer, ports.entropy, "door_link", DoorLink)
-        self.devices = DoorDevices(ports, signer).records
+        self.devices = DoorDevices(ports.documents, ports.entropy, signer).records
         self.conflicts = RecordStore(ports.documents, signer, ports.entropy, "door_conflict", OfflineConflict)
 
     @Operation(

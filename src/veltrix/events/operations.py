@@ -39,8 +39,9 @@ from veltrix.domain.rules.version_7 import VERSION_7
 from veltrix.encoding.encryption import KeyedHashes
 from veltrix.formatting.name_matching import fold_name
 from veltrix.ports.access import ApiKey, Scope
-from veltrix.ports.queries import EventView, Filter
-from veltrix.ports.registration import Ports
+from veltrix.ports.log import Log
+from veltrix.ports.queries import EventView, Filter, Queries
+from veltrix.ports.system import Clock
 from veltrix.schemas.event_parsing import faults_in_body, parse_event_spec
 from veltrix.schemas.events import EventIn, EventOut, EventPage, Seats, editable_fields, event_out, seats_out
 from veltrix.schemas.plausibility import check_plausible
@@ -143,7 +144,9 @@ class OccurrenceListener(Protocol):
 class EventOperations:
     def __init__(
         self,
-        ports: Ports,
+        log: Log,
+        queries: Queries,
+        clock: Clock,
         settings: LiveSettings,
         links: Links,
         event_cache: EventCache,
@@ -151,7 +154,9 @@ class EventOperations:
         series_reader: SeriesReader,
         occurrences: OccurrenceListener,
     ) -> None:
-        self._ports = ports
+        self._log = log
+        self._queries = queries
+        self._clock = clock
         self._settings = settings
         self._links = links
         self._event_cache = event_cache
@@ -187,12 +192,12 @@ class EventOperations:
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
         spec, faults = parse_event_spec(body, KeyedHashes(key))
         faults += faults_in_body(check_spec(spec), body)
-        faults = faults or check_plausible(spec, self._ports.clock.now_ms())
+        faults = faults or check_plausible(spec, self._clock.now_ms())
         if faults:
             raise invalid_body(*faults)
         spec = replace(spec, series=request.series)
         # An existing event with this slug decides the partition, also after partitions were added.
-        same_slug = await self._ports.queries.event_by_slug(organizer, spec.slug)
+        same_slug = await self._queries.event_by_slug(organizer, spec.slug)
         partition = (
             self._partition_for_slug(organizer, spec.slug)
             if same_slug is None
@@ -205,7 +210,7 @@ class EventOperations:
             "",
             CreateEvent(spec, key_id),
             identity.actor,
-            self._ports.clock.now_ms(),
+            self._clock.now_ms(),
             fingerprint,
         )
         return await self._submitter.submit(request, identity, envelope, partition)
@@ -229,7 +234,7 @@ class EventOperations:
         if query.keys() & {"status", "order", "metadata", "series"}:
             return await self._list_filtered(request, query, limit)
         after_id = parse_cursor(query, "events", organizer, str) or ""
-        views = await self._ports.queries.events(organizer, after_id, limit + 1)
+        views = await self._queries.events(organizer, after_id, limit + 1)
         page = views[:limit]
         next_cursor = encode_cursor("events", organizer, page[-1].event.id) if len(views) > limit else None
         visible = [
@@ -273,7 +278,7 @@ class EventOperations:
 
     async def _load_all(self, organizer: str) -> list[EventView]:
         views, after_id = list[EventView](), ""
-        while page := await self._ports.queries.events(organizer, after_id, limits.PAGE_MAX_ROWS):
+        while page := await self._queries.events(organizer, after_id, limits.PAGE_MAX_ROWS):
             after_id = page[-1].event.id
             views += page
         return views
@@ -281,7 +286,7 @@ class EventOperations:
     async def _load_by_series(self, key: ApiKey, series: str) -> list[EventView]:
         """The occurrences of a series; for "none", the events that are in no series visible to the key. Other
         events are not loaded."""
-        queries, organizer = self._ports.queries, key.organizer
+        queries, organizer = self._queries, key.organizer
         series_by_event = await self._series_reader.series_ids_by_event(organizer)
         if series == "none":
             series_by_event = {
@@ -383,7 +388,7 @@ class EventOperations:
         if published and not faults and "full_refund_until" not in patch:
             spec = await self._with_full_refund(cached_event.partition, event, spec)
         faults += faults_in_body(check_change(event.spec, spec, published=published), body)
-        faults = faults or check_plausible(spec, self._ports.clock.now_ms(), event.spec)
+        faults = faults or check_plausible(spec, self._clock.now_ms(), event.spec)
         if faults:
             raise invalid_body(*faults)
         spec = await self._fit_rules_version(cached_event.partition, spec)
@@ -455,8 +460,8 @@ class EventOperations:
     async def load_view(self, request: HttpRequest) -> EventView:
         """The event as it is in the ledger. Raises `Problem` unknown_event."""
         event_id = request.params["event"]
-        await wait_for_consistency(self._ports.queries, request.query("consistency"))
-        view = await self._ports.queries.event(event_id) if is_id(EVENT, event_id) else None
+        await wait_for_consistency(self._queries, request.query("consistency"))
+        view = await self._queries.event(event_id) if is_id(EVENT, event_id) else None
         if view is None:
             raise Problem("unknown_event")
         return view
@@ -499,12 +504,12 @@ class EventOperations:
         old_spec = event.spec
         if spec.payment is None or check_change(old_spec, spec, published=True):
             return spec
-        now_ms = self._ports.clock.now_ms()
+        now_ms = self._clock.now_ms()
         until_ms = min(now_ms + limits.FULL_REFUND_DAYS * limits.DAY_MS, spec.starts_ms())
         moved = spec.starts_ms() != old_spec.starts_ms() or spec.venue != old_spec.venue
         if not moved or until_ms <= now_ms or not await self._submitter.rules.adopted(partition, VERSION_7):
             return spec
-        if not await self._ports.queries.registrations(Filter(event.id), -1, 1):
+        if not await self._queries.registrations(Filter(event.id), -1, 1):
             return spec
         return replace(spec, full_refund=FullRefund(until_ms))
 
@@ -512,7 +517,7 @@ class EventOperations:
         """The partition for new events with this slug, so that a single decider sees which of them came
         first."""
         digest = hashlib.blake2b(f"{organizer}\0{slug}".encode(), digest_size=8).digest()
-        return int.from_bytes(digest, "big") % self._ports.log.identity.partitions
+        return int.from_bytes(digest, "big") % self._log.identity.partitions
 
 
 async def load_own_event(event_cache: EventCache, request: HttpRequest) -> CachedEvent:

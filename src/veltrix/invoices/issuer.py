@@ -15,7 +15,8 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.outcomes import Refusal
 from veltrix.invoices.content import InvoiceParty
 from veltrix.ports.access import Scope
-from veltrix.ports.registration import Ports
+from veltrix.ports.documents import Documents
+from veltrix.ports.system import Clock, Entropy
 from veltrix.records.cache import RecordCache
 from veltrix.records.store import RecordStore
 from veltrix.schemas.registration_requests import CountryCode, Line, check_postal_address
@@ -80,11 +81,13 @@ _SHOWN: Final = {200: BodySchema(InvoiceDetails, meaning="The details")}
 class InvoiceDetailsOperations:
     """Handlers of the details, and the details for those who write invoices."""
 
-    def __init__(self, ports: Ports, settings: LiveSettings, signer: Signer) -> None:
-        self._ports = ports
+    def __init__(
+        self, documents: Documents, clock: Clock, entropy: Entropy, settings: LiveSettings, signer: Signer
+    ) -> None:
+        self._clock = clock
         self._settings = settings
-        self._records = RecordStore(ports.documents, signer, ports.entropy, "invoice_details", InvoiceDetails)
-        self._recent = RecordCache(self._records, ports.clock, InvoiceDetails(""))
+        self._records = RecordStore(documents, signer, entropy, "invoice_details", InvoiceDetails)
+        self._recent = RecordCache(self._records, clock, InvoiceDetails(""))
 
     async def offered(self, organizer: str) -> InvoiceDetails | None:
         """The details, at most some seconds old; None if people can get no invoices."""
@@ -130,7 +133,7 @@ class InvoiceDetailsOperations:
         if faults := [*check_postal_address("", body), *_missing(body)]:
             raise invalid_body(*faults)
         body.vat_id = parse_vat_id(body.vat_id, body.country) or ""
-        organizer, now_ms = request.organizer_key.organizer, self._ports.clock.now_ms()
+        organizer, now_ms = request.organizer_key.organizer, self._clock.now_ms()
         known = await self._records.get(organizer, _ID)
         if not await self._records.put(organizer, _ID, known, body, now_ms):
             raise Problem(Refusal.VERSION_CONFLICT.value, status=409)

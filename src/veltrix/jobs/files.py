@@ -15,7 +15,8 @@ from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.jobs.runner import JobRunner
 from veltrix.ports.access import Scope
-from veltrix.ports.registration import Ports
+from veltrix.ports.documents import Documents
+from veltrix.ports.system import Clock, Entropy
 from veltrix.records.store import RecordStore
 from veltrix.web.operations import ORGANIZER, BodySchema, Operation
 from veltrix.web.problems import Problem
@@ -43,10 +44,10 @@ class FileProgress(msgspec.Struct, omit_defaults=True):
 
 
 class TemporaryFiles:
-    def __init__(self, ports: Ports, signer: Signer) -> None:
-        self._documents, self._clock, self._entropy = ports.documents, ports.clock, ports.entropy
-        self._parts = RecordStore(ports.documents, signer, ports.entropy, "file-part", bytes)
-        self._erasures = RecordStore(ports.documents, signer, ports.entropy, "file-erasures", int)
+    def __init__(self, documents: Documents, clock: Clock, entropy: Entropy, signer: Signer) -> None:
+        self._documents, self._clock, self._entropy = documents, clock, entropy
+        self._parts = RecordStore(documents, signer, entropy, "file-part", bytes)
+        self._erasures = RecordStore(documents, signer, entropy, "file-erasures", int)
 
     async def write(
         self, organizer: str, event: str, name: str, content_type: str, content: AsyncIterator[bytes]

@@ -29,8 +29,9 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.identifiers import command_id
 from veltrix.observability.logging import get_logger
 from veltrix.ports.access import ApiKey, Scope
+from veltrix.ports.documents import Documents
 from veltrix.ports.errors import PortError
-from veltrix.ports.registration import Ports
+from veltrix.ports.system import Clock, Entropy
 from veltrix.records.store import Record, RecordStore
 from veltrix.web.problems import Problem
 
@@ -179,10 +180,14 @@ def _delete_search_terms(job: Job) -> None:
 class JobRunner:
     """Starts jobs, and runs those that are due."""
 
-    def __init__(self, ports: Ports, signer: Signer, gateway: CommandGateway) -> None:
-        self._ports = ports
+    def __init__(
+        self, documents: Documents, clock: Clock, entropy: Entropy, signer: Signer, gateway: CommandGateway
+    ) -> None:
+        self._documents = documents
+        self._clock = clock
+        self._entropy = entropy
         self._gateway = gateway
-        self.records = RecordStore(ports.documents, signer, ports.entropy, KIND, Job)
+        self.records = RecordStore(documents, signer, entropy, KIND, Job)
         self.open_requests = 0
         """The number of open requests that jobs have sent. Throttling does not count them as load."""
         self.kinds: dict[str, JobKind[Any, Any]] = {}
@@ -212,8 +217,8 @@ class JobRunner:
 
         Raises `Problem` key_reused for other params under the same key.
         """
-        now_ms = self._ports.clock.now_ms()
-        job_id = self.id_of(key, kind, event, once or self._ports.entropy.token(16).hex())
+        now_ms = self._clock.now_ms()
+        job_id = self.id_of(key, kind, event, once or self._entropy.token(16).hex())
         stored_params = msgspec.to_builtins(params)
         job = Job(kind.name, stored_params, key.id, sorted(key.scopes), key.label, language, total=total)
         job.events = sorted(key.events)
@@ -245,7 +250,7 @@ class JobRunner:
                 raise Problem("unknown_job")
             if record.value.status is not JobStatus.PREVIEW:
                 return record
-            job, now_ms = deepcopy(record.value), self._ports.clock.now_ms()
+            job, now_ms = deepcopy(record.value), self._clock.now_ms()
             job.begun, job.status = True, JobStatus.WAITING
             if quiet:
                 job.order["quiet"] = True
@@ -256,7 +261,7 @@ class JobRunner:
 
     async def wait_for(self, record: Record[Job], wait_s: float) -> Record[Job]:
         """Wait up to `wait_s` until the job has a preview or has ended, and return its latest record."""
-        now_s = self._ports.clock.monotonic_s
+        now_s = self._clock.monotonic_s
         until_s = now_s() + wait_s
         while record.value.status in (JobStatus.WAITING, JobStatus.RUNNING) and now_s() < until_s:
             await asyncio.sleep(_POLL_S)  # another process may work on it
@@ -266,7 +271,7 @@ class JobRunner:
     async def run_now(self, record: Record[Job], wait_s: float) -> Record[Job]:
         """Make a waiting job due now, then wait up to `wait_s` for its preview or its end."""
         if record.value.status is JobStatus.WAITING:
-            now_ms = self._ports.clock.now_ms()
+            now_ms = self._clock.now_ms()
             record = await self.records.change(record, record.value, due_ms=now_ms) or record
             self._wake.set()
         return await self.wait_for(record, wait_s)
@@ -317,13 +322,13 @@ class JobRunner:
         await asyncio.gather(*tasks, return_exceptions=True)
         for record in list(self._claimed.values()):
             with suppress(PortError):
-                await self.records.change(record, record.value, due_ms=self._ports.clock.now_ms())
+                await self.records.change(record, record.value, due_ms=self._clock.now_ms())
         self._claimed.clear()
 
     def create_throttle(self) -> Throttle:
         """A function for `JobContext.give_way`. While requests are open, a job rests as long as it worked.
         While many are, it waits, but only for some time, so that it ends under a steady load."""
-        gateway, now_s = self._gateway, self._ports.clock.monotonic_s
+        gateway, now_s = self._gateway, self._clock.monotonic_s
         began_s = now_s()
 
         async def give_way() -> None:
@@ -346,7 +351,7 @@ class JobRunner:
         """Claim due jobs, the longest waiting first, up to this process's limit of concurrent jobs."""
         if self._closing or len(self._tasks) >= limits.JOBS_AT_ONCE:
             return
-        for record in await self.records.due(self._ports.clock.now_ms(), _DUE_BATCH):
+        for record in await self.records.due(self._clock.now_ms(), _DUE_BATCH):
             if len(self._tasks) >= limits.JOBS_AT_ONCE:
                 return
             if record.value.kind not in self.kinds:
@@ -358,7 +363,7 @@ class JobRunner:
                     record, job, JobStatus.STOPPED if job.stopping else JobStatus.FAILED
                 )
                 continue
-            job.claim = self._ports.entropy.token(8).hex()
+            job.claim = self._entropy.token(8).hex()
             job.status, job.attempts = JobStatus.RUNNING, job.attempts + 1
             claimed = await self.records.change(record, job, due_ms=self._lease_end_ms())
             if claimed is not None:
@@ -367,7 +372,7 @@ class JobRunner:
 
     async def _run_steps(self, record: Record[Job]) -> None:
         """Run steps until the job ends, has to wait, or has used up its time slice."""
-        claim, now_s = record.value.claim, self._ports.clock.monotonic_s
+        claim, now_s = record.value.claim, self._clock.monotonic_s
         until_s, give_way = now_s() + limits.JOB_TURN_S, self.create_throttle()
         next_record: Record[Job] | None = record
         self._claimed[claim] = record
@@ -452,7 +457,7 @@ class JobRunner:
         job = deepcopy(record.value)
         job.problem = problem
         pause_s = min(2.0**job.attempts, limits.JOB_RETRY_MAX_S)
-        due_ms = self._ports.clock.now_ms() + round(pause_s * 1000)
+        due_ms = self._clock.now_ms() + round(pause_s * 1000)
         await self._save(record, job, JobStatus.WAITING, due_ms=due_ms)
 
     async def _save(
@@ -465,7 +470,7 @@ class JobRunner:
                 saved = await self._save_inactive(record, job, status)
             else:
                 continues = status is JobStatus.RUNNING
-                next_due_ms = self._lease_end_ms() if continues else due_ms or self._ports.clock.now_ms()
+                next_due_ms = self._lease_end_ms() if continues else due_ms or self._clock.now_ms()
                 saved = await self.records.change(record, job, due_ms=next_due_ms)
                 if saved is not None and continues:
                     self._claimed[job.claim] = saved
@@ -486,7 +491,7 @@ class JobRunner:
 
     async def _save_inactive(self, record: Record[Job], job: Job, status: JobStatus) -> Record[Job] | None:
         """Save a job that has ended or waits in preview: it is no longer due, and expires."""
-        now_ms, previewed = self._ports.clock.now_ms(), status is JobStatus.PREVIEW
+        now_ms, previewed = self._clock.now_ms(), status is JobStatus.PREVIEW
         job.status, job.ended_ms = status, 0 if previewed else now_ms
         if not previewed:
             _delete_search_terms(job)
@@ -494,14 +499,14 @@ class JobRunner:
         return await self.records.change(record, job, due_ms=0, expires_ms=expires_ms)
 
     def _lease_end_ms(self) -> int:
-        return self._ports.clock.now_ms() + round(limits.JOB_LEASE_S * 1000)
+        return self._clock.now_ms() + round(limits.JOB_LEASE_S * 1000)
 
     async def _delete_expired(self) -> None:
         """Periodically delete the expired documents of all kinds, not only jobs."""
-        clock = self._ports.clock
+        clock = self._clock
         if clock.monotonic_s() < self._last_expiry_s + limits.DOCUMENTS_EXPIRE_S:
             return
         self._last_expiry_s = clock.monotonic_s()
         expired = _EXPIRY_BATCH
         while expired == _EXPIRY_BATCH:
-            expired = await self._ports.documents.expire(clock.now_ms(), _EXPIRY_BATCH)
+            expired = await self._documents.expire(clock.now_ms(), _EXPIRY_BATCH)

@@ -16,7 +16,8 @@ from veltrix.messaging.suppressions import email_hashes
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind, one_off_mail_id
 from veltrix.ports.notification.notices import EMAIL, TRANSACTIONAL, NoticeStatus, Wanted
 from veltrix.ports.notification.previews import Letter
-from veltrix.ports.registration import NotificationPorts, Ports
+from veltrix.ports.registration import NotificationPorts
+from veltrix.ports.system import Clock, Entropy
 from veltrix.records.brandings import BrandingStore
 
 
@@ -29,13 +30,15 @@ def mail_language(locale: str, spec: EventSpec) -> str:
 class DirectMailer:
     def __init__(
         self,
-        ports: Ports,
+        clock: Clock,
+        entropy: Entropy,
         signer: Signer,
         random_bytes: RandomBytes,
         brandings: BrandingStore,
         notification: NotificationPorts,
     ) -> None:
-        self._ports = ports
+        self._clock = clock
+        self._entropy = entropy
         self._signer = signer
         self._random_bytes = random_bytes
         self._brandings = brandings
@@ -75,8 +78,8 @@ class DirectMailer:
         recipient, previews = mailable_email(email), self._notification.previews
         if recipient is None or previews is None:
             return None
-        now_ms = self._ports.clock.now_ms()
-        message_id = f"{id_prefix}_{self._ports.entropy.token(16).hex()}"
+        now_ms = self._clock.now_ms()
+        message_id = f"{id_prefix}_{self._entropy.token(16).hex()}"
         message = previews.letter(rendered, recipient, message_id, now_ms)
         encrypted = encrypt_secret(
             msgspec.msgpack.encode((recipient, message)),

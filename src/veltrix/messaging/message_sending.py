@@ -34,6 +34,7 @@ from veltrix.messaging.message_schemas import (
 )
 from veltrix.messaging.past_attendees import OptedInContact, PastAttendees, draft_for_past_attendees
 from veltrix.ports.access import ApiKey
+from veltrix.ports.documents import Documents
 from veltrix.ports.notification.admin_actions import (
     AdminAction,
     AdminActionKind,
@@ -44,6 +45,7 @@ from veltrix.ports.notification.notice_partitions import MESSAGE_PARTITION
 from veltrix.ports.notification.notices import WEBHOOK, Wanted
 from veltrix.ports.people_search import PeopleSearch
 from veltrix.ports.registration import NotificationPorts, Ports
+from veltrix.ports.system import Entropy
 from veltrix.records.store import Record, RecordStore
 from veltrix.registrations.selections import select_registration_ids
 from veltrix.web.links import Links
@@ -355,11 +357,16 @@ async def read_message(ports: NotificationPorts, organizer: str, number: int) ->
 
 
 async def delete_messages_mentioning(
-    ports: Ports, signer: Signer, notification: NotificationPorts, event: Event, email: str
+    documents: Documents,
+    entropy: Entropy,
+    signer: Signer,
+    notification: NotificationPorts,
+    event: Event,
+    email: str,
 ) -> None:
     """Delete an event's messages that contain this address in their text or recipient filter. Used by
     erasure."""
-    records = RecordStore(ports.documents, signer, ports.entropy, KIND, Message)
+    records = RecordStore(documents, signer, entropy, KIND, Message)
     pattern = rf"(?<![\w.+-]){re.escape(email)}(?![\w-]|\.\w)"  # not as a part of another address
     mention = re.compile(pattern, re.IGNORECASE)
     for record in await records.page(event.organizer, limits.MESSAGES_PER_EVENT_MAX, event=event.id):

@@ -24,8 +24,10 @@ from veltrix.ports.access import ApiKey
 from veltrix.ports.notification.previews import Draft
 from veltrix.ports.notification.settings import EVERY_CATEGORY
 from veltrix.ports.people_search import PeopleQuery, PeopleSearch
-from veltrix.ports.queries import Filter
-from veltrix.ports.registration import NotificationPorts, Ports
+from veltrix.ports.queries import Filter, Queries
+from veltrix.ports.registration import NotificationPorts
+from veltrix.ports.system import Clock
+from veltrix.ports.vault import Vault
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.texts import texts
 from veltrix.web.problems import FieldFault, Problem, invalid_body
@@ -46,13 +48,17 @@ class OptedInContact(NamedTuple):
 class PastAttendees:
     def __init__(
         self,
-        ports: Ports,
+        queries: Queries,
+        vault: Vault,
+        clock: Clock,
         signer: Signer,
         event_cache: EventCache,
         notification: NotificationPorts,
         people: PeopleSearch,
     ) -> None:
-        self._ports = ports
+        self._queries = queries
+        self._vault = vault
+        self._clock = clock
         self._event_cache = event_cache
         self._notification = notification
         self._people = people
@@ -91,13 +97,13 @@ class PastAttendees:
         Contacts who are registered for `event` are left out. So are those who attended a more recent one of
         the past events, because their latest answer counts.
         """
-        queries = self._ports.queries
+        queries = self._queries
         registrations = [
             loaded
             for loaded in [await queries.registration(registration_id) for registration_id in ids]
             if loaded is not None
         ]
-        decrypted = await decrypt_registrations(self._ports.vault, registrations)
+        decrypted = await decrypt_registrations(self._vault, registrations)
         contacts = []
         for registration, data in zip(registrations, decrypted, strict=True):
             person = data.person
@@ -113,7 +119,7 @@ class PastAttendees:
 
         If there are too many to remove duplicates, registrations are counted instead.
         """
-        key, now_s = tuple(entry.event.id for entry in (event, *past_events)), self._ports.clock.monotonic_s()
+        key, now_s = tuple(entry.event.id for entry in (event, *past_events)), self._clock.monotonic_s()
         cached = self._count_cache.pop(key, None)
         if cached is None or cached[0] + limits.EARLIER_COUNT_FRESH_S < now_s:
             cached = now_s, await self._count_uncached(event, past_events)
@@ -139,7 +145,7 @@ class PastAttendees:
     async def _is_registered(self, entry: CachedEvent, email: str) -> bool:
         """Whether this address is the contact of an active registration for the event."""
         query = Filter(entry.event.id, ACTIVE, person=entry.hashes.person(email))
-        return bool(await self._ports.queries.registrations(query, -1, 1))
+        return bool(await self._queries.registrations(query, -1, 1))
 
     async def _deliverable_hashes(self, organizer: str, contacts: Sequence[OptedInContact]) -> set[str]:
         """The hashes of the addresses that have not bounced and are not suppressed for messages."""

@@ -24,7 +24,8 @@ from veltrix.messaging.webhook_endpoints import (
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.admin_actions import AdminActionKind
 from veltrix.ports.notification.settings import Endpoint
-from veltrix.ports.registration import NotificationPorts, Ports
+from veltrix.ports.registration import NotificationPorts
+from veltrix.ports.system import Clock, Entropy
 from veltrix.web.links import Links
 from veltrix.web.operations import WEBHOOKS, BodySchema, Operation
 from veltrix.web.requests import HttpRequest, HttpResponse, json_response
@@ -63,7 +64,8 @@ def _admin_operation(name: str, summary: str) -> Operation:
 class WebhookOperations:
     def __init__(
         self,
-        ports: Ports,
+        clock: Clock,
+        entropy: Entropy,
         settings: LiveSettings,
         links: Links,
         submitter: CommandSubmitter,
@@ -73,7 +75,7 @@ class WebhookOperations:
         self._links = links
         self._submitter = submitter
         self._notification_ports = notification_ports
-        self._service = EndpointService(notification_ports, ports.clock, ports.entropy)
+        self._service = EndpointService(notification_ports, clock, entropy)
 
     @Operation(
         "POST",

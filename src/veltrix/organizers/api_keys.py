@@ -9,8 +9,8 @@ from msgspec import Meta
 
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
-from veltrix.ports.access import ApiKey, Scope
-from veltrix.ports.registration import Ports
+from veltrix.ports.access import Access, ApiKey, Scope
+from veltrix.ports.system import Clock, Entropy
 from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.web.authentication import new_api_key
 from veltrix.web.operations import TEAM, BodySchema, Operation
@@ -51,8 +51,10 @@ _decoder: Final = msgspec.json.Decoder(ApiKeyIn)
 
 
 class ApiKeyOperations:
-    def __init__(self, ports: Ports, settings: LiveSettings) -> None:
-        self._ports = ports
+    def __init__(self, access: Access, clock: Clock, entropy: Entropy, settings: LiveSettings) -> None:
+        self._access = access
+        self._clock = clock
+        self._entropy = entropy
         self._settings = settings
 
     @Operation(
@@ -85,10 +87,9 @@ class ApiKeyOperations:
         body = await request.json(_decoder, self._settings.current.body_max_bytes)
         if len(await self._keys(request)) >= limits.API_KEYS_PER_ORGANIZER_MAX:
             raise Problem("too_many_api_keys", params={"most": limits.API_KEYS_PER_ORGANIZER_MAX})
-        ports = self._ports
         organizer = request.organizer_key.organizer
-        stored, secret = new_api_key(organizer, body.scopes, ports.entropy, ports.clock, body.label)
-        await ports.access.add(stored)
+        stored, secret = new_api_key(organizer, body.scopes, self._entropy, self._clock, body.label)
+        await self._access.add(stored)
         return json_response(NewApiKey(_api_key_out(stored), secret))
 
     @Operation(
@@ -107,12 +108,12 @@ class ApiKeyOperations:
         key_id = request.params["key"]
         if all(key.id != key_id for key in await self._keys(request)):
             raise Problem("unknown_api_key")
-        await self._ports.access.revoke(key_id)
+        await self._access.revoke(key_id)
         return HttpResponse(204)
 
     async def _keys(self, request: HttpRequest) -> list[ApiKey]:
         organizer = request.organizer_key.organizer
-        return [key for key in await self._ports.access.keys() if key.organizer == organizer]
+        return [key for key in await self._access.keys() if key.organizer == organizer]
 
 
 def _api_key_out(key: ApiKey) -> ApiKeyOut:

@@ -13,7 +13,8 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.ports.access import Scope
-from veltrix.ports.registration import Ports
+from veltrix.ports.documents import Documents
+from veltrix.ports.system import Clock, Entropy
 from veltrix.records.store import Record, RecordStore
 from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.web.operations import EVENTS, BodySchema, Operation
@@ -55,10 +56,12 @@ _DRAFT_RESPONSE: Final = {200: BodySchema(DraftOut, meaning="The draft")}
 
 
 class DraftOperations:
-    def __init__(self, ports: Ports, settings: LiveSettings, signer: Signer) -> None:
-        self._ports = ports
+    def __init__(
+        self, documents: Documents, clock: Clock, entropy: Entropy, settings: LiveSettings, signer: Signer
+    ) -> None:
+        self._clock = clock
         self._settings = settings
-        self._records = RecordStore(ports.documents, signer, ports.entropy, "draft", DraftIn)
+        self._records = RecordStore(documents, signer, entropy, "draft", DraftIn)
 
     @Operation(
         "GET",
@@ -112,7 +115,7 @@ class DraftOperations:
         organizer, draft_id = request.organizer_key.organizer, request.params["draft"]
         if not _ID.fullmatch(draft_id):
             raise Problem("not_found")
-        now_ms = self._ports.clock.now_ms()
+        now_ms = self._clock.now_ms()
         expires_ms = now_ms + limits.DRAFT_DAYS * limits.DAY_MS
         record = self._records.new(organizer, draft_id, body, now_ms, expires_ms=expires_ms)
         (added,) = await self._records.add(record)

@@ -18,8 +18,7 @@ from veltrix.organizers.image_encoding import encode_logo, encode_picture
 from veltrix.ports.access import Scope
 from veltrix.ports.documents import Documents
 from veltrix.ports.isolation import Isolation, Limit, Limits, Task, TaskFailed
-from veltrix.ports.registration import Ports
-from veltrix.ports.system import Entropy
+from veltrix.ports.system import Clock, Entropy
 from veltrix.records.brandings import BrandingStore, image_path
 from veltrix.records.invoice_keys import invoice_key_records
 from veltrix.records.store import RecordStore
@@ -66,18 +65,20 @@ async def read_image(images: RecordStore[bytes], path: str) -> bytes | None:
 class ImageOperations:
     def __init__(
         self,
-        ports: Ports,
+        documents: Documents,
+        clock: Clock,
+        entropy: Entropy,
         settings: LiveSettings,
         signer: Signer,
         brandings: BrandingStore,
         isolation: Isolation,
     ) -> None:
-        self._ports = ports
+        self._clock = clock
         self._settings = settings
         self._brandings = brandings
         self._isolation = isolation
-        self._records = image_records(ports.documents, signer, ports.entropy)
-        self._invoice_keys = invoice_key_records(ports.documents, signer, ports.entropy)
+        self._records = image_records(documents, signer, entropy)
+        self._invoice_keys = invoice_key_records(documents, signer, entropy)
 
     @Operation(
         "POST",
@@ -103,7 +104,7 @@ class ImageOperations:
         kind, width, height, content = await self._encode(raw, _ENCODERS[use])
         name = f"{hashlib.sha256(content).hexdigest()[:24]}-{width}x{height}.{kind}"
         await self._evict_unused(organizer, name)
-        now_ms = self._ports.clock.now_ms()
+        now_ms = self._clock.now_ms()
         await self._records.add(self._records.new(organizer, name, content, now_ms))
         url = self._settings.current.base_url + image_path(organizer, name)
         return json_response(ImageOut(name, url, width, height), 201, [(b"location", url.encode())])

@@ -14,7 +14,8 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.ports.access import Scope
-from veltrix.ports.registration import Ports
+from veltrix.ports.documents import Documents
+from veltrix.ports.system import Clock, Entropy
 from veltrix.records.cache import RecordCache
 from veltrix.records.store import RecordStore
 from veltrix.web.operations import WEBSITE, BodySchema, Operation
@@ -44,11 +45,13 @@ _SETTINGS_RESPONSE: Final = {200: BodySchema(Website, meaning="The settings")}
 
 
 class WebsiteOperations:
-    def __init__(self, ports: Ports, settings: LiveSettings, signer: Signer) -> None:
-        self._ports = ports
+    def __init__(
+        self, documents: Documents, clock: Clock, entropy: Entropy, settings: LiveSettings, signer: Signer
+    ) -> None:
+        self._clock = clock
         self._settings = settings
-        self._records = RecordStore(ports.documents, signer, ports.entropy, "website", Website)
-        self._cache = RecordCache(self._records, ports.clock, Website())
+        self._records = RecordStore(documents, signer, entropy, "website", Website)
+        self._cache = RecordCache(self._records, clock, Website())
 
     @Operation(
         "GET",
@@ -87,7 +90,7 @@ class WebsiteOperations:
         website = Website(list(dict.fromkeys(sites)), list(dict.fromkeys(body.unlisted)))
         organizer = request.organizer_key.organizer
         existing = await self._records.get(organizer, _RECORD_ID)
-        now_ms = self._ports.clock.now_ms()
+        now_ms = self._clock.now_ms()
         saved = await self._records.put(organizer, _RECORD_ID, existing, website, now_ms)
         self._cache.invalidate(organizer, _RECORD_ID)
         if not saved:

@@ -25,7 +25,8 @@ from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import RegistrationStatus
 from veltrix.payments.operations import PaymentBody, earlier_day, read_payment
 from veltrix.ports.access import Scope
-from veltrix.ports.registration import Ports
+from veltrix.ports.queries import Queries
+from veltrix.ports.system import Clock
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.schemas.payment_methods import TextOut
 from veltrix.series.bookings.booking_actions import BookingActions, SharedPayment, all_cancelled
@@ -95,14 +96,16 @@ class BookingPaymentOperations:
 
     def __init__(
         self,
-        ports: Ports,
+        queries: Queries,
+        clock: Clock,
         settings: LiveSettings,
         signer: Signer,
         random_bytes: RandomBytes,
         registrations: RegistrationOperations,
         all_dates: BookingActions,
     ) -> None:
-        self._ports = ports
+        self._queries = queries
+        self._clock = clock
         self._settings = settings
         self._signer = signer
         self._random_bytes = random_bytes
@@ -145,7 +148,7 @@ class BookingPaymentOperations:
         body = await read_payment(request, self._settings.current.body_max_bytes)
         subject = await self._registrations.resolve(request)
         await self._check_sees_all(request, subject)
-        day = earlier_day(self._ports.clock, subject, body.day) if body.day else ""
+        day = earlier_day(self._clock, subject, body.day) if body.day else ""
         payment = SharedPayment(
             "recordPayment", body.amount_minor, body.reference, body.source, body.accept_less, day=day
         )
@@ -215,7 +218,7 @@ class BookingPaymentOperations:
 
     async def _shown(self, request: HttpRequest, subject: RegistrationAccess) -> DatesTogetherOut:
         """The dates that whoever asks may see, as they are now."""
-        signer, queries = self._signer, self._ports.queries
+        signer, queries = self._signer, self._queries
         own = await queries.registration(subject.registration.id) or subject.registration
         found = theirs = await self._all.dates.occurrences_of(own)
         if subject.link is None and request.key is not None:
@@ -234,7 +237,7 @@ class BookingPaymentOperations:
                 registration.total_minor(),
                 each.due_minor,
                 each.is_event_cancelled,
-                spec.ends_ms() <= self._ports.clock.now_ms(),
+                spec.ends_ms() <= self._clock.now_ms(),
             )
             if subject.link is not None:
                 shown.link = signer.link(registration.id, registration.holder)

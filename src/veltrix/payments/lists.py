@@ -10,7 +10,8 @@ from veltrix.domain.money.refunds import undecided_minor
 from veltrix.events.operations import load_own_event
 from veltrix.ports.access import Scope
 from veltrix.ports.people_search import PeopleSearch
-from veltrix.ports.registration import Ports
+from veltrix.ports.queries import Queries
+from veltrix.ports.vault import Vault
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.web.cursors import encode_cursor, page_size, parse_cursor
@@ -48,8 +49,9 @@ class PaymentPage(msgspec.Struct):
 class PaymentListOperations:
     """The handler of this list."""
 
-    def __init__(self, ports: Ports, event_cache: EventCache, people: PeopleSearch) -> None:
-        self._ports = ports
+    def __init__(self, queries: Queries, vault: Vault, event_cache: EventCache, people: PeopleSearch) -> None:
+        self._queries = queries
+        self._vault = vault
         self._event_cache = event_cache
         self._people = people
 
@@ -69,13 +71,13 @@ class PaymentListOperations:
         """A page of an event's payments."""
         query = request.query("cursor", "limit", "consistency")
         event = (await load_own_event(self._event_cache, request)).event
-        await wait_for_consistency(self._ports.queries, query)
+        await wait_for_consistency(self._queries, query)
         offset, limit = parse_cursor(query, "payments", event.id, int) or 0, page_size(query)
         found = await self._people.money(event.id, offset, limit)
-        queries, ports = self._ports.queries, self._ports
+        queries = self._queries
         ids = dict.fromkeys(each.registration for each in found.items)
         there = [each for each in [await queries.registration(key) for key in ids] if each is not None]
-        opened = await decrypt_registrations(ports.vault, there)
+        opened = await decrypt_registrations(self._vault, there)
         about = {each.id: (each, data.person) for each, data in zip(there, opened, strict=True)}
         items = []
         for each in found.items:

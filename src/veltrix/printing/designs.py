@@ -17,7 +17,8 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event
 from veltrix.events.operations import load_own_event
 from veltrix.ports.access import Scope
-from veltrix.ports.registration import Ports
+from veltrix.ports.documents import Documents
+from veltrix.ports.system import Clock, Entropy
 from veltrix.printing.labels import DEFAULT_LABELS, LABEL_SHEETS, find_label_sheet
 from veltrix.records.store import RecordStore
 from veltrix.schemas.registration_requests import check_line
@@ -84,11 +85,19 @@ _RESPONSES: Final = {200: BodySchema(PrintDesign, meaning="The design")}
 class PrintDesigns:
     """Stores designs and serves their operations. Printing calls `find`."""
 
-    def __init__(self, ports: Ports, settings: LiveSettings, signer: Signer, event_cache: EventCache) -> None:
-        self._ports = ports
+    def __init__(
+        self,
+        documents: Documents,
+        clock: Clock,
+        entropy: Entropy,
+        settings: LiveSettings,
+        signer: Signer,
+        event_cache: EventCache,
+    ) -> None:
+        self._clock = clock
         self._settings = settings
         self._event_cache = event_cache
-        self._records = RecordStore(ports.documents, signer, ports.entropy, "print-design", PrintDesign)
+        self._records = RecordStore(documents, signer, entropy, "print-design", PrintDesign)
 
     @Operation(
         "GET",
@@ -164,7 +173,7 @@ class PrintDesigns:
         design = await request.json(_decoder, self._settings.current.body_max_bytes)
         validate_design(design)
         organizer, record_id = request.organizer_key.organizer, event or _DEFAULT_RECORD_ID
-        existing, now_ms = await self._records.get(organizer, record_id), self._ports.clock.now_ms()
+        existing, now_ms = await self._records.get(organizer, record_id), self._clock.now_ms()
         if not await self._records.put(organizer, record_id, existing, design, now_ms, event=event):
             raise Problem("overloaded").retry_after(1)
         return json_response(design)

@@ -15,8 +15,8 @@ from msgspec import UNSET
 from veltrix.domain import limits
 from veltrix.domain.registration import Registration
 from veltrix.formatting.email_addresses import stored_email_forms
-from veltrix.ports.queries import Filter
-from veltrix.ports.registration import Ports
+from veltrix.ports.queries import Filter, Queries
+from veltrix.ports.vault import Vault
 from veltrix.schemas.personal_data import PersonalData, decrypt_registrations
 
 _BATCH_SIZE: Final = 100
@@ -64,15 +64,13 @@ def seats_of_person(registration: Registration, decrypted: PersonalData, matches
 
 
 async def find_registrations(
-    ports: Ports, row_filter: Filter, matches: EmailMatcher, after_arrival: int = -1
+    queries: Queries, vault: Vault, row_filter: Filter, matches: EmailMatcher, after_arrival: int = -1
 ) -> AsyncGenerator[tuple[Registration, PersonalData, list[int]], None]:
     """The registrations in which a person is contact or attendee, in order of arrival, with their decrypted
     data and the numbers of the person's seats."""
-    while page := await ports.queries.registrations(row_filter, after_arrival, limits.PAGE_MAX_ROWS):
+    while page := await queries.registrations(row_filter, after_arrival, limits.PAGE_MAX_ROWS):
         for batch in small_batches(page):
-            for registration, decrypted in zip(
-                batch, await decrypt_registrations(ports.vault, batch), strict=True
-            ):
+            for registration, decrypted in zip(batch, await decrypt_registrations(vault, batch), strict=True):
                 seats = seats_of_person(registration, decrypted, matches)
                 if seats or (decrypted.person is not None and matches(decrypted.person.email)):
                     yield registration, decrypted, seats

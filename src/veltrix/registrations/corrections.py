@@ -29,7 +29,8 @@ from veltrix.encoding.encryption import NONCE_BYTES, Attendee, Person, encrypt_p
 from veltrix.encoding.encryption import Answer as FormAnswer
 from veltrix.formatting.email_addresses import canonical_email, cleaned_email, same_email
 from veltrix.ports.access import ApiKey, Scope
-from veltrix.ports.registration import Ports
+from veltrix.ports.system import Clock
+from veltrix.ports.vault import Vault
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.registrations.consents import record_permissions
 from veltrix.schemas.personal_data import decrypt_registrations
@@ -127,13 +128,15 @@ class AddressPropagation(Protocol):
 class CorrectionOperations:
     def __init__(
         self,
-        ports: Ports,
+        vault: Vault,
+        clock: Clock,
         settings: LiveSettings,
         submitter: CommandSubmitter,
         registrations: RegistrationOperations,
         following: AddressPropagation,
     ) -> None:
-        self._ports = ports
+        self._vault = vault
+        self._clock = clock
         self._settings = settings
         self._submitter = submitter
         self._registrations = registrations
@@ -183,7 +186,7 @@ class CorrectionOperations:
         """Build the command for the changes: a `Transfer` if the contact's address is corrected, otherwise
         `ChangeAnswers`. Raises `Problem`."""
         body = sanitize_body(body)
-        (decrypted,) = await decrypt_registrations(self._ports.vault, [subject.registration])
+        (decrypted,) = await decrypt_registrations(self._vault, [subject.registration])
         if subject.seat is not None:
             return await self._build_guest_command(body, subject, request, decrypted.seats.get(subject.seat))
         if decrypted.person is None:
@@ -290,7 +293,7 @@ class CorrectionOperations:
         """Build the command with which the contact corrects a guest's e-mail address, and the access with
         which to submit it on the guest's behalf. Raises `Problem`."""
         cached_event = subject.entry
-        (decrypted,) = await decrypt_registrations(self._ports.vault, [subject.registration])
+        (decrypted,) = await decrypt_registrations(self._vault, [subject.registration])
         old_person = decrypted.seats.get(number)
         if old_person is None:
             raise Problem("person_erased")
@@ -320,7 +323,7 @@ class CorrectionOperations:
         return replace(subject, holder=seat.holder, seat=number), change
 
     def _now(self) -> str:
-        return format_timestamp(self._ports.clock.now_ms())
+        return format_timestamp(self._clock.now_ms())
 
     def _apply_changes(
         self, body: ChangeBody, old_person: Person, subject: RegistrationAccess, version: int | None

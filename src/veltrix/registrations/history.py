@@ -33,9 +33,9 @@ from veltrix.domain.registration import Registration
 from veltrix.encoding.wire import WireError, decode_command
 from veltrix.ports.access import Scope
 from veltrix.ports.errors import PortError
+from veltrix.ports.log import Log
 from veltrix.ports.notification.notices import Deliveries, Delivery, NoticeStatus, Wanted
 from veltrix.ports.queries import Queries
-from veltrix.ports.registration import Ports
 from veltrix.records.audit_log import CHECK_IN, UNDO, AuditLog, AuditLogRecord
 from veltrix.records.notes import NoteChange, NoteStore
 from veltrix.records.store import Record
@@ -101,13 +101,15 @@ class History(msgspec.Struct):
 class HistoryOperations:
     def __init__(
         self,
-        ports: Ports,
+        log: Log,
+        queries: Queries,
         notes: NoteStore,
         audit_log: AuditLog,
         registrations: RegistrationOperations,
         deliveries: Deliveries | None,
     ) -> None:
-        self._ports = ports
+        self._log = log
+        self._queries = queries
         self._notes = notes
         self._audit_log = audit_log
         self._registrations = registrations
@@ -164,7 +166,7 @@ class HistoryOperations:
 
     async def _load_facts(self, registration: Registration, deliveries: list[Delivery]) -> list[NumberedFact]:
         """The facts about a registration that can be found, in order."""
-        queries = self._ports.queries
+        queries = self._queries
         facts = {
             (numbered.partition, numbered.seq): numbered
             for numbered in await facts_about(queries, registration)
@@ -215,7 +217,7 @@ class HistoryOperations:
         if position in audit_entries:
             return Actor.ORGANIZER.value, audit_entries[position].name
         try:
-            (record,) = await self._ports.log.read(*position, 1, 0)
+            (record,) = await self._log.read(*position, 1, 0)
             return decode_command(record.value).actor.value, None
         except (PortError, WireError, ValueError):  # the log no longer has it
             return None, None

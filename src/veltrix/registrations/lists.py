@@ -22,8 +22,8 @@ from veltrix.domain.registration import Registration
 from veltrix.events.operations import load_own_event
 from veltrix.ports.access import Scope
 from veltrix.ports.people_search import PeopleSearch
-from veltrix.ports.queries import Filter
-from veltrix.ports.registration import Ports
+from veltrix.ports.queries import Filter, Queries
+from veltrix.ports.vault import Vault
 from veltrix.registrations.attendee_lookup import email_matcher, find_registrations
 from veltrix.registrations.rows import RegistrationRows
 from veltrix.registrations.selections import (
@@ -63,13 +63,15 @@ _EMAIL: Final = QueryParam(
 class RegistrationListOperations:
     def __init__(
         self,
-        ports: Ports,
+        queries: Queries,
+        vault: Vault,
         signer: Signer,
         event_cache: EventCache,
         rows: RegistrationRows,
         people: PeopleSearch,
     ) -> None:
-        self._ports = ports
+        self._queries = queries
+        self._vault = vault
         self._signer = signer
         self._event_cache = event_cache
         self._people = people
@@ -90,7 +92,7 @@ class RegistrationListOperations:
     async def list_registrations(self, request: HttpRequest) -> HttpResponse:
         query = request.query(*SELECTION, "email", "cursor", "limit", "consistency")
         cached_event = await load_own_event(self._event_cache, request)
-        await wait_for_consistency(self._ports.queries, query)
+        await wait_for_consistency(self._queries, query)
         limit = page_size(query)
         if any(param.name in query for param in SEARCHES):
             return json_response(await self._search(cached_event, query, limit))
@@ -105,7 +107,7 @@ class RegistrationListOperations:
         after_arrival = -1 if after_arrival is None else after_arrival
         seats: dict[str, list[int]] = {}
         if email is None:
-            registrations = await self._ports.queries.registrations(row_filter, after_arrival, limit + 1)
+            registrations = await self._queries.registrations(row_filter, after_arrival, limit + 1)
         else:
             seats, registrations = await self._find_by_email(row_filter, email, after_arrival, limit + 1)
         page = registrations[:limit]
@@ -129,7 +131,7 @@ class RegistrationListOperations:
         search = people_query(self._signer, cached_event.event, selection)
         text = f"{search.text} {query.get('email', '')}"
         result = await self._people.find(replace(search, text=text, offset=offset, limit=limit))
-        queries = self._ports.queries
+        queries = self._queries
         registrations = [
             registration
             for registration in [
@@ -157,7 +159,7 @@ class RegistrationListOperations:
         seats: dict[str, list[int]] = {}
         registrations: list[Registration] = []
         async with aclosing(
-            find_registrations(self._ports, row_filter, email_matcher(email), after_arrival)
+            find_registrations(self._queries, self._vault, row_filter, email_matcher(email), after_arrival)
         ) as matching:
             async for registration, _, numbers in matching:
                 seats[registration.id] = numbers

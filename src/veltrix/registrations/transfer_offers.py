@@ -22,7 +22,9 @@ from veltrix.domain.identifiers import received_id
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import ACTIVE, Registration, Seat
 from veltrix.ports.access import Scope
-from veltrix.ports.registration import Ports
+from veltrix.ports.queries import Queries
+from veltrix.ports.system import Clock
+from veltrix.ports.vault import Vault
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations, TransferBody
 from veltrix.schemas.events import EventOut, event_out
 from veltrix.schemas.personal_data import decrypt_registrations
@@ -83,7 +85,9 @@ _accept_decoder = msgspec.json.Decoder(TransferBody)
 class TransferOfferOperations:
     def __init__(
         self,
-        ports: Ports,
+        queries: Queries,
+        vault: Vault,
+        clock: Clock,
         settings: LiveSettings,
         links: Links,
         event_cache: EventCache,
@@ -91,7 +95,9 @@ class TransferOfferOperations:
         reads: ConsistentReads,
         registrations: RegistrationOperations,
     ) -> None:
-        self._ports = ports
+        self._queries = queries
+        self._vault = vault
+        self._clock = clock
         self._settings = settings
         self._links = links
         self._event_cache = event_cache
@@ -133,7 +139,7 @@ class TransferOfferOperations:
         seat = transferable_seat(registration, number)
         if subject.seat not in (None, number):
             raise Problem(Refusal.UNKNOWN_SEAT.value)
-        until_h = self._ports.clock.now_ms() // _HOUR_MS + limits.OFFER_DAYS * 24 + 1
+        until_h = self._clock.now_ms() // _HOUR_MS + limits.OFFER_DAYS * 24 + 1
         by_contact = subject.link is not None and subject.seat is None
         token = self._links.signer.offer(
             registration.id, number, (registration.holder, seat.holder), until_h, by_contact=by_contact
@@ -212,7 +218,7 @@ class TransferOfferOperations:
         """The offer as its recipient sees it. Raises `Problem` offer_over."""
         subject, seat = await self.resolve_offer(token)
         registration, spec = subject.registration, subject.entry.event.spec
-        (decrypted,) = await decrypt_registrations(self._ports.vault, [registration])
+        (decrypted,) = await decrypt_registrations(self._vault, [registration])
         offered_by_contact = seat.box is None or subject.as_contact
         holder = (
             decrypted.person if offered_by_contact else decrypted.seats[seat.number]
@@ -241,7 +247,7 @@ class TransferOfferOperations:
         subject, seat = await self.resolve_offer(request.params["offer"], taken=True)
         request_identity = self._registrations.build_request(request, "POST", "transfer", subject)
         command_id = self._submitter.command_id(request_identity, subject.entry)
-        if await self._ports.queries.decision(command_id) is None:
+        if await self._queries.decision(command_id) is None:
             raise Problem("offer_over")
         return subject, seat
 
@@ -253,9 +259,9 @@ class TransferOfferOperations:
         transfer.
         """
         offer = self._links.signer.read_offer(token)
-        if offer is None or self._ports.clock.now_ms() >= offer.until_h * _HOUR_MS:
+        if offer is None or self._clock.now_ms() >= offer.until_h * _HOUR_MS:
             raise Problem("offer_over")
-        registration = await self._reads.find(lambda: self._ports.queries.registration(offer.registration))
+        registration = await self._reads.find(lambda: self._queries.registration(offer.registration))
         seat = (
             None
             if registration is None

@@ -24,8 +24,9 @@ from veltrix.jobs.runner import JobContext, JobKind, JobRunner
 from veltrix.observability.logging import get_logger
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.errors import PortError
-from veltrix.ports.queries import EventView, Filter
-from veltrix.ports.registration import NotificationPorts, Ports
+from veltrix.ports.queries import EventView, Filter, Queries
+from veltrix.ports.registration import NotificationPorts
+from veltrix.ports.system import Clock
 from veltrix.records.brandings import BrandingStore, StoredBranding
 from veltrix.records.store import Record
 from veltrix.series.occupancy import is_underbooked
@@ -119,7 +120,8 @@ class LowBookingAlerts(Protocol):
 class OccurrenceGenerator:
     def __init__(
         self,
-        ports: Ports,
+        queries: Queries,
+        clock: Clock,
         brandings: BrandingStore,
         notification: NotificationPorts | None,
         jobs: JobRunner,
@@ -129,7 +131,8 @@ class OccurrenceGenerator:
         alerts: LowBookingAlerts | None,
     ) -> None:
         self.store = self._store = store
-        self._ports = ports
+        self._queries = queries
+        self._clock = clock
         self._brandings = brandings
         self._notification = notification
         self._jobs = jobs
@@ -149,14 +152,14 @@ class OccurrenceGenerator:
 
     async def process_due(self) -> None:
         """Reconcile every series that is due."""
-        while due := await self._store.records.due(self._ports.clock.now_ms(), _DUE_BATCH):
+        while due := await self._store.records.due(self._clock.now_ms(), _DUE_BATCH):
             for record in due:
                 await self.reconcile(record)
 
     async def reconcile(self, record: Record[Series], *, prune: bool = False) -> None:
         """Plan a series' occurrences, and start a job for those without an event. Set `prune` after the
         recurrence has changed: the job then also prunes the occurrences that are no longer part of it."""
-        now_ms, organizer = self._ports.clock.now_ms(), record.document.organizer
+        now_ms, organizer = self._clock.now_ms(), record.document.organizer
         series = with_planned_occurrences(record.value, now_ms)
         pending = pending_occurrences(series, now_ms)
         awaits_events = any(not occurrence.problem for occurrence in pending)
@@ -190,7 +193,7 @@ class OccurrenceGenerator:
         )
         for occurrence in upcoming_occurrences(series, now_ms):
             if occurrence.event and occurrence.starts <= horizon and occurrence.number not in series.warned:
-                view = await self._ports.queries.event(occurrence.event)
+                view = await self._queries.event(occurrence.event)
                 if view is not None and is_underbooked(series, view, now_ms):
                     underbooked[occurrence.number] = view
         if not underbooked:
@@ -229,7 +232,7 @@ class OccurrenceGenerator:
             ]
             return msgspec.structs.replace(series, dates=occurrences)
 
-        await self._store.update(organizer, series_id, changed, self._ports.clock.now_ms())
+        await self._store.update(organizer, series_id, changed, self._clock.now_ms())
 
     async def step(self, context: _Context) -> int | None:
         """Create and save the events of the next batch of occurrences; finally prune, if requested."""
@@ -239,7 +242,7 @@ class OccurrenceGenerator:
         except Problem:  # it was deleted
             return None
         tried = set(context.progress.tried)
-        now_ms = self._ports.clock.now_ms()
+        now_ms = self._clock.now_ms()
         pending = [
             occurrence for occurrence in pending_occurrences(series, now_ms) if occurrence.number not in tried
         ]
@@ -264,7 +267,7 @@ class OccurrenceGenerator:
     async def _prune(self, context: _Context, series_id: str, series: Series) -> None:
         """Delete the occurrences that are no longer in the recurrence. Those with registrations are only
         closed, and are restored if the recurrence includes them again."""
-        now_ms, deleted = self._ports.clock.now_ms(), set[int]()
+        now_ms, deleted = self._clock.now_ms(), set[int]()
         unscheduled = {occurrence.number for occurrence in unscheduled_occurrences(series, now_ms)}
         for occurrence in upcoming_occurrences(series, now_ms):
             if occurrence.number in unscheduled:
@@ -287,7 +290,7 @@ class OccurrenceGenerator:
 
     async def _suspend(self, context: _Context, series_id: str, occurrence: Occurrence) -> None:
         """Stop selling an occurrence. Its status is saved first, so that a crash does not lose it."""
-        view = await self._ports.queries.event(occurrence.event)
+        view = await self._queries.event(occurrence.event)
         if view is None:
             return
         if not occurrence.left_out:
@@ -315,7 +318,7 @@ class OccurrenceGenerator:
 
     async def _delete_if_unused(self, context: _Context, event: str) -> bool:
         """Delete an event unless it has registrations. Returns whether it is gone."""
-        queries, path = self._ports.queries, f"/v1/events/{event}"
+        queries, path = self._queries, f"/v1/events/{event}"
         view = await queries.event(event)
         if view is None:
             return True
@@ -344,7 +347,7 @@ class OccurrenceGenerator:
             return msgspec.structs.replace(current, dates=occurrences)
 
         is_complete = last and not any(occurrence.problem for occurrence in created)
-        due_ms = self._ports.clock.now_ms() if is_complete else None
+        due_ms = self._clock.now_ms() if is_complete else None
         await self._store.update(organizer, series_id, change, due_ms)
 
     async def _materialize(
@@ -356,7 +359,7 @@ class OccurrenceGenerator:
             event = occurrence.event or await self._create_event(context, series_id, series, occurrence)
             if occurrence.event:
                 await self._adopt_event(context, series_id, occurrence)
-            view = await self._ports.queries.event(event)
+            view = await self._queries.event(event)
             if view is None:
                 return Occurrence(occurrence.number, occurrence.at, event, "-", moved=occurrence.moved)
             spec = view.event.spec
@@ -426,7 +429,7 @@ class OccurrenceGenerator:
     ) -> str | None:
         """The id of the event with this slug, if a process created it for the series and died before saving
         that."""
-        view = await self._ports.queries.event_by_slug(organizer, slug)
+        view = await self._queries.event_by_slug(organizer, slug)
         if view is None or view.event.spec.series is None or view.event.spec.series.id != series_id:
             return None
         return None if series.occurrence_of(view.event.id) else view.event.id

@@ -19,8 +19,8 @@ from veltrix.domain.identifiers import EVENT, SERIES, command_id, is_id
 from veltrix.events.copies import copy_request_body
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.ports.access import Scope
-from veltrix.ports.queries import EventView
-from veltrix.ports.registration import Ports
+from veltrix.ports.queries import EventView, Queries
+from veltrix.ports.system import Clock
 from veltrix.records.brandings import BrandingStore
 from veltrix.records.store import Record
 from veltrix.schemas.events import event_out
@@ -77,7 +77,8 @@ class SeriesMembers(Protocol):
 class SeriesOperations:
     def __init__(
         self,
-        ports: Ports,
+        queries: Queries,
+        clock: Clock,
         settings: LiveSettings,
         event_cache: EventCache,
         submitter: CommandSubmitter,
@@ -87,7 +88,8 @@ class SeriesOperations:
         members: SeriesMembers | None,
     ) -> None:
         self._members = members
-        self._ports = ports
+        self._queries = queries
+        self._clock = clock
         self._settings = settings
         self._event_cache = event_cache
         self._submitter = submitter
@@ -126,7 +128,7 @@ class SeriesOperations:
         return self._response(record, 201)
 
     async def _add(self, organizer: str, series_id: str, body: SeriesIn) -> None:
-        view = await self._ports.queries.event(body.event) if is_id(EVENT, body.event) else None
+        view = await self._queries.event(body.event) if is_id(EVENT, body.event) else None
         if view is None or view.event.organizer != organizer or view.event.status is EventStatus.CANCELLED:
             raise Problem("unknown_event")
         event, spec = view.event, view.event.spec
@@ -149,7 +151,7 @@ class SeriesOperations:
             warn=body.warn,
             only_together=body.only_together,
         )
-        now_ms, brandings = self._ports.clock.now_ms(), self._brandings
+        now_ms, brandings = self._clock.now_ms(), self._brandings
         await brandings.save(organizer, series_id, await brandings.stored(organizer, event.id))
         record = self._store.records.new(organizer, series_id, series, now_ms, due_ms=now_ms)
         (added,) = await self._store.records.add(record)
@@ -264,7 +266,7 @@ class SeriesOperations:
 
     async def _close_pass_sale(self, sale: str) -> None:
         """Close the event that sells passes, if there is one. Raises `Problem`."""
-        view = await self._ports.queries.event(sale) if sale else None
+        view = await self._queries.event(sale) if sale else None
         if view is None or view.event.status is not EventStatus.OPEN:
             return
         entry, once = await self._event_cache.latest(sale), f"dissolve/{view.event.version}"
@@ -288,7 +290,7 @@ class SeriesOperations:
         query = request.query("from", "to", "cursor", "limit")
         limit, organizer = page_size(query), request.organizer_key.organizer
         record = await self._store.find(organizer, request.params["series"])
-        series, now_ms = record.value, self._ports.clock.now_ms()
+        series, now_ms = record.value, self._clock.now_ms()
         for name in ("from", "to"):
             if name in query and not _is_day(query[name]):
                 raise invalid_query(name, "no_day")
@@ -316,10 +318,10 @@ class SeriesOperations:
         return json_response(SeriesDatePage(items, next_cursor))
 
     async def _view(self, occurrence: Occurrence) -> EventView | None:
-        return await self._ports.queries.event(occurrence.event) if occurrence.event else None
+        return await self._queries.event(occurrence.event) if occurrence.event else None
 
     def _out(self, record: Record[Series]) -> SeriesOut:
-        return series_out(record, self._settings.current.base_url, self._ports.clock.now_ms())
+        return series_out(record, self._settings.current.base_url, self._clock.now_ms())
 
     def _response(self, record: Record[Series], status: int = 200) -> HttpResponse:
         return json_response(self._out(record), status)

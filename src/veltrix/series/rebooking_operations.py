@@ -13,7 +13,8 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.domain.identifiers import EVENT
 from veltrix.domain.registration import Registration
 from veltrix.ports.access import Scope
-from veltrix.ports.registration import Ports
+from veltrix.ports.queries import Queries
+from veltrix.ports.vault import Vault
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.series.occupancy import occupancy_of
 from veltrix.series.rebooking import Rebookings
@@ -60,13 +61,15 @@ _decoder = msgspec.json.Decoder(OtherDateIn)
 class RebookingOperations:
     def __init__(
         self,
-        ports: Ports,
+        queries: Queries,
+        vault: Vault,
         settings: LiveSettings,
         links: Links,
         registrations: RegistrationOperations,
         rebookings: Rebookings,
     ) -> None:
-        self._ports = ports
+        self._queries = queries
+        self._vault = vault
         self._settings = settings
         self._links = links
         self._registrations = registrations
@@ -123,13 +126,13 @@ class RebookingOperations:
         replacement = await self._rebookings.find_replacement(event.organizer, registration)
         if replacement is None or replacement.event != body.event:
             new_id = await self._rebookings.rebook(registration, event, body.event)
-            replacement = await self._ports.queries.registration(new_id)
+            replacement = await self._queries.registration(new_id)
         if replacement is None:
             raise Problem("overloaded").retry_after(1)
         return json_response(await self._out(subject, replacement))
 
     async def _out(self, subject: RegistrationAccess, replacement: Registration) -> NewDateOut:
-        if not await is_same_person(self._ports.vault, subject.registration, replacement):
+        if not await is_same_person(self._vault, subject.registration, replacement):
             return NewDateOut(replacement.id, replacement.event, None, None)
         link = self._links.signer.link(replacement.id, replacement.holder)
         return NewDateOut(replacement.id, replacement.event, link, self._links.page(link))

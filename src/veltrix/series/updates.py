@@ -29,8 +29,9 @@ from veltrix.domain.rules.version_9 import VERSION_9
 from veltrix.events.copies import shift_event
 from veltrix.jobs.runner import Job, JobContext, JobKind, JobRunner
 from veltrix.ports.access import ApiKey
-from veltrix.ports.queries import EventView, Filter
-from veltrix.ports.registration import Ports
+from veltrix.ports.queries import EventView, Filter, Queries
+from veltrix.ports.system import Clock
+from veltrix.ports.vault import Vault
 from veltrix.schemas.event_parsing import parse_event_spec
 from veltrix.schemas.events import EventIn, editable_fields
 from veltrix.schemas.personal_data import decrypt_registrations
@@ -170,7 +171,9 @@ class SeriesUpdates:
 
     def __init__(
         self,
-        ports: Ports,
+        queries: Queries,
+        vault: Vault,
+        clock: Clock,
         links: Links,
         event_cache: EventCache,
         submitter: CommandSubmitter,
@@ -178,7 +181,9 @@ class SeriesUpdates:
         generator: OccurrenceGenerator,
         mails: SeriesChangeNotifier | None,
     ) -> None:
-        self._ports = ports
+        self._queries = queries
+        self._vault = vault
+        self._clock = clock
         self._links = links
         self._event_cache = event_cache
         self._submitter = submitter
@@ -195,7 +200,7 @@ class SeriesUpdates:
         """The changed fields with their old values, and the occurrences that the update covers. Raises
         `Problem`."""
         series = (await self._store.find(organizer, series_id)).value
-        occurrence, view = series.occurrence_of(event), await self._ports.queries.event(event)
+        occurrence, view = series.occurrence_of(event), await self._queries.event(event)
         if occurrence is None or view is None:
             raise invalid_body(FieldFault("/event", "no_date"))
         old_values: dict[str, Any] = {}
@@ -205,7 +210,7 @@ class SeriesUpdates:
             if what is What.OPEN:
                 old_values = {name: old for name, old in old_values.items() if name in _OPENING_FIELDS}
             old_values.pop("access_codes", None)  # only their hashes are stored, so they cannot be copied
-        now_ms, opens = self._ports.clock.now_ms(), what is What.OPEN
+        now_ms, opens = self._clock.now_ms(), what is What.OPEN
         affected = []
         for candidate in upcoming_occurrences(series, now_ms) if opens else series.dates:
             in_range = (
@@ -214,7 +219,7 @@ class SeriesUpdates:
                 or (what is What.CANCEL and candidate.at == occurrence.at)
             )
             candidate_view = (
-                await self._ports.queries.event(candidate.event) if in_range and candidate.event else None
+                await self._queries.event(candidate.event) if in_range and candidate.event else None
             )
             if candidate_view is not None and candidate_view.event.status in (
                 _EDITABLE_STATUSES[:1] if opens else _EDITABLE_STATUSES
@@ -238,7 +243,7 @@ class SeriesUpdates:
     ) -> FirstOccurrenceUpdate:
         """Patch one occurrence through the event API, without notifying attendees yet. Raises `Problem`."""
         series = (await self._store.find(key.organizer, series_id)).value
-        view = await self._ports.queries.event(event)
+        view = await self._queries.event(event)
         if view is None or series.occurrence_of(event) is None:
             raise invalid_body(FieldFault("/event", "no_date"))
         job = Job(
@@ -319,7 +324,7 @@ class SeriesUpdates:
         """Apply the update to the template for future occurrences. A cancellation ends the recurrence
         instead."""
         params, progress = context.params, context.progress
-        occurrence, view = series.occurrence_of(params.event), await self._ports.queries.event(params.event)
+        occurrence, view = series.occurrence_of(params.event), await self._queries.event(params.event)
         if occurrence is None or view is None:
             raise Problem("unknown_event")
         progress.source_fields = editable_fields(view.event)
@@ -347,7 +352,7 @@ class SeriesUpdates:
         """Change, open or cancel one occurrence; False if that is no longer possible."""
         params, progress, path = context.params, context.progress, f"/v1/events/{occurrence.event}"
         cancels = params.what is What.CANCEL
-        view = await self._ports.queries.event(occurrence.event)
+        view = await self._queries.event(occurrence.event)
         if view is None:
             return False
         # An earlier attempt may have cancelled the event without refunding.
@@ -376,7 +381,7 @@ class SeriesUpdates:
             if problem.is_retryable:
                 raise
             return False
-        updated_view = await self._ports.queries.event(occurrence.event)
+        updated_view = await self._queries.event(occurrence.event)
         if updated_view is not None:
             fingerprint = (
                 occurrence.made
@@ -433,12 +438,12 @@ class SeriesUpdates:
         for occurrence in series.dates:
             if occurrence.event not in old_starts:
                 continue
-            view, after = await self._ports.queries.event(occurrence.event), -1
+            view, after = await self._queries.event(occurrence.event), -1
             while view is not None and (page := await self._active_registrations(occurrence.event, after)):
                 after = page[-1].arrival
                 await context.give_way()
                 for registration, decrypted in zip(
-                    page, await decrypt_registrations(self._ports.vault, page), strict=True
+                    page, await decrypt_registrations(self._vault, page), strict=True
                 ):
                     signer, links = self._links.signer, self._links
                     if decrypted.person is not None and decrypted.person.email:
@@ -470,7 +475,7 @@ class SeriesUpdates:
 
     async def _active_registrations(self, event: str, after: int) -> list[Any]:
         query = Filter(event, ACTIVE)
-        return await self._ports.queries.registrations(query, after, limits.PAGE_MAX_ROWS)
+        return await self._queries.registrations(query, after, limits.PAGE_MAX_ROWS)
 
 
 def _cancelled_by_series(view: EventView) -> bool:

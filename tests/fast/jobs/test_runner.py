@@ -69,10 +69,18 @@ async def test_another_process_continues_after_the_last_saved_step(monkeypatch):
     async with a_house(deciding=False) as house:
         first, second = (
             JobRunner(
-                house.service.base.ports, house.service.base.signer, house.service.base.submitter.gateway
+                house.service.base.ports.documents,
+                house.service.base.ports.clock,
+                house.service.base.ports.entropy,
+                house.service.base.signer,
+                house.service.base.submitter.gateway,
             ),
             JobRunner(
-                house.service.base.ports, house.service.base.signer, house.service.base.submitter.gateway
+                house.service.base.ports.documents,
+                house.service.base.ports.clock,
+                house.service.base.ports.entropy,
+                house.service.base.signer,
+                house.service.base.submitter.gateway,
             ),
         )
         first.register(kind := kind_with(steps("first", 2)))

@@ -10,7 +10,8 @@ import msgspec
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.ports.registration import Ports
+from veltrix.ports.documents import Documents
+from veltrix.ports.system import Clock, Entropy
 from veltrix.records.store import Record, RecordStore
 
 _EVERYBODY: Final = "-"  # no organizer has this name
@@ -27,10 +28,10 @@ class Recent(msgspec.Struct):
 class Attempts:
     """Limits of attempts in `limits.SIGN_IN_WINDOW_S`. Names are stored as keyed hashes."""
 
-    def __init__(self, ports: Ports, signer: Signer) -> None:
-        self._clock = ports.clock
+    def __init__(self, documents: Documents, clock: Clock, entropy: Entropy, signer: Signer) -> None:
+        self._clock = clock
         self._key = hashlib.blake2b(signer.secret, digest_size=32, person=b"veltrix-attempts").digest()
-        self._records = RecordStore(ports.documents, signer, ports.entropy, "attempts", Recent)
+        self._records = RecordStore(documents, signer, entropy, "attempts", Recent)
 
     async def take(self, *limited: tuple[str, int]) -> int:
         """Count an attempt under each of these names, with the number that each may have.

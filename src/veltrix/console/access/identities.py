@@ -13,9 +13,10 @@ import msgspec
 
 from veltrix.console.common.sessions import SignIns
 from veltrix.domain.credentials import Signer
+from veltrix.ports.documents import Documents
 from veltrix.ports.identity import Identity
 from veltrix.ports.members import Member
-from veltrix.ports.registration import Ports
+from veltrix.ports.system import Clock, Entropy
 from veltrix.records.store import Record, RecordStore
 
 _EVERYBODY: Final = "-"  # no organizer has this name
@@ -33,11 +34,13 @@ class Linked(msgspec.Struct):
 class Identities:
     """Links and finds members. The link is a record of the member; an index finds it by the account."""
 
-    def __init__(self, ports: Ports, signer: Signer, sign_ins: SignIns) -> None:
+    def __init__(
+        self, documents: Documents, clock: Clock, entropy: Entropy, signer: Signer, sign_ins: SignIns
+    ) -> None:
         self._sign_ins = sign_ins
-        self._clock = ports.clock
-        self._records = RecordStore(ports.documents, signer, ports.entropy, "identity", Linked)
-        self._index = RecordStore(ports.documents, signer, ports.entropy, "identity-member", str)
+        self._clock = clock
+        self._records = RecordStore(documents, signer, entropy, "identity", Linked)
+        self._index = RecordStore(documents, signer, entropy, "identity-member", str)
 
     async def of(self, member: Member) -> list[Record[Linked]]:
         """The accounts that a member is linked with."""

@@ -17,8 +17,9 @@ from veltrix.console.common.sessions import Profile, SignIns
 from veltrix.domain import limits
 from veltrix.domain.identifiers import EVENT, SERIES, is_id
 from veltrix.ports.access import Scope
+from veltrix.ports.documents import Documents
 from veltrix.ports.members import Member, Role
-from veltrix.ports.registration import Ports
+from veltrix.ports.system import Clock
 from veltrix.schemas.registration_requests import Email, Name, check_email, check_line
 from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.web.operations import TEAM, BodySchema, Operation
@@ -84,14 +85,16 @@ class MemberHandlers:
 
     def __init__(
         self,
-        ports: Ports,
+        documents: Documents,
+        clock: Clock,
         settings: LiveSettings,
         event_cache: EventCache,
         series_reader: SeriesReader,
         sign_ins: SignIns,
         mails: SignInMails,
     ) -> None:
-        self._ports = ports
+        self._documents = documents
+        self._clock = clock
         self._settings = settings
         self._event_cache = event_cache
         self._series_reader = series_reader
@@ -219,7 +222,7 @@ class MemberHandlers:
         await self._keep_an_owner(member)
         await self._sign_ins.members.remove(member.id)
         await self._mails.forget(member)
-        await self._ports.documents.forget(member.organizer, member.id)
+        await self._documents.forget(member.organizer, member.id)
         return HttpResponse(204)
 
     @Operation(
@@ -241,7 +244,7 @@ class MemberHandlers:
 
     async def _link(self, request: HttpRequest, member: Member) -> SignInLink:
         token = await self._sign_ins.link_by(request.organizer_key.id, member)
-        expires_ms = self._ports.clock.now_ms() + limits.SIGN_IN_LINK_S * 1000
+        expires_ms = self._clock.now_ms() + limits.SIGN_IN_LINK_S * 1000
         url = f"{self._settings.current.base_url}/console/sign-in/{token}"
         return SignInLink(await self._shown(member), url, format_timestamp(expires_ms))
 

@@ -20,8 +20,9 @@ from veltrix.console.common.sessions import SignIns
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.observability.logging import get_logger
+from veltrix.ports.documents import Documents
 from veltrix.ports.members import Member
-from veltrix.ports.registration import Ports
+from veltrix.ports.system import Clock, Entropy
 from veltrix.records.store import Record, RecordStore
 from veltrix.web.problems import Problem
 
@@ -63,7 +64,9 @@ class Passkeys:
 
     def __init__(
         self,
-        ports: Ports,
+        documents: Documents,
+        clock: Clock,
+        entropy: Entropy,
         settings: LiveSettings,
         signer: Signer,
         random_bytes: RandomBytes,
@@ -72,10 +75,10 @@ class Passkeys:
         self._settings = settings
         self._random_bytes = random_bytes
         self._sign_ins = sign_ins
-        self._clock = ports.clock
+        self._clock = clock
         self._key = hashlib.blake2b(signer.secret, digest_size=32, person=b"veltrix-passkeys").digest()
-        self._records = RecordStore(ports.documents, signer, ports.entropy, "passkey", Passkey)
-        self._answered = RecordStore(ports.documents, signer, ports.entropy, "passkey-answer", bytes)
+        self._records = RecordStore(documents, signer, entropy, "passkey", Passkey)
+        self._answered = RecordStore(documents, signer, entropy, "passkey-answer", bytes)
 
     @property
     def possible(self) -> bool:

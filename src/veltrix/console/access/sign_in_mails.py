@@ -21,7 +21,8 @@ from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
 from veltrix.ports.members import Member
 from veltrix.ports.notification.notices import INVITATION, SIGN_IN
-from veltrix.ports.registration import NotificationPorts, Ports
+from veltrix.ports.registration import NotificationPorts
+from veltrix.ports.system import Clock, Entropy
 from veltrix.records.brandings import BrandingStore
 from veltrix.web.problems import Problem
 from veltrix.web.rate_limits import RateLimiter, client_network
@@ -53,7 +54,8 @@ class SignInMails:
 
     def __init__(
         self,
-        ports: Ports,
+        clock: Clock,
+        entropy: Entropy,
         settings: LiveSettings,
         signer: Signer,
         random_bytes: RandomBytes,
@@ -63,7 +65,8 @@ class SignInMails:
         sign_ins: SignIns,
         attempts: Attempts,
     ) -> None:
-        self._ports = ports
+        self._clock = clock
+        self._entropy = entropy
         self._settings = settings
         self._signer = signer
         self._random_bytes = random_bytes
@@ -127,6 +130,6 @@ class SignInMails:
         profile = self._sign_ins.profile(member)
         letter, request = render_mail(mail, profile.name), f"{once} {member.id}" if once else ""
         letters = DirectMailer(
-            self._ports, self._signer, self._random_bytes, self._brandings, self._notification
+            self._clock, self._entropy, self._signer, self._random_bytes, self._brandings, self._notification
         )
         await letters.queue(member.organizer, profile.email, letter, kind, "sgi", member.address, request)

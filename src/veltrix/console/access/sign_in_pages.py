@@ -25,8 +25,9 @@ from veltrix.console.common.pages import (
 )
 from veltrix.console.common.sessions import COOKIE, Profile
 from veltrix.domain import limits
+from veltrix.ports.access import Access
 from veltrix.ports.members import Member, Role, SignIn
-from veltrix.ports.registration import Ports
+from veltrix.ports.queries import Queries
 from veltrix.schemas.registration_requests import check_email, check_line
 from veltrix.site.common.pages import FORM_MEDIA_TYPES, SECURITY_HEADERS
 from veltrix.web.authorization import Audience
@@ -43,13 +44,15 @@ class Welcome:
     def __init__(
         self,
         console: ConsolePages,
-        ports: Ports,
+        queries: Queries,
+        access: Access,
         mails: SignInMails,
         passkeys: Passkeys,
         openid: OpenIdPages | None,
     ) -> None:
         self.console = console
-        self._ports = ports
+        self._queries = queries
+        self._access = access
         self._openid = openid
         self._passkeys = passkeys
         self._mails = mails
@@ -158,9 +161,8 @@ class Welcome:
 
     async def _organizers(self) -> list[str]:
         """Those that exist although nobody has signed in yet: by their events and API keys."""
-        ports = self._ports
-        with_keys = {key.organizer for key in await ports.access.keys()}
-        with_events = await ports.queries.organizers(limits.ORGANIZERS_OFFERED_MAX)
+        with_keys = {key.organizer for key in await self._access.keys()}
+        with_events = await self._queries.organizers(limits.ORGANIZERS_OFFERED_MAX)
         return [*with_events, *sorted(with_keys - {*with_events})][: limits.ORGANIZERS_OFFERED_MAX]
 
     async def _fields(self, request: HttpRequest) -> Fields:

@@ -29,8 +29,10 @@ from veltrix.messaging.suppressions import address_hashes, suppressions_of
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.notice_partitions import MESSAGE_PARTITION
 from veltrix.ports.notification.notices import Notice, Wanted
-from veltrix.ports.queries import Filter
-from veltrix.ports.registration import NotificationPorts, Ports
+from veltrix.ports.queries import Filter, Queries
+from veltrix.ports.registration import NotificationPorts
+from veltrix.ports.system import Clock
+from veltrix.ports.vault import Vault
 from veltrix.records.notes import NoteStore
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.registrations.attendee_lookup import email_matcher, find_registrations
@@ -185,7 +187,9 @@ _EXPORT_RESPONSE: Final = {200: BodySchema(PersonExport, meaning="The data")}
 class PersonalDataExportOperations:
     def __init__(
         self,
-        ports: Ports,
+        queries: Queries,
+        vault: Vault,
+        clock: Clock,
         signer: Signer,
         event_cache: EventCache,
         note_store: NoteStore,
@@ -194,7 +198,9 @@ class PersonalDataExportOperations:
         registrations: RegistrationOperations,
         invoices_of: LoadPersonInvoices,
     ) -> None:
-        self._ports = ports
+        self._queries = queries
+        self._vault = vault
+        self._clock = clock
         self._signer = signer
         self._event_cache = event_cache
         self._note_store = note_store
@@ -228,7 +234,7 @@ class PersonalDataExportOperations:
         if "email" not in query:
             raise invalid_query("email", "missing")
         email = email_spellings("query:email", query["email"])[0]
-        await wait_for_consistency(self._ports.queries, query)
+        await wait_for_consistency(self._queries, query)
         organizer = request.organizer_key.organizer
         exports = [
             export
@@ -252,10 +258,10 @@ class PersonalDataExportOperations:
         problems=BY_REF,
     )
     async def by_link(self, request: HttpRequest) -> HttpResponse:
-        await wait_for_consistency(self._ports.queries, request.query("consistency"))
+        await wait_for_consistency(self._queries, request.query("consistency"))
         subject = await self._registrations.resolve(request)
         registration, entry = subject.registration, subject.entry
-        (decrypted,) = await decrypt_registrations(self._ports.vault, [registration])
+        (decrypted,) = await decrypt_registrations(self._vault, [registration])
         export: KeptEvent | None
         if subject.seat is not None:
             export, person = await self._export_ticket(subject, decrypted), decrypted.seats.get(subject.seat)
@@ -281,7 +287,7 @@ class PersonalDataExportOperations:
                 for suppression in await suppressions_of(self._notification_ports, organizer, addresses)
             ]
             bounced = bool(await self._notification_ports.deliveries.bounced([(organizer, addresses[0])]))
-        now = format_timestamp(self._ports.clock.now_ms())
+        now = format_timestamp(self._clock.now_ms())
         return json_response(
             PersonExport(organizer, email, now, exports, choices, bounced),
             headers=[(b"content-disposition", b'attachment; filename="person.json"')],
@@ -296,7 +302,7 @@ class PersonalDataExportOperations:
             yield entry
             return
         after = ""
-        while page := await self._ports.queries.events(organizer, after, _PAGE):
+        while page := await self._queries.events(organizer, after, _PAGE):
             for view in page:
                 try:
                     yield await self._event_cache.find(view.event.id)
@@ -313,7 +319,7 @@ class PersonalDataExportOperations:
         _remove_hash_collisions(export, email)
         known_ids = {registration.id for registration in export.registrations}
         async for registration, decrypted, numbers in find_registrations(
-            self._ports, Filter(entry.event.id), matches
+            self._queries, self._vault, Filter(entry.event.id), matches
         ):
             if registration.id in known_ids:
                 continue
@@ -401,7 +407,7 @@ class PersonalDataExportOperations:
         )
         if not decisions and not registrations:
             return None
-        decrypted = await decrypt_registrations(self._ports.vault, registrations)
+        decrypted = await decrypt_registrations(self._vault, registrations)
         rows = [
             row_out(add_details(registration_out(registration, None), registration, entry.event.spec), data)
             for registration, data in zip(registrations, decrypted, strict=True)
@@ -452,7 +458,7 @@ class PersonalDataExportOperations:
                 holders.setdefault(snapshot.id, set()).add(snapshot.holder)
         invoices: list[PersonInvoice] = []
         for registration_id, versions in holders.items():
-            current = by_id.get(registration_id) or await self._ports.queries.registration(registration_id)
+            current = by_id.get(registration_id) or await self._queries.registration(registration_id)
             if current is not None:
                 invoices += await self._invoices_of(current, versions)
         return invoices
@@ -471,14 +477,14 @@ class PersonalDataExportOperations:
     async def _current_registrations(self, entry: CachedEvent, person: str) -> AsyncIterator[Registration]:
         after = -1
         query = Filter(entry.event.id, person=person)
-        while page := await self._ports.queries.registrations(query, after, _PAGE):
+        while page := await self._queries.registrations(query, after, _PAGE):
             for registration in page:
                 yield registration
             after = page[-1].arrival
 
     async def _history(self, event: str, person: str) -> AsyncIterator[tuple[Decision, NumberedFact | None]]:
         after = -1
-        while page := await self._ports.queries.history(event, person, after, _PAGE):
+        while page := await self._queries.history(event, person, after, _PAGE):
             for item in page:
                 if item[0].kind != _ATTRIBUTE:  # part of an erasure, without data
                     yield item
@@ -489,7 +495,7 @@ class PersonalDataExportOperations:
     ) -> list[KeptDecision]:
         decisions = list(decisions)
         boxes = [await self._payload_of(decision, fact) for decision, fact in decisions]
-        data = await decrypt_payloads(self._ports.vault, event, boxes)
+        data = await decrypt_payloads(self._vault, event, boxes)
         return [
             KeptDecision(
                 decision.kind,
@@ -511,7 +517,7 @@ class PersonalDataExportOperations:
         if fact is None or registration is None or not decision.key_id:
             return None
         if registration.id != decision.subject:  # the next fact has the registration that a ticket became
-            (fact,) = await self._ports.queries.facts(decision.partition, fact.seq, 1)
+            (fact,) = await self._queries.facts(decision.partition, fact.seq, 1)
             registration = fact.fact.registration
             assert registration is not None, "somebody received a ticket"
         key_id = split_keys(decision.key_id)[0]

@@ -198,7 +198,12 @@ class ErasureOperations:
                 entry.event.organizer, addresses
             )
             await delete_messages_mentioning(
-                self._ports, self._signer, self._notification_ports, entry.event, email
+                self._ports.documents,
+                self._ports.entropy,
+                self._signer,
+                self._notification_ports,
+                entry.event,
+                email,
             )
         identity = self._submitter.request(request, _ERASE)
         person = entry.hashes.person(email)

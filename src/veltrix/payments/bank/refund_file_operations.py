@@ -29,7 +29,9 @@ from veltrix.payments.bank.refund_files import FileState, RefundFile, RefundFile
 from veltrix.payments.bank.sepa import SepaCreditTransfer, SepaDebtorAccount, credit_transfers
 from veltrix.payments.bank.statement_import import decided
 from veltrix.ports.access import Scope
-from veltrix.ports.registration import Ports
+from veltrix.ports.queries import Queries
+from veltrix.ports.system import Clock
+from veltrix.ports.vault import Vault
 from veltrix.records.refund_accounts import BankAccount
 from veltrix.records.store import Record
 from veltrix.registrations.actions import RegistrationOperations
@@ -133,7 +135,9 @@ class RefundFileOperations:
 
     def __init__(
         self,
-        ports: Ports,
+        queries: Queries,
+        vault: Vault,
+        clock: Clock,
         settings: LiveSettings,
         event_cache: EventCache,
         submitter: CommandSubmitter,
@@ -142,7 +146,9 @@ class RefundFileOperations:
         mails: BookingMails | None,
     ) -> None:
         self._mails = mails
-        self._ports = ports
+        self._queries = queries
+        self._vault = vault
+        self._clock = clock
         self._settings = settings
         self._event_cache = event_cache
         self._submitter = submitter
@@ -170,7 +176,7 @@ class RefundFileOperations:
         found, following = await self._files.owed(
             event, request.organizer_key.sees, -1 if after is None else after, page_size(query)
         )
-        opened = await decrypt_registrations(self._ports.vault, [each.registration for each in found])
+        opened = await decrypt_registrations(self._vault, [each.registration for each in found])
         items = [
             TransferRefund(
                 each.registration.id,
@@ -301,7 +307,7 @@ class RefundFileOperations:
         opened = await self._files.opened(events, accounts)
         title = event.spec.title.best("")
         transfers = [await self._transfer(*each, opened, title) for each in record.value.transfers().items()]
-        now = datetime.fromtimestamp(self._ports.clock.now_ms() / 1000, ZoneInfo(event.spec.time_zone))
+        now = datetime.fromtimestamp(self._clock.now_ms() / 1000, ZoneInfo(event.spec.time_zone))
         name = f'attachment; filename="{record.id}.xml"'
         headers = [(b"content-disposition", name.encode()), (b"cache-control", b"no-store")]
         return HttpResponse(200, credit_transfers(record.id, sender, transfers, now), headers, XML.encode())
@@ -334,7 +340,7 @@ class RefundFileOperations:
                     await self._record(request, record.id, refunds)
 
             await asyncio.gather(*map(recorded, value.transfers().values()))
-            value.state, value.sent_ms = FileState.SENT, self._ports.clock.now_ms()
+            value.state, value.sent_ms = FileState.SENT, self._clock.now_ms()
             record = await self._files.change(record, value) or await self._found(entry, request)
         return json_response(_file_out(record))
 
@@ -403,9 +409,7 @@ class RefundFileOperations:
                 told=told or msgspec.UNSET,
             )  # fmt: skip
             identity = command_id((organizer, "refund file", found.event, found.id, file))
-            settled = await decided(
-                self._ports.clock, self._submitter.gateway, request, entry, identity, command
-            )
+            settled = await decided(self._clock, self._submitter.gateway, request, entry, identity, command)
             refund.refused = settled.decision.outcome is not Outcome.ACCEPTED
             dates.append(BookedOccurrence(found, entry.event))
         if told and self._mails is not None:
@@ -414,7 +418,7 @@ class RefundFileOperations:
             await self._mails.notify_refund(organizer, f"{file} {refunds[0].listed}", dates, sent_minor)
 
     async def _registration(self, registration: str) -> Registration:
-        found = await self._ports.queries.registration(registration)
+        found = await self._queries.registration(registration)
         assert found is not None, "registrations stay"
         return found
 

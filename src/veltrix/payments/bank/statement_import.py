@@ -44,9 +44,9 @@ from veltrix.payments.bank.unmatched_payments import (
 from veltrix.payments.operations import bank_day
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.isolation import Isolation, Limits, Task, TaskFailed
-from veltrix.ports.queries import Filter
-from veltrix.ports.registration import Ports
+from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.system import Clock
+from veltrix.ports.vault import Vault
 from veltrix.records.locks import Locks
 from veltrix.registrations.transfers import follow_transfers
 from veltrix.schemas.personal_data import decrypt_registrations
@@ -151,7 +151,9 @@ class StatementImportOperations:
 
     def __init__(
         self,
-        ports: Ports,
+        queries: Queries,
+        vault: Vault,
+        clock: Clock,
         settings: LiveSettings,
         event_cache: EventCache,
         submitter: CommandSubmitter,
@@ -160,7 +162,9 @@ class StatementImportOperations:
         transfers: BookingTransferAllocator,
         isolation: Isolation,
     ) -> None:
-        self._ports = ports
+        self._queries = queries
+        self._vault = vault
+        self._clock = clock
         self._settings = settings
         self._event_cache = event_cache
         self._submitter = submitter
@@ -219,7 +223,7 @@ class StatementImportOperations:
 
     async def _other_events(self, entry: CachedEvent) -> list[str]:
         """The organizer's other events. Their transfers arrive at the same account."""
-        queries, event, found, after = self._ports.queries, entry.event, list[str](), ""
+        queries, event, found, after = self._queries, entry.event, list[str](), ""
         while page := await queries.events(event.organizer, after, limits.PAGE_MAX_ROWS):
             found += [each.event.id for each in page if each.event.id != event.id]
             after = page[-1].event.id
@@ -316,7 +320,7 @@ class StatementImportOperations:
         (found,) = plan.balances
         for key in (plan.row.key, *plan.row.old_keys):
             identity = _recording(entry, found.registration.id, key)
-            if await self._ports.queries.decision(identity) is not None:
+            if await self._queries.decision(identity) is not None:
                 return True
         return False
 
@@ -324,7 +328,7 @@ class StatementImportOperations:
         self, key: ApiKey, entry: CachedEvent, rows: Iterable[StatementPayment]
     ) -> dict[int, _Balance]:
         """The registrations that references name, by the number of their first ticket."""
-        queries, wanted = self._ports.queries, {number for row in rows for number in row.references}
+        queries, wanted = self._queries, {number for row in rows for number in row.references}
         found: dict[int, _Balance] = {}
         after = -1
         while wanted - found.keys():
@@ -343,22 +347,22 @@ class StatementImportOperations:
         paid_minor = 0 if found.payment is UNSET else found.payment.paid_minor
         by_hand = await self._shared.amounts_by_hand(key, found)
         made = _Balance(found, await self._shared.owes_minor(key, found), paid_minor, by_hand)
-        made.owes_minor += sum(map(owes_minor, await follow_transfers(self._ports.queries, found)))
+        made.owes_minor += sum(map(owes_minor, await follow_transfers(self._queries, found)))
         return made
 
     async def _debtors(self, key: ApiKey, entry: CachedEvent, named: Collection[str]) -> DebtorIndex:
         """Everybody of the event who owes money, or whose time to pay is over, with their names. Those whom
         references in the file name are left out."""
-        ports, debtors, event = self._ports, list[Debtor](), entry.event.id
+        debtors, event = list[Debtor](), entry.event.id
         for wanted in (
             Filter(event, payments=frozenset({PaymentState.DUE})),
             Filter(event, statuses=frozenset({RegistrationStatus.EXPIRED})),
         ):
             after = -1
-            while page := await ports.queries.registrations(wanted, after, limits.PAGE_MAX_ROWS):
+            while page := await self._queries.registrations(wanted, after, limits.PAGE_MAX_ROWS):
                 for start in range(0, len(page), _AT_ONCE):
                     some = page[start : start + _AT_ONCE]
-                    for each, data in zip(some, await decrypt_registrations(ports.vault, some), strict=True):
+                    for each, data in zip(some, await decrypt_registrations(self._vault, some), strict=True):
                         name = "" if data.person is None else data.person.name
                         owed_minor = await self._shared.owes_minor(key, each)
                         debtors.append(Debtor(each, owed_minor, frozenset(phonetic_key(name).split())))
@@ -371,18 +375,18 @@ class StatementImportOperations:
     async def _record(self, request: HttpRequest, entry: CachedEvent, plan: _Plan) -> BankPayment:
         made, registration, row = _reported(plan), plan.balances[0].registration, plan.row
         # The text has the payer's name and account, so only its hash is stored.
-        day = await bank_day(self._ports.clock, self._submitter.rules, entry, registration, row.day)
+        day = await bank_day(self._clock, self._submitter.rules, entry, registration, row.day)
         command = RecordPayment(
             registration.id, registration.person, row.amount_minor, bank_reference(row.key),
             MoneySource.TRANSFER, day=day,
         )  # fmt: skip
         identity, key = _recording(entry, registration.id, row.key), request.organizer_key
         if await self._shared.record(key, registration, command, identity):
-            made.result, after = "recorded", await self._ports.queries.registration(registration.id)
+            made.result, after = "recorded", await self._queries.registration(registration.id)
         else:
             await self._submitter.announcer.announce(entry.event.organizer, registration, command)
             settled = await decided(
-                self._ports.clock, self._submitter.gateway, request, entry, identity, command, row.key
+                self._clock, self._submitter.gateway, request, entry, identity, command, row.key
             )
             if settled.decision.outcome is not Outcome.ACCEPTED:
                 made.result = "refused"
@@ -400,7 +404,7 @@ class StatementImportOperations:
         self, request: HttpRequest, entry: CachedEvent, made: Sequence[tuple[_Plan, BankPayment]]
     ) -> None:
         """Keep the payments in question, the clearest first if there are too many."""
-        event, now_ms = entry.event, self._ports.clock.now_ms()
+        event, now_ms = entry.event, self._clock.now_ms()
         known = await self._questions.known(event.organizer, event.id)
         left = limits.PAYMENT_QUESTIONS_MAX - len(known.open)
         unclear = [(plan, payment) for plan, payment in made if plan.reason is not None and not plan.known]
@@ -428,12 +432,10 @@ class StatementImportOperations:
                 )
             payment.question = identity
             for part in suggestion.parts:
-                await mark(
-                    self._ports.clock, self._submitter.gateway, request, entry, part.registration, identity
-                )
+                await mark(self._clock, self._submitter.gateway, request, entry, part.registration, identity)
 
     async def _people(self, suggestion: MatchSuggestion) -> list[Registration]:
-        found = [await self._ports.queries.registration(each.registration) for each in suggestion.parts]
+        found = [await self._queries.registration(each.registration) for each in suggestion.parts]
         return [each for each in found if each is not None]
 
 

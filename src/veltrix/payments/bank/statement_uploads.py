@@ -20,7 +20,8 @@ from veltrix.jobs.files import StoredFile, TemporaryFiles, event_files_subject
 from veltrix.payments.bank.statement_import import TYPES, BankReport, StatementImportOperations
 from veltrix.payments.bank.statements.columns import StatementField
 from veltrix.ports.access import Scope
-from veltrix.ports.registration import Ports
+from veltrix.ports.documents import Documents
+from veltrix.ports.system import Clock, Entropy
 from veltrix.records.store import RecordStore
 from veltrix.spreadsheets.reader_protocol import FileOverview, SeenColumn
 from veltrix.web.disconnects import cancel_on_disconnect
@@ -77,7 +78,9 @@ class StatementUploadOperations:
 
     def __init__(
         self,
-        ports: Ports,
+        documents: Documents,
+        clock: Clock,
+        entropy: Entropy,
         settings: LiveSettings,
         signer: Signer,
         event_cache: EventCache,
@@ -85,13 +88,14 @@ class StatementUploadOperations:
         files: TemporaryFiles,
         payments: StatementImportOperations,
     ) -> None:
-        self._ports = ports
+        self._clock = clock
+        self._entropy = entropy
         self._settings = settings
         self._event_cache = event_cache
         self._rules = rules
         self._files = files
         self._payments = payments
-        self._uploads = RecordStore(ports.documents, signer, ports.entropy, "bank-file", _Upload)
+        self._uploads = RecordStore(documents, signer, entropy, "bank-file", _Upload)
 
     @Operation(
         "POST",
@@ -117,7 +121,7 @@ class StatementUploadOperations:
             yield raw
 
         file = await self._files.write(event.organizer, event.id, "payments", kind, content())
-        upload, now_ms = UPLOAD + self._ports.entropy.token(16).hex(), self._ports.clock.now_ms()
+        upload, now_ms = UPLOAD + self._entropy.token(16).hex(), self._clock.now_ms()
         record = self._uploads.new(
             event.organizer, upload, _Upload(file, seen), now_ms,
             event=event.id, about=event_files_subject(event.id), expires_ms=file.expires_ms,

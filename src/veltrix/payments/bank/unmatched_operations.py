@@ -29,7 +29,9 @@ from veltrix.payments.bank.unmatched_payments import (
 )
 from veltrix.payments.operations import bank_day
 from veltrix.ports.access import Scope
-from veltrix.ports.registration import Ports
+from veltrix.ports.queries import Queries
+from veltrix.ports.system import Clock
+from veltrix.ports.vault import Vault
 from veltrix.records.store import Record
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_responses import format_timestamp
@@ -109,14 +111,18 @@ class UnmatchedPaymentOperations:
 
     def __init__(
         self,
-        ports: Ports,
+        queries: Queries,
+        vault: Vault,
+        clock: Clock,
         settings: LiveSettings,
         event_cache: EventCache,
         submitter: CommandSubmitter,
         questions: UnmatchedPaymentStore,
         transfers: BookingTransferAllocator,
     ) -> None:
-        self._ports = ports
+        self._queries = queries
+        self._vault = vault
+        self._clock = clock
         self._settings = settings
         self._event_cache = event_cache
         self._submitter = submitter
@@ -141,9 +147,9 @@ class UnmatchedPaymentOperations:
         found = await self._questions.all(entry.event.organizer, entry.event.id)
         payers = await self._questions.payers(found)
         ids = {part.registration for each in found for part in each.value.suggestion}
-        people = [await self._ports.queries.registration(each) for each in sorted(ids)]
+        people = [await self._queries.registration(each) for each in sorted(ids)]
         registrations = [each for each in people if each is not None]
-        opened = await decrypt_registrations(self._ports.vault, registrations)
+        opened = await decrypt_registrations(self._vault, registrations)
         names = {
             each.id: None if data.person is None else data.person.name
             for each, data in zip(registrations, opened, strict=True)
@@ -219,7 +225,7 @@ class UnmatchedPaymentOperations:
     async def _suggested(self, request: HttpRequest, question: UnmatchedPayment) -> list[Part]:
         """For whom the payment still seems to be."""
         ids = [each.registration for each in question.suggestion]
-        people = [await self._ports.queries.registration(each) for each in ids]
+        people = [await self._queries.registration(each) for each in ids]
         debts = await self._debts(request, [each for each in people if each is not None])
         return still_suggested(question.by, question.suggestion, debts)
 
@@ -242,7 +248,7 @@ class UnmatchedPaymentOperations:
             )
         seen: set[str] = set()
         for index, part in enumerate(parts):
-            found = await self._ports.queries.registration(part.registration)
+            found = await self._queries.registration(part.registration)
             if found is None or found.event != entry.event.id or found.id in seen:
                 raise invalid_body(FieldFault(f"/parts/{index}/registration", "no_registration"))
             seen.add(found.id)
@@ -254,18 +260,18 @@ class UnmatchedPaymentOperations:
         event, value = entry.event, question.value
         (payer,) = await self._questions.payers([question])
         for part in value.decided:
-            found = await self._ports.queries.registration(part.registration)
+            found = await self._queries.registration(part.registration)
             assert found is not None, "it was checked, and registrations stay"
             command = RecordPayment(
                 found.id, found.person, part.amount_minor, bank_reference(question.id.removeprefix("pay_")),
                 MoneySource.TRANSFER, value.accept_less or msgspec.UNSET, question.id,
-                day=await bank_day(self._ports.clock, self._submitter.rules, entry, found, value.day),
+                day=await bank_day(self._clock, self._submitter.rules, entry, found, value.day),
             )  # fmt: skip
             identity = command_id((event.organizer, "payment answer", event.id, found.id, question.id))
             if not await self._shared.record(request.organizer_key, found, command, identity):
                 await self._submitter.announcer.announce(event.organizer, found, command)
                 settled = await decided(
-                    self._ports.clock, self._submitter.gateway, request, entry, identity, command
+                    self._clock, self._submitter.gateway, request, entry, identity, command
                 )
                 if settled.decision.outcome is not Outcome.ACCEPTED:
                     raise self._submitter.refused(request, settled)
@@ -273,7 +279,7 @@ class UnmatchedPaymentOperations:
                 await self._shared.learn_account(request.organizer_key, found, payer)
         for part in value.suggestion:
             await mark(
-                self._ports.clock,
+                self._clock,
                 self._submitter.gateway,
                 request,
                 entry,
@@ -281,7 +287,7 @@ class UnmatchedPaymentOperations:
                 question.id,
                 answered=True,
             )
-        await self._questions.close(question, self._ports.clock.now_ms())
+        await self._questions.close(question, self._clock.now_ms())
 
 
 def _question_out(

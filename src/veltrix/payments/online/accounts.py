@@ -17,11 +17,11 @@ from veltrix.domain.outcomes import Refusal
 from veltrix.payments.online.practice_provider import PRACTICE
 from veltrix.payments.online.practice_tickets import PracticeTicketCleanup
 from veltrix.ports.access import Scope
+from veltrix.ports.documents import Documents
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
 from veltrix.ports.payment_books import BookedProvider
 from veltrix.ports.payment_provider import ProviderAccount
-from veltrix.ports.registration import Ports
-from veltrix.ports.system import Clock
+from veltrix.ports.system import Clock, Entropy
 from veltrix.records.cache import RecordCache
 from veltrix.records.store import RecordStore
 from veltrix.web.operations import ORGANIZER, BodySchema, Operation
@@ -107,12 +107,19 @@ def _former(known: StoredProviderAccount, provider: str) -> dict[str, StoredProv
 class AccountStore:
     """The stored accounts, and the providers that they can be at."""
 
-    def __init__(self, ports: Ports, signer: Signer, providers: Mapping[str, BookedProvider]) -> None:
+    def __init__(
+        self,
+        documents: Documents,
+        clock: Clock,
+        entropy: Entropy,
+        signer: Signer,
+        providers: Mapping[str, BookedProvider],
+    ) -> None:
         self.providers = providers
-        self.records = RecordStore(ports.documents, signer, ports.entropy, KIND, StoredProviderAccount)
+        self.records = RecordStore(documents, signer, entropy, KIND, StoredProviderAccount)
         self.recent = RecordCache(
             self.records,
-            ports.clock,
+            clock,
             StoredProviderAccount("", ""),
             unread=StoredProviderAccount(_UNREAD, ""),
         )

@@ -23,7 +23,9 @@ from veltrix.payments.online.refunds import left_of
 from veltrix.ports.access import Scope
 from veltrix.ports.errors import Rejected
 from veltrix.ports.payment_provider import RefundState
-from veltrix.ports.registration import Ports
+from veltrix.ports.queries import Queries
+from veltrix.ports.system import Clock
+from veltrix.ports.vault import Vault
 from veltrix.records.store import Record
 from veltrix.registrations.actions import RegistrationOperations
 from veltrix.schemas.registration_responses import format_timestamp
@@ -129,13 +131,17 @@ class OnlinePaymentOperations:
 
     def __init__(
         self,
-        ports: Ports,
+        queries: Queries,
+        vault: Vault,
+        clock: Clock,
         settings: LiveSettings,
         event_cache: EventCache,
         registrations: RegistrationOperations,
         payments: OnlinePayments,
     ) -> None:
-        self._ports = ports
+        self._queries = queries
+        self._vault = vault
+        self._clock = clock
         self._settings = settings
         self._event_cache = event_cache
         self._registrations = registrations
@@ -272,7 +278,7 @@ class OnlinePaymentOperations:
             value, record.id, amount_minor, RefundReason.DECIDED, registration
         )
         refund.key, refund.accept_less = key, body.accept_less
-        return await self._payments.records.change(record, value, due_ms=self._ports.clock.now_ms())
+        return await self._payments.records.change(record, value, due_ms=self._clock.now_ms())
 
     @Operation(
         "GET",
@@ -309,7 +315,7 @@ class OnlinePaymentOperations:
         event, sums = (await load_own_event(self._event_cache, request)).event, UnsentRefunds()
         unsent = await self._payments.problems.unsent(event.organizer)
         for registration in unsent.registrations():
-            found = await self._ports.queries.registration(registration)
+            found = await self._queries.registration(registration)
             if found is not None and found.event == event.id:
                 back_minor = returnable_minor(found, cancelled=True)
                 unsent_minor = unsent.minor(found, cancelled=True)
@@ -346,10 +352,10 @@ class OnlinePaymentOperations:
         """A payment as its organizer sees it: with whom to send what the provider could not return."""
         shown = payment_out(await self._payments.problems.with_recorded(record))
         for refund in shown.refunds:
-            holder = await self._ports.queries.registration(refund.registration) if refund.owed else None
+            holder = await self._queries.registration(refund.registration) if refund.owed else None
             money = holder.payment.money or () if holder and holder.payment else ()
             if any(each.of_giver and each.reference == record.id for each in money):
-                payer = await payer_of(self._ports.queries, self._ports.vault, record.value)
+                payer = await payer_of(self._queries, self._vault, record.value)
                 refund.owed_to = Giver(payer.name, payer.email) if payer else Giver(None, None)
         return shown
 
@@ -373,7 +379,7 @@ class OnlinePaymentOperations:
         account = account.at(request.params["provider"])
         provider, now_ms = (
             self._payments.accounts.providers[account.provider],
-            self._ports.clock.now_ms(),
+            self._clock.now_ms(),
         )
         try:
             payment = await provider.noticed(account.opened, request.headers, body, now_ms)

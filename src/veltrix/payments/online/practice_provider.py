@@ -14,6 +14,7 @@ import msgspec
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
+from veltrix.ports.documents import Documents
 from veltrix.ports.errors import Rejected
 from veltrix.ports.payment_books import KnownPayment, Movement, MovementKind, Page, Payout, PayoutState
 from veltrix.ports.payment_provider import (
@@ -27,7 +28,7 @@ from veltrix.ports.payment_provider import (
     RefundOrder,
     RefundState,
 )
-from veltrix.ports.registration import Ports
+from veltrix.ports.system import Clock, Entropy
 from veltrix.records.store import Record, RecordStore
 
 PRACTICE: Final = "practice"
@@ -49,12 +50,12 @@ class PracticePayment(msgspec.Struct):
 class PracticeProvider:
     """The provider."""
 
-    def __init__(self, ports: Ports, signer: Signer, base_url: str) -> None:
-        self._clock = ports.clock
+    def __init__(
+        self, documents: Documents, clock: Clock, entropy: Entropy, signer: Signer, base_url: str
+    ) -> None:
+        self._clock = clock
         self._base_url = base_url
-        self._records = RecordStore(
-            ports.documents, signer, ports.entropy, "practice_payment", PracticePayment
-        )
+        self._records = RecordStore(documents, signer, entropy, "practice_payment", PracticePayment)
 
     async def open(self, account: ProviderAccount, opening: Opening) -> ProviderPayment:
         """Open a payment with our id."""

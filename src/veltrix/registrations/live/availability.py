@@ -20,7 +20,6 @@ from veltrix.observability.logging import get_logger
 from veltrix.ports.access import Scope
 from veltrix.ports.errors import PortError
 from veltrix.ports.queries import Queries
-from veltrix.ports.registration import Ports
 from veltrix.ports.system import Clock
 from veltrix.schemas.events import Seats, seats_out
 from veltrix.web.authorization import Audience
@@ -123,13 +122,15 @@ def _checksum_of(sse_id: str) -> str:
 class SeatStreams:
     def __init__(
         self,
-        ports: Ports,
+        queries: Queries,
+        clock: Clock,
         settings: LiveSettings,
         event_cache: EventCache,
         cache_updates: CacheUpdates,
         hub: StreamHub,
     ) -> None:
-        self._ports = ports
+        self._queries = queries
+        self._clock = clock
         self._settings = settings
         self._event_cache = event_cache
         self._cache_updates = cache_updates
@@ -160,7 +161,7 @@ class SeatStreams:
             del self._updates_by_event[idle_event]
             self._cache_updates.unwatch(idle_event)
         updates = self._updates_by_event.setdefault(
-            event.id, SeatUpdates(self._ports.queries, self._ports.clock, self._settings, event.id)
+            event.id, SeatUpdates(self._queries, self._clock, self._settings, event.id)
         )
         self._cache_updates.watch(event.id, updates.mark_changed)
         return self._hub.admit(updates, last_id(request))

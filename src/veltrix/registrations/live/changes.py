@@ -26,7 +26,7 @@ from veltrix.ports.access import Scope
 from veltrix.ports.errors import PortError
 from veltrix.ports.notification.notices import Deliveries, Wanted
 from veltrix.ports.queries import Queries
-from veltrix.ports.registration import Ports
+from veltrix.ports.system import Clock
 from veltrix.registrations.actions import RegistrationOperations
 from veltrix.registrations.live.fact_position import RecentFactsCache
 from veltrix.schemas.registration_responses import RegistrationView, format_timestamp
@@ -334,17 +334,18 @@ class RegistrationSource:
 class ChangeStreams:
     def __init__(
         self,
-        ports: Ports,
+        queries: Queries,
+        clock: Clock,
         settings: LiveSettings,
         event_cache: EventCache,
         hub: StreamHub,
         single: RegistrationOperations,
         deliveries: Deliveries | None,
     ) -> None:
-        self._ports = ports
+        self._queries = queries
         self._settings = settings
         self._event_cache = event_cache
-        self.clock = ports.clock
+        self.clock = clock
         self.hub = hub
         self.single = single
         self.deliveries = deliveries
@@ -379,9 +380,9 @@ class ChangeStreams:
         ]:
             del self._updates_by_event[idle_event]
         cache = self._updates_by_event.setdefault(
-            event.id, EventFactCache(self._ports.queries, self._settings, event.id)
+            event.id, EventFactCache(self._queries, self._settings, event.id)
         )
-        return self.hub.admit(EventFactSource(self._ports.queries, self._settings, cache), last_id(request))
+        return self.hub.admit(EventFactSource(self._queries, self._settings, cache), last_id(request))
 
     @Operation(
         "GET",

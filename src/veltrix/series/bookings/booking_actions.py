@@ -35,7 +35,8 @@ from veltrix.domain.registration import MoneySource, Registration, RegistrationS
 from veltrix.domain.rules.version_7 import VERSION_7
 from veltrix.jobs.runner import Job, JobContext, JobKind, JobRunner, JobStatus
 from veltrix.ports.access import ApiKey, Scope
-from veltrix.ports.registration import Ports
+from veltrix.ports.queries import Queries
+from veltrix.ports.system import Clock
 from veltrix.records.audit_log import AuditLog
 from veltrix.records.store import Record
 from veltrix.schemas.registration_responses import decision_ref
@@ -116,7 +117,8 @@ _Context = JobContext[BookingParams, BookingProgress]
 class BookingActions:
     def __init__(
         self,
-        ports: Ports,
+        queries: Queries,
+        clock: Clock,
         event_cache: EventCache,
         submitter: CommandSubmitter,
         series_reader: SeriesReader,
@@ -125,7 +127,8 @@ class BookingActions:
         jobs: JobRunner,
         mails: BookingMails | None,
     ) -> None:
-        self._ports = ports
+        self._queries = queries
+        self._clock = clock
         self._event_cache = event_cache
         self._submitter = submitter
         self._series_reader = series_reader
@@ -175,7 +178,7 @@ class BookingActions:
         """The first step computes each registration's share; the second submits the commands and sends one
         mail."""
         params, progress = context.params, context.progress
-        registration = await self._ports.queries.registration(params.registration)
+        registration = await self._queries.registration(params.registration)
         if registration is None:
             raise Problem("unknown_registration")
         if isinstance(params, DecideParams):
@@ -218,7 +221,7 @@ class BookingActions:
     async def _plan_cancellation(self, context: _Context, occurrences: Sequence[BookedOccurrence]) -> None:
         """Store in the job's progress which registrations to cancel, and their fees. Raises `Problem`."""
         active = [booked for booked in occurrences if booked.is_active]
-        now_ms = self._ports.clock.now_ms()
+        now_ms = self._clock.now_ms()
         by_registrant = _is_by_registrant(context.params)
         is_course = by_registrant and not await self._series_reader.is_sold_individually(occurrences[0].event)
         if is_course and active and not may_cancel_occurrence(active[0], now_ms):  # the course has begun
@@ -319,14 +322,14 @@ class BookingActions:
         """Whether the combined mail states this registration's refund. If the organizer decides on it later,
         a separate mail follows then."""
         event = (await self._event_cache.latest(registration.event)).event
-        now_ms, numbers = self._ports.clock.now_ms(), {seat.number for seat in registration.active_seats()}
+        now_ms, numbers = self._clock.now_ms(), {seat.number for seat in registration.active_seats()}
         cancelled_by_holder = _is_by_registrant(context.params) and may_cancel_occurrence(
             BookedOccurrence(registration, event), now_ms
         )
         return cancelled_by_holder and back_minor(event.spec, registration, numbers, now_ms) is not None
 
     async def _load_registration(self, registration_id: str) -> Registration:
-        registration = await self._ports.queries.registration(registration_id)
+        registration = await self._queries.registration(registration_id)
         if registration is None:
             raise Problem("overloaded")
         return registration

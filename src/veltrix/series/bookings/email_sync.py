@@ -31,7 +31,9 @@ from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
 from veltrix.formatting.email_addresses import canonical_email, same_email
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner
 from veltrix.ports.access import ApiKey, Scope
-from veltrix.ports.registration import Ports
+from veltrix.ports.queries import Queries
+from veltrix.ports.system import Clock
+from veltrix.ports.vault import Vault
 from veltrix.records.audit_log import AuditLog
 from veltrix.schemas.personal_data import decrypt_payloads
 from veltrix.schemas.registration_responses import decision_ref, seats_missing_details
@@ -66,7 +68,9 @@ _Context = JobContext[EmailSyncParams, EmailSyncProgress]
 class EmailSync:
     def __init__(
         self,
-        ports: Ports,
+        queries: Queries,
+        vault: Vault,
+        clock: Clock,
         event_cache: EventCache,
         submitter: CommandSubmitter,
         booked_occurrences: BookingLookup,
@@ -75,7 +79,9 @@ class EmailSync:
         pass_registrations: FindPassRegistrations,
         mails: BookingMails | None,
     ) -> None:
-        self._ports = ports
+        self._queries = queries
+        self._vault = vault
+        self._clock = clock
         self._event_cache = event_cache
         self._submitter = submitter
         self._audit_log = audit_log
@@ -104,23 +110,23 @@ class EmailSync:
         if key is None:
             organizer = (await self._event_cache.find(registration.event)).event.organizer
             key = ApiKey(registration.id, organizer, frozenset({Scope.WRITE}), "", 0)
-        due_ms = self._ports.clock.now_ms() + _POLL_MS
+        due_ms = self._clock.now_ms() + _POLL_MS
         job = await self._jobs.start(
             key, self.job_kind, params, event=registration.event, once=command.box.command, due_ms=due_ms
         )
         yield
-        if await self._ports.queries.decision(command.box.command) is not None:
+        if await self._queries.decision(command.box.command) is not None:
             await self._jobs.run_now(job, self._submitter.gateway.wait_default_s)
 
     async def step(self, context: _Context) -> int | None:
         """Wait until the correction is decided, then apply it to the related registrations with the old
         address."""
         progress = context.progress
-        await self._ports.queries.barrier()
-        decided = await self._ports.queries.decision(context.params.command)
+        await self._queries.barrier()
+        decided = await self._queries.decision(context.params.command)
         if decided is None:
             progress.polls += 1
-            return self._ports.clock.now_ms() + _POLL_MS if progress.polls < _POLLS_MAX else None
+            return self._clock.now_ms() + _POLL_MS if progress.polls < _POLLS_MAX else None
         if decided[1] is None or decided[1].fact.reason != ADDRESS_CORRECTED:
             return None
         return None if await self._propagate(context, decided[1].fact) else 0
@@ -133,15 +139,13 @@ class EmailSync:
         current = await self._load_registration(corrected.id)
         source = current if current.is_theirs(corrected.holder) else corrected
         *old_contacts, new_contact = await decrypt_payloads(
-            self._ports.vault, source.event, [previous.box, corrected.box, source.box]
+            self._vault, source.event, [previous.box, corrected.box, source.box]
         )
         if new_contact is None:
             return True
         same_holder = [current] if source is current else []
         for other in await self._related(context.organizer, corrected):
-            person = (
-                await decrypt_contact(self._ports.vault, other) if context.key.sees(other.event) else None
-            )
+            person = await decrypt_contact(self._vault, other) if context.key.sees(other.event) else None
             if person is None:
                 continue
             if same_email(person.email, new_contact.email):
@@ -167,7 +171,7 @@ class EmailSync:
     async def _related(self, organizer: str, registration: Registration) -> list[Registration]:
         """The rest of a registration's booking, or its pass and that pass's visits, whoever holds them
         now."""
-        queries, spec = self._ports.queries, (await self._event_cache.find(registration.event)).event.spec
+        queries, spec = self._queries, (await self._event_cache.find(registration.event)).event.spec
         if cards_of(spec, registration):
             ids = await self._pass_registrations(organizer, registration.id)
         elif registration.is_passed_on:
@@ -201,7 +205,7 @@ class EmailSync:
         corrected = msgspec.structs.replace(person, email=email)
         if registration.status is RegistrationStatus.CONFIRMED:
             # One mail lists all links. But an open invoice is only attached to an individual confirmation.
-            is_over = has_passed(entry.event, self._ports.clock.now_ms())
+            is_over = has_passed(entry.event, self._clock.now_ms())
             corrected.listed = is_over or (self._mails is not None and open_invoice(registration) is None)
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
         nonce, identity = (
@@ -238,7 +242,7 @@ class EmailSync:
         return settled.own.fact.registration
 
     async def _load_registration(self, registration_id: str) -> Registration:
-        registration = await self._ports.queries.registration(registration_id)
+        registration = await self._queries.registration(registration_id)
         if registration is None:
             raise Problem("unknown_registration")
         return registration

@@ -22,7 +22,9 @@ from veltrix.formatting.formats import amount, format_instant, format_local_date
 from veltrix.messaging.deliverability import DeliverabilityChecker, DeliveryProblem
 from veltrix.messaging.direct_mail_rendering import DirectMail
 from veltrix.messaging.direct_mails import DirectMailer, mail_language
-from veltrix.ports.registration import Ports
+from veltrix.ports.queries import Queries
+from veltrix.ports.system import Clock
+from veltrix.ports.vault import Vault
 from veltrix.records.bookings import Booking
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.series.bookings.bank_transfer import bank_transfer_view
@@ -52,14 +54,18 @@ BookedRegistrations = Sequence[tuple[Registration, EventSpec]]
 class BookingMails:
     def __init__(
         self,
-        ports: Ports,
+        queries: Queries,
+        vault: Vault,
+        clock: Clock,
         links: Links,
         event_cache: EventCache,
         series_reader: SeriesReader,
         deliverability: DeliverabilityChecker,
         mailer: DirectMailer,
     ) -> None:
-        self._ports = ports
+        self._queries = queries
+        self._vault = vault
+        self._clock = clock
         self._links = links
         self._event_cache = event_cache
         self._series_reader = series_reader
@@ -69,9 +75,7 @@ class BookingMails:
     async def notify_booked(self, organizer: str, booking_id: str, booking: Booking) -> None:
         """Send the payment request while the booking is held, and later the confirmation, each once. A
         confirmed booking of one occurrence gets the ordinary confirmation instead."""
-        loaded = [
-            await self._ports.queries.registration(occurrence.registration) for occurrence in booking.dates
-        ]
+        loaded = [await self._queries.registration(occurrence.registration) for occurrence in booking.dates]
         registrations = [
             registration
             for registration in loaded
@@ -81,7 +85,7 @@ class BookingMails:
         registrations = [
             registration
             for registration in registrations
-            if await is_same_person(self._ports.vault, registrations[0], registration)
+            if await is_same_person(self._vault, registrations[0], registration)
         ]
         unpaid = [registration for registration in registrations if awaits_payment(registration)]
         if not registrations or (not unpaid and len(booking.dates) <= _SINGLE):
@@ -119,7 +123,7 @@ class BookingMails:
         self, organizer: str, once: str, occurrences: Sequence[BookedOccurrence]
     ) -> None:
         """After an address correction, send the new links to the holder's pass and upcoming occurrences."""
-        now_ms = self._ports.clock.now_ms()
+        now_ms = self._clock.now_ms()
         booked = [
             (occurrence.registration, occurrence.event.spec)
             for occurrence in occurrences
@@ -141,7 +145,7 @@ class BookingMails:
         """Send a mail to the booking's contact, unless they were erased or the address has bounced or is
         suppressed."""
         (first, spec) = booked[0]
-        person = (await decrypt_registrations(self._ports.vault, [first]))[0].person
+        person = (await decrypt_registrations(self._vault, [first]))[0].person
         if person is None or not person.email:
             return
         if await self._deliverability.mail_trouble(organizer, person.email) in (
@@ -153,7 +157,7 @@ class BookingMails:
         await self._mailer.send(organizer, person.email, person.name, mail, once=once)
 
     async def _details(self, booked: BookedRegistrations, language: str) -> BookingDetails:
-        now_ms = self._ports.clock.now_ms()
+        now_ms = self._clock.now_ms()
         methods = {
             registration.payment.method
             for registration, _ in booked

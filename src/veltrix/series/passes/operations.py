@@ -29,7 +29,9 @@ from veltrix.domain.registration import Registration, RegistrationStatus
 from veltrix.domain.rules.cards import CARDS
 from veltrix.domain.rules.version_8 import VERSION_8
 from veltrix.ports.access import Scope
-from veltrix.ports.registration import Ports
+from veltrix.ports.queries import Queries
+from veltrix.ports.system import Clock
+from veltrix.ports.vault import Vault
 from veltrix.records.store import Record
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.schemas.access_codes import Instant
@@ -97,7 +99,9 @@ _withdrawal_decoder = msgspec.json.Decoder(WithdrawBody)
 class PassOperations:
     def __init__(
         self,
-        ports: Ports,
+        queries: Queries,
+        vault: Vault,
+        clock: Clock,
         settings: LiveSettings,
         links: Links,
         event_cache: EventCache,
@@ -105,7 +109,9 @@ class PassOperations:
         registrations: RegistrationOperations,
         visits: Visits,
     ) -> None:
-        self._ports = ports
+        self._queries = queries
+        self._vault = vault
+        self._clock = clock
         self._settings = settings
         self._links = links
         self._event_cache = event_cache
@@ -186,7 +192,7 @@ class PassOperations:
             or event == visit_pass.event
         ):
             raise Problem(Refusal.UNKNOWN_EVENT.value)
-        (decrypted,) = await decrypt_registrations(self._ports.vault, [visit_pass])
+        (decrypted,) = await decrypt_registrations(self._vault, [visit_pass])
         if decrypted.person is None:
             raise Problem("person_erased")
         begins_ms = self.earliest_start_ms(
@@ -204,7 +210,7 @@ class PassOperations:
         withdrawal period, unless the buyer `asked` to begin early."""
         spec, visit_pass = subject.entry.event.spec, subject.registration
         ends_ms = withdrawal_ends_ms(spec, visit_pass)
-        return 0 if asked or self._ports.clock.now_ms() >= ends_ms else ends_ms
+        return 0 if asked or self._clock.now_ms() >= ends_ms else ends_ms
 
     @Operation(
         "POST",
@@ -272,9 +278,9 @@ class PassOperations:
     async def pass_out(self, subject: RegistrationAccess) -> CardOut:
         """The balance of a pass, with its visits. Raises `Problem`."""
         _require_pass(subject)
-        visit_pass, entry, now_ms = subject.registration, subject.entry, self._ports.clock.now_ms()
+        visit_pass, entry, now_ms = subject.registration, subject.entry, self._clock.now_ms()
         spec = entry.event.spec
-        (decrypted,) = await decrypt_registrations(self._ports.vault, [visit_pass])
+        (decrypted,) = await decrypt_registrations(self._vault, [visit_pass])
         begins_early = (
             decrypted.person is not None and decrypted.person.answers.get(BEGIN_EARLY_QUESTION) is True
         )
@@ -295,11 +301,9 @@ class PassOperations:
 
     async def _visit_out(self, record: Record[Visit], visit_pass: Registration) -> VisitOut:
         visit = record.value
-        queries = self._ports.queries
+        queries = self._queries
         registration = await queries.registration(visit.registration) if visit.registration else None
-        same_holder = registration is not None and await is_same_person(
-            self._ports.vault, visit_pass, registration
-        )
+        same_holder = registration is not None and await is_same_person(self._vault, visit_pass, registration)
         link = (
             self._links.signer.link(registration.id, registration.holder)
             if registration is not None and same_holder

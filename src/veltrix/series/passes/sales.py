@@ -21,8 +21,8 @@ from veltrix.domain.registration import RegistrationStatus
 from veltrix.jobs.api_requests import JobApiClient
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner, JobStatus, NoProgress
 from veltrix.ports.access import Scope
-from veltrix.ports.queries import Filter
-from veltrix.ports.registration import Ports
+from veltrix.ports.queries import Filter, Queries
+from veltrix.ports.system import Clock
 from veltrix.records.brandings import BrandingStore, StoredBranding
 from veltrix.schemas.prices import PriceIn
 from veltrix.schemas.registration_responses import Price
@@ -95,7 +95,8 @@ _decoder = msgspec.json.Decoder(CardOffer)
 class PassSaleOperations:
     def __init__(
         self,
-        ports: Ports,
+        queries: Queries,
+        clock: Clock,
         settings: LiveSettings,
         random_bytes: RandomBytes,
         brandings: BrandingStore,
@@ -104,7 +105,8 @@ class PassSaleOperations:
         requests: JobApiClient,
         sync: PassSaleSync,
     ) -> None:
-        self._ports = ports
+        self._queries = queries
+        self._clock = clock
         self._settings = settings
         self._random_bytes = random_bytes
         self._brandings = brandings
@@ -177,7 +179,7 @@ class PassSaleOperations:
 
     async def summarize(self, series: Series) -> CardSaleOut:
         """The passes on offer, and the totals of passes sold and visits used."""
-        queries = self._ports.queries
+        queries = self._queries
         view = await queries.event(series.card) if series.card else None
         summary = CardSaleOut(None, None, [], 0, 0, 0, 0)
         if view is None:
@@ -198,7 +200,7 @@ class PassSaleOperations:
             for category in spec.categories
             if category.card is not None
         ]
-        after, now_ms = -1, self._ports.clock.now_ms()
+        after, now_ms = -1, self._clock.now_ms()
         while page := await queries.registrations(Filter(view.event.id), after, limits.PAGE_MAX_ROWS):
             after = page[-1].arrival
             for registration in page:
@@ -235,7 +237,7 @@ class PassSaleOperations:
 
     async def _active_sale(self, series: Series) -> Event | None:
         """The event that sells the passes; None if there is none, or it is cancelled or has ended."""
-        view = await self._ports.queries.event(series.card) if series.card else None
+        view = await self._queries.event(series.card) if series.card else None
         is_over = view is not None and view.event.status in (EventStatus.CANCELLED, EventStatus.ENDED)
         return None if view is None or is_over else view.event
 
@@ -267,7 +269,7 @@ class PassSaleOperations:
     def _sale_body(
         self, series: Series, settings: PassSaleSettings, params: PassOfferParams
     ) -> dict[str, Any]:
-        now = f"{series_local_now(series, self._ports.clock.now_ms()):{LOCAL_TIME_FORMAT}}"
+        now = f"{series_local_now(series, self._clock.now_ms()):{LOCAL_TIME_FORMAT}}"
         return pass_sale_fields(settings, now) | {
             "slug": series.template["slug"],
             "description": pass_text("about"),

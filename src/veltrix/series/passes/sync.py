@@ -19,7 +19,8 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.domain.event import Event, EventStatus, OfSeries, QuestionKind, Text, Told
 from veltrix.jobs.api_requests import JobApiClient
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner, NoProgress
-from veltrix.ports.registration import Ports
+from veltrix.ports.queries import Queries
+from veltrix.ports.system import Clock
 from veltrix.records.store import Record
 from veltrix.schemas.event_parsing import parse_event_spec
 from veltrix.schemas.events import EventIn, editable_fields
@@ -48,13 +49,15 @@ _Context = JobContext[PassSyncParams, NoProgress]
 class PassSaleSync:
     def __init__(
         self,
-        ports: Ports,
+        queries: Queries,
+        clock: Clock,
         event_cache: EventCache,
         jobs: JobRunner,
         store: SeriesStore,
         requests: JobApiClient,
     ) -> None:
-        self._ports = ports
+        self._queries = queries
+        self._clock = clock
         self._event_cache = event_cache
         self._jobs = jobs
         self._store = store
@@ -65,11 +68,11 @@ class PassSaleSync:
         """The settings that passes should inherit now. If occurrences are opened one by one, they come from
         the next published occurrence, because the template lacks what the organizer filled in when opening
         it."""
-        occurrences = active_occurrences(series, self._ports.clock.now_ms())
+        occurrences = active_occurrences(series, self._clock.now_ms())
         is_endless = not is_finite(series.calendar, series.zone)
         source, on_sale = series.template, series.open and (is_endless or bool(occurrences))
         for occurrence in () if series.open else occurrences:
-            view = await self._ports.queries.event(occurrence.event) if occurrence.event else None
+            view = await self._queries.event(occurrence.event) if occurrence.event else None
             if view is not None and view.event.status in _PUBLISHED:
                 source, on_sale = editable_fields(view.event), True
                 break
@@ -101,7 +104,7 @@ class PassSaleSync:
         series_id = context.params.series
         series = (await self._store.find(context.organizer, series_id)).value
         old_settings, new_settings = series.card_model, await self.current_settings(series)
-        view = await self._ports.queries.event(series.card)
+        view = await self._queries.event(series.card)
         if view is not None and old_settings is not None:
             patch = await self._build_patch(view.event, old_settings, new_settings)
             path, of_series = f"/v1/events/{series.card}", OfSeries(series_id, Told.CHANGE)

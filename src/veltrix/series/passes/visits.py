@@ -34,8 +34,11 @@ from veltrix.domain.rules.cards import CARDS
 from veltrix.encoding.encryption import Answer, Person
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.observability.logging import get_logger
+from veltrix.ports.documents import Documents
 from veltrix.ports.errors import PortError
-from veltrix.ports.registration import Ports
+from veltrix.ports.queries import Queries
+from veltrix.ports.system import Clock, Entropy
+from veltrix.ports.vault import Vault
 from veltrix.records.store import Record, RecordStore
 from veltrix.registrations.register import RegisterHandler
 from veltrix.schemas.registration_requests import Contact, RegisterBody, SeatIn
@@ -88,9 +91,9 @@ class Visit(msgspec.Struct):
 class VisitStore:
     """The stored visits, and when each is checked next."""
 
-    def __init__(self, ports: Ports, signer: Signer) -> None:
-        self.records = RecordStore(ports.documents, signer, ports.entropy, "card_visit", Visit)
-        self._clock = ports.clock
+    def __init__(self, documents: Documents, clock: Clock, entropy: Entropy, signer: Signer) -> None:
+        self.records = RecordStore(documents, signer, entropy, "card_visit", Visit)
+        self._clock = clock
 
     async def expect(self, organizer: str, registration: Registration) -> None:
         """Schedule a check of a registration's visit, or of all visits of a pass, in a minute, in case the
@@ -131,14 +134,18 @@ class PassVisits:
 
     def __init__(
         self,
-        ports: Ports,
+        queries: Queries,
+        vault: Vault,
+        clock: Clock,
         event_cache: EventCache,
         submitter: CommandSubmitter,
         system_commands: SystemCommands,
         store: VisitStore,
         register: RegisterHandler,
     ) -> None:
-        self._ports = ports
+        self._queries = queries
+        self._vault = vault
+        self._clock = clock
         self._event_cache = event_cache
         self._submitter = submitter
         self._register = register
@@ -159,7 +166,7 @@ class PassVisits:
         person: Person,
     ) -> Record[Visit]:
         """Book an occurrence for the holder of a pass. Idempotent. Raises `Problem`."""
-        organizer, now_ms = sale.event.organizer, self._ports.clock.now_ms()
+        organizer, now_ms = sale.event.organizer, self._clock.now_ms()
         identity = command_id(
             (organizer, ROUTE, visit_pass.id, occurrence.event.id, request.credential, request.key)
         )
@@ -201,10 +208,10 @@ class PassVisits:
 
     async def checked_in_early(self, organizer: str, pass_id: str) -> tuple[str, ...]:
         """The ids of a pass's visits that are checked in although their occurrences have not started."""
-        now_ms, visit_ids = self._ports.clock.now_ms(), []
+        now_ms, visit_ids = self._clock.now_ms(), []
         for record in await self.list_for_pass(organizer, pass_id):
             if record.value.stage is VisitStage.BOOKED and record.value.starts_ms > now_ms:
-                ticket = await self._ports.queries.registration(record.value.registration)
+                ticket = await self._queries.registration(record.value.registration)
                 if ticket is not None and _is_checked_in(ticket):
                     visit_ids.append(record.id)
         return tuple(visit_ids)
@@ -243,7 +250,7 @@ class PassVisits:
             try:
                 while self._to_recheck:
                     organizer, about = next(iter(self._to_recheck))
-                    now_ms = self._ports.clock.now_ms()
+                    now_ms = self._clock.now_ms()
                     await self._store.schedule_check(organizer, about, now_ms)  # retried if it fails
                     del self._to_recheck[organizer, about]
                 processed = await self._process_due()
@@ -259,7 +266,7 @@ class PassVisits:
                         await self._wake.wait()
 
     async def _process_due(self) -> int:
-        now_ms = self._ports.clock.now_ms()
+        now_ms = self._clock.now_ms()
         due = await self.records.due(now_ms, _DUE_BATCH)
         for record in due:
             claimed = await self.records.change(record, record.value, due_ms=now_ms + _LEASE_MS)
@@ -270,7 +277,7 @@ class PassVisits:
     async def _settle(self, record: Record[Visit], visit: Visit, deduction: Decision | None) -> int:
         """Find out whether the seat was booked, and return the visit if not. Returns the next due time, or
         0."""
-        soon_ms = self._ports.clock.now_ms() + _RETRY_MS
+        soon_ms = self._clock.now_ms() + _RETRY_MS
         deduction = deduction or await self._deduct_visit(record)
         if deduction is None:
             return soon_ms
@@ -288,7 +295,7 @@ class PassVisits:
         if decision.outcome is Outcome.ACCEPTED:
             visit.registration, visit.stage = decision.subject, VisitStage.BOOKED
             # The buyer may have withdrawn from the purchase of the pass meanwhile.
-            return self._ports.clock.now_ms() + _RECHECK_MS
+            return self._clock.now_ms() + _RECHECK_MS
         visit.refusal = (decision.refusal or Refusal.QUARANTINED).value
         return await self._return_visit(record, visit)
 
@@ -296,8 +303,8 @@ class PassVisits:
         """Return a booked visit if its seat was cancelled in time or its occurrence was cancelled. If the
         pass was cancelled, cancel the upcoming seat unless it is checked in. Returns the next due time, or
         0."""
-        now_ms = self._ports.clock.now_ms()
-        queries = self._ports.queries
+        now_ms = self._clock.now_ms()
+        queries = self._queries
         await queries.barrier()  # the next check is hours away
         registration = await queries.registration(visit.registration)
         occurrence = await self._load_occurrence(visit)
@@ -318,7 +325,7 @@ class PassVisits:
         ):
             # The mail about the cancelled pass covers this ticket, unless the ticket was transferred.
             already_notified = visit_pass is not None and await is_same_person(
-                self._ports.vault, visit_pass, registration
+                self._vault, visit_pass, registration
             )
             command = Cancel(registration.id, moved=already_notified or UNSET)
             if await self._commands.submit_named(occurrence, command, "card", f"{record.id}/cancel") is None:
@@ -330,7 +337,7 @@ class PassVisits:
         sale = await self._event_cache.latest(visit.sale)
         command = ReturnVisit(visit.card, record.id)
         if await self._commands.submit_named(sale, command, "card", f"{record.id}/return") is None:
-            return self._ports.clock.now_ms() + _RETRY_MS
+            return self._clock.now_ms() + _RETRY_MS
         visit.stage = VisitStage.RETURNED
         return 0
 
@@ -356,7 +363,7 @@ class PassVisits:
         """The decision about the seat; None if there is none yet. If the request is unknown, a harmless
         command is submitted under its id, so that the request cannot take effect later."""
         visit = record.value
-        decided = await self._ports.queries.decision(visit.command)
+        decided = await self._queries.decision(visit.command)
         if decided is None:
             unknown_registration = REGISTRATION + visit.date.partition("_")[2]
             envelope = Envelope(
@@ -365,7 +372,7 @@ class PassVisits:
                 visit.date,
                 ReleaseHold(unknown_registration),
                 Actor.SYSTEM,
-                self._ports.clock.now_ms(),
+                self._clock.now_ms(),
                 "",
             )
             try:
@@ -375,7 +382,7 @@ class PassVisits:
             except Problem as problem:
                 if problem.code != "key_reused":
                     raise
-            decided = await self._ports.queries.decision(visit.command)
+            decided = await self._queries.decision(visit.command)
         return None if decided is None else decided[0]
 
     async def _request_seat(self, envelope: Envelope, partition: int) -> None:

@@ -94,7 +94,9 @@ def _events(base: Foundation, features: Features) -> list[object]:
     series, actions = features.series, features.registrations.actions
     return [
         EventOperations(
-            base.ports,
+            base.ports.log,
+            base.ports.queries,
+            base.ports.clock,
             base.settings,
             base.links,
             base.event_cache,
@@ -103,7 +105,8 @@ def _events(base: Foundation, features: Features) -> list[object]:
             series.generator,
         ),
         SeriesOperations(
-            base.ports,
+            base.ports.queries,
+            base.ports.clock,
             base.settings,
             base.event_cache,
             base.submitter,
@@ -120,10 +123,13 @@ def _events(base: Foundation, features: Features) -> list[object]:
             base.stores.series,
             series.updates,
         ),
-        RebookingOperations(base.ports, base.settings, base.links, actions, series.rebooking),
+        RebookingOperations(
+            base.ports.queries, base.ports.vault, base.settings, base.links, actions, series.rebooking
+        ),
         features.bookings.operations,
         BookingPaymentOperations(
-            base.ports,
+            base.ports.queries,
+            base.ports.clock,
             base.settings,
             base.signer,
             base.submitter.random_bytes,
@@ -148,7 +154,12 @@ def _registrations(base: Foundation, features: Features) -> list[object]:
             base.ports.clock, base.settings, base.stores.notes, base.actors, registrations.actions
         ),
         HistoryOperations(
-            base.ports, base.stores.notes, base.audit_log, registrations.actions, registrations.deliveries
+            base.ports.log,
+            base.ports.queries,
+            base.stores.notes,
+            base.audit_log,
+            registrations.actions,
+            registrations.deliveries,
         ),
         registrations.offers,
         AccessCodeOperations(
@@ -165,7 +176,9 @@ def _manual_payments(base: Foundation, features: Features) -> list[object]:
         base.ports.queries, base.ports.clock, base.stores.refund_accounts, features.bookings.actions
     )
     bank_import = StatementImportOperations(
-        base.ports,
+        base.ports.queries,
+        base.ports.vault,
+        base.ports.clock,
         base.settings,
         base.event_cache,
         base.submitter,
@@ -175,11 +188,13 @@ def _manual_payments(base: Foundation, features: Features) -> list[object]:
         base.isolation,
     )
     return [
-        PaymentListOperations(base.ports, base.event_cache, base.people),
+        PaymentListOperations(base.ports.queries, base.ports.vault, base.event_cache, base.people),
         ManualPaymentOperations(base.ports.clock, base.settings, base.submitter, actions),
         bank_import,
         StatementUploadOperations(
-            base.ports,
+            base.ports.documents,
+            base.ports.clock,
+            base.ports.entropy,
             base.settings,
             base.signer,
             base.event_cache,
@@ -188,10 +203,19 @@ def _manual_payments(base: Foundation, features: Features) -> list[object]:
             bank_import,
         ),
         UnmatchedPaymentOperations(
-            base.ports, base.settings, base.event_cache, base.submitter, unmatched, transfers
+            base.ports.queries,
+            base.ports.vault,
+            base.ports.clock,
+            base.settings,
+            base.event_cache,
+            base.submitter,
+            unmatched,
+            transfers,
         ),
         RefundFileOperations(
-            base.ports,
+            base.ports.queries,
+            base.ports.vault,
+            base.ports.clock,
             base.settings,
             base.event_cache,
             base.submitter,
@@ -206,12 +230,21 @@ def _lists(base: Foundation, features: Features) -> list[object]:
     """Lists, exports, printing, reports and imports."""
     people, isolation = base.people, base.isolation
     printed = AttendeePrintData(base.ports.queries, base.signer, people, base.rows)
-    designs = PrintDesigns(base.ports, base.settings, base.signer, base.event_cache)
+    designs = PrintDesigns(
+        base.ports.documents,
+        base.ports.clock,
+        base.ports.entropy,
+        base.settings,
+        base.signer,
+        base.event_cache,
+    )
     layouts = PrintLayouts(base.stores.brandings, features.images)
     reports = ReportOperations(base.ports.queries, base.event_cache, people)
     return [
         features.registrations.changes,
-        RegistrationListOperations(base.ports, base.signer, base.event_cache, base.rows, people),
+        RegistrationListOperations(
+            base.ports.queries, base.ports.vault, base.signer, base.event_cache, base.rows, people
+        ),
         features.exports,
         designs,
         PrintOperations(
@@ -278,8 +311,10 @@ def _organizers(base: Foundation, features: Features) -> list[object]:
             features.invoices.keys.forget_wish,
         ),
         AuditLogOperations(base.audit_log),
-        ApiKeyOperations(base.ports, base.settings),
-        DraftOperations(base.ports, base.settings, base.signer),
+        ApiKeyOperations(base.ports.access, base.ports.clock, base.ports.entropy, base.settings),
+        DraftOperations(
+            base.ports.documents, base.ports.clock, base.ports.entropy, base.settings, base.signer
+        ),
         features.images,
         features.websites,
         BrandingOperations(
@@ -305,7 +340,9 @@ def _notification(base: Foundation) -> list[object]:
         return []
     hashes = AddressHashes.from_secret(base.signer.secret)
     return [
-        WebhookOperations(base.ports, base.settings, base.links, base.submitter, notification),
+        WebhookOperations(
+            base.ports.clock, base.ports.entropy, base.settings, base.links, base.submitter, notification
+        ),
         NoticeOperations(base.ports.clock, base.settings, base.submitter, notification),
         FactFeedOperations(base.ports.log, base.ports.queries, base.settings),
         SuppressionOperations(base.ports.clock, base.settings, notification, hashes),
@@ -328,7 +365,9 @@ def _personal_data(base: Foundation, features: Features) -> list[object]:
     hashes, actions = AddressHashes.from_secret(base.signer.secret), features.registrations.actions
     return [
         PersonalDataExportOperations(
-            base.ports,
+            base.ports.queries,
+            base.ports.vault,
+            base.ports.clock,
             base.signer,
             base.event_cache,
             base.stores.notes,
@@ -413,7 +452,13 @@ def _online_payments(base: Foundation, features: Features) -> list[object]:
             base.ports.clock, base.settings, base.stores.payment_accounts, payments.practice_tickets
         ),
         OnlinePaymentOperations(
-            base.ports, base.settings, base.event_cache, features.registrations.actions, payments
+            base.ports.queries,
+            base.ports.vault,
+            base.ports.clock,
+            base.settings,
+            base.event_cache,
+            features.registrations.actions,
+            payments,
         ),
         books,
         OnlineAccountingExports(base.event_cache, base.isolation, books),

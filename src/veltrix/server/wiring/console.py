@@ -101,19 +101,19 @@ class Console:
             devices,
             Scanner(base.ports.queries, devices),
         )
-        mails = SignInMails(
-            base.ports,
+        mails = _sign_in_mails(base, sign_ins)
+        passkeys = Passkeys(
+            base.ports.documents,
+            base.ports.clock,
+            base.ports.entropy,
             base.settings,
             base.signer,
             base.submitter.random_bytes,
-            base.code_guesses,
-            base.stores.brandings,
-            base.notification,
             sign_ins,
-            Attempts(base.ports, base.signer),
         )
-        passkeys = Passkeys(base.ports, base.settings, base.signer, base.submitter.random_bytes, sign_ins)
-        identities = Identities(base.ports, base.signer, sign_ins)
+        identities = Identities(
+            base.ports.documents, base.ports.clock, base.ports.entropy, base.signer, sign_ins
+        )
         openid = (
             None
             if provider is None
@@ -122,12 +122,35 @@ class Console:
         self.low_booking_alerts = SeriesWarnings(base.settings, sign_ins, mails)
         self.handlers: list[object] = [
             console,
-            Welcome(console, base.ports, mails, passkeys, openid),
+            Welcome(console, base.ports.queries, base.ports.access, mails, passkeys, openid),
             AccountPages(console, passkeys, identities, "" if provider is None else provider.name),
-            MemberHandlers(base.ports, base.settings, base.event_cache, base.stores.series, sign_ins, mails),
+            MemberHandlers(
+                base.ports.documents,
+                base.ports.clock,
+                base.settings,
+                base.event_cache,
+                base.stores.series,
+                sign_ins,
+                mails,
+            ),
             OverviewPages(console, base.event_cache),
             DoorPages(console, base.event_cache, devices, helpers),
             helpers,
             *([] if openid is None else [openid]),
             *(pages(console) for pages in _PAGES),
         ]
+
+
+def _sign_in_mails(base: Foundation, sign_ins: SignIns) -> SignInMails:
+    return SignInMails(
+        base.ports.clock,
+        base.ports.entropy,
+        base.settings,
+        base.signer,
+        base.submitter.random_bytes,
+        base.code_guesses,
+        base.stores.brandings,
+        base.notification,
+        sign_ins,
+        Attempts(base.ports.documents, base.ports.clock, base.ports.entropy, base.signer),
+    )

@@ -67,8 +67,10 @@ class JobParts:
     """Background jobs, and what they work with."""
 
     def __init__(self, base: Foundation) -> None:
-        self.runner = JobRunner(base.ports, base.signer, base.submitter.gateway)
-        self.files = TemporaryFiles(base.ports, base.signer)
+        self.runner = JobRunner(
+            base.ports.documents, base.ports.clock, base.ports.entropy, base.signer, base.submitter.gateway
+        )
+        self.files = TemporaryFiles(base.ports.documents, base.ports.clock, base.ports.entropy, base.signer)
         self.requests = JobApiClient(base.submitter.random_bytes, self.runner, base.router)
 
 
@@ -82,10 +84,22 @@ class MailParts:
         self.payers: PayerRefundMails | None = None
         if base.notification is not None:
             self.mailer = mailer = DirectMailer(
-                base.ports, base.signer, base.submitter.random_bytes, base.stores.brandings, base.notification
+                base.ports.clock,
+                base.ports.entropy,
+                base.signer,
+                base.submitter.random_bytes,
+                base.stores.brandings,
+                base.notification,
             )
             self.bookings = BookingMails(
-                base.ports, base.links, base.event_cache, base.stores.series, base.mail_reach, mailer
+                base.ports.queries,
+                base.ports.vault,
+                base.ports.clock,
+                base.links,
+                base.event_cache,
+                base.stores.series,
+                base.mail_reach,
+                mailer,
             )
             self.series = SeriesUpdateMails(base.ports.clock, base.mail_reach, mailer)
             self.payers = PayerRefundMails(
@@ -112,17 +126,7 @@ class RegistrationParts:
         self.decisions = DecisionOperations(
             base.ports.queries, base.ports.clock, base.settings, base.links, base.submitter
         )
-        self.actions = RegistrationOperations(
-            base.ports,
-            base.settings,
-            base.links,
-            base.event_cache,
-            base.submitter,
-            base.reads,
-            base.waitlists,
-            base.stores.series,
-            base.booked_occurrences,
-        )
+        self.actions = _registration_operations(base)
         self.register_without_invoice = RegisterHandler(
             base.ports.clock,
             base.settings,
@@ -135,12 +139,33 @@ class RegistrationParts:
             wish=None,
         )
         self.offers = TransferOfferOperations(
-            base.ports, base.settings, base.links, base.event_cache, base.submitter, base.reads, self.actions
+            base.ports.queries,
+            base.ports.vault,
+            base.ports.clock,
+            base.settings,
+            base.links,
+            base.event_cache,
+            base.submitter,
+            base.reads,
+            self.actions,
         )
-        self.seats = SeatStreams(base.ports, base.settings, base.event_cache, base.cache_updates, base.hub)
+        self.seats = SeatStreams(
+            base.ports.queries,
+            base.ports.clock,
+            base.settings,
+            base.event_cache,
+            base.cache_updates,
+            base.hub,
+        )
         self.queue_positions = QueuePositionStreams(base.submitter, self.decisions, base.hub, base.lines)
         self.changes = ChangeStreams(
-            base.ports, base.settings, base.event_cache, base.hub, self.actions, self.deliveries
+            base.ports.queries,
+            base.ports.clock,
+            base.settings,
+            base.event_cache,
+            base.hub,
+            self.actions,
+            self.deliveries,
         )
 
 
@@ -157,9 +182,12 @@ class SeriesParts:
         alerts: LowBookingAlerts | None,
     ) -> None:
         store, runner = base.stores.series, jobs.runner
-        self.pass_sync = PassSaleSync(base.ports, base.event_cache, runner, store, jobs.requests)
+        self.pass_sync = PassSaleSync(
+            base.ports.queries, base.ports.clock, base.event_cache, runner, store, jobs.requests
+        )
         self.generator = OccurrenceGenerator(
-            base.ports,
+            base.ports.queries,
+            base.ports.clock,
             base.stores.brandings,
             base.notification,
             runner,
@@ -169,7 +197,15 @@ class SeriesParts:
             alerts,
         )
         self.updates = SeriesUpdates(
-            base.ports, base.links, base.event_cache, base.submitter, runner, self.generator, mails.series
+            base.ports.queries,
+            base.ports.vault,
+            base.ports.clock,
+            base.links,
+            base.event_cache,
+            base.submitter,
+            runner,
+            self.generator,
+            mails.series,
         )
         self.rebooking = Rebookings(
             base.ports,
@@ -185,7 +221,8 @@ class SeriesParts:
         )
 
         self.pass_sales = PassSaleOperations(
-            base.ports,
+            base.ports.queries,
+            base.ports.clock,
             base.settings,
             base.submitter.random_bytes,
             base.stores.brandings,
@@ -201,7 +238,9 @@ class PassParts:
 
     def __init__(self, base: Foundation, registrations: RegistrationParts) -> None:
         self.visits = PassVisits(
-            base.ports,
+            base.ports.queries,
+            base.ports.vault,
+            base.ports.clock,
             base.event_cache,
             base.submitter,
             base.system_commands,
@@ -209,7 +248,9 @@ class PassParts:
             registrations.register_without_invoice,
         )
         self.operations = PassOperations(
-            base.ports,
+            base.ports.queries,
+            base.ports.vault,
+            base.ports.clock,
             base.settings,
             base.links,
             base.event_cache,
@@ -252,7 +293,8 @@ class BookingParts:
             self.coordinator,
         )
         self.actions = BookingActions(
-            base.ports,
+            base.ports.queries,
+            base.ports.clock,
             base.event_cache,
             base.submitter,
             base.stores.series,
@@ -262,7 +304,9 @@ class BookingParts:
             mails.bookings,
         )
         self.email_sync = EmailSync(
-            base.ports,
+            base.ports.queries,
+            base.ports.vault,
+            base.ports.clock,
             base.event_cache,
             base.submitter,
             base.booked_occurrences,
@@ -390,7 +434,12 @@ class Features:
             base, self.jobs.runner, self.mails, self.registrations, self.invoices, self.passes
         )
         self.corrections = CorrectionOperations(
-            base.ports, base.settings, base.submitter, self.registrations.actions, self.bookings.email_sync
+            base.ports.vault,
+            base.ports.clock,
+            base.settings,
+            base.submitter,
+            self.registrations.actions,
+            self.bookings.email_sync,
         )
         self.online_payments = _online_payments(base, self.mails)
 
@@ -400,22 +449,14 @@ class Features:
         self.wallet_updates = WalletUpdates(
             base.ports, base.settings, base.links, base.event_cache, base.stores.brandings
         )
-        self.answer_deletion = AnswerRetention(
-            base.ports,
-            base.signer,
-            base.event_cache,
-            base.submitter,
-            base.system_commands,
-            self.jobs.runner,
-            self.jobs.files.delete_for_event,
-        )
+        self.answer_deletion = _answer_retention(base, self.jobs)
         self.exports = RegistrationExports(
             base.ports.queries, base.event_cache, base.rows, base.isolation, base.people
         )
-        self.images = ImageOperations(
-            base.ports, base.settings, base.signer, base.stores.brandings, base.isolation
+        self.images = _images(base)
+        self.websites = WebsiteOperations(
+            base.ports.documents, base.ports.clock, base.ports.entropy, base.settings, base.signer
         )
-        self.websites = WebsiteOperations(base.ports, base.settings, base.signer)
         self.bulk = BulkParts(
             base, self.jobs, self.exports, self.online_payments, self.registrations.register_without_invoice
         )
@@ -472,7 +513,9 @@ def _online_payments(base: Foundation, mails: MailParts) -> OnlinePayments:
 
 
 def _invoices(base: Foundation) -> InvoiceService:
-    issuer = InvoiceDetailsOperations(base.ports, base.settings, base.signer)
+    issuer = InvoiceDetailsOperations(
+        base.ports.documents, base.ports.clock, base.ports.entropy, base.settings, base.signer
+    )
     number_prefixes = InvoicePrefixOperations(base.ports, base.settings, base.signer, base.event_cache)
     keys = InvoiceKeyRetention(base.ports, base.settings, base.signer, base.event_cache, base.system_commands)
     bookings = BookingInvoices(
@@ -496,7 +539,15 @@ def _message_sender(base: Foundation, runner: JobRunner) -> MessageSender | None
     notification = base.notification
     if notification is None or notification.previews is None or notification.carried_out is None:
         return None
-    past_attendees = PastAttendees(base.ports, base.signer, base.event_cache, notification, base.people)
+    past_attendees = PastAttendees(
+        base.ports.queries,
+        base.ports.vault,
+        base.ports.clock,
+        base.signer,
+        base.event_cache,
+        notification,
+        base.people,
+    )
     return MessageSender(
         base.ports,
         base.links,
@@ -506,4 +557,42 @@ def _message_sender(base: Foundation, runner: JobRunner) -> MessageSender | None
         base.people,
         runner,
         past_attendees,
+    )
+
+
+def _registration_operations(base: Foundation) -> RegistrationOperations:
+    return RegistrationOperations(
+        base.ports,
+        base.settings,
+        base.links,
+        base.event_cache,
+        base.submitter,
+        base.reads,
+        base.waitlists,
+        base.stores.series,
+        base.booked_occurrences,
+    )
+
+
+def _images(base: Foundation) -> ImageOperations:
+    return ImageOperations(
+        base.ports.documents,
+        base.ports.clock,
+        base.ports.entropy,
+        base.settings,
+        base.signer,
+        base.stores.brandings,
+        base.isolation,
+    )
+
+
+def _answer_retention(base: Foundation, jobs: JobParts) -> AnswerRetention:
+    return AnswerRetention(
+        base.ports,
+        base.signer,
+        base.event_cache,
+        base.submitter,
+        base.system_commands,
+        jobs.runner,
+        jobs.files.delete_for_event,
     )

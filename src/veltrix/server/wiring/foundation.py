@@ -80,11 +80,15 @@ class Stores:
     def __init__(self, externals: Externals, base_url: str) -> None:
         ports, signer = externals.ports, externals.signer
         self.series = SeriesStore(ports, signer)
-        self.visits = VisitStore(ports, signer)
+        self.visits = VisitStore(ports.documents, ports.clock, ports.entropy, signer)
         self.payments = payment_records(ports.documents, signer, ports.entropy)
-        self.practice = PracticeProvider(ports, signer, base_url)
+        self.practice = PracticeProvider(ports.documents, ports.clock, ports.entropy, signer, base_url)
         self.payment_accounts = AccountStore(
-            ports, signer, {**externals.payment_providers, PRACTICE: self.practice}
+            ports.documents,
+            ports.clock,
+            ports.entropy,
+            signer,
+            {**externals.payment_providers, PRACTICE: self.practice},
         )
         self.notes = NoteStore(ports.documents, ports.vault, signer, ports.entropy)
         self.refund_accounts = RefundAccountStore(ports.documents, ports.vault, signer, ports.entropy)
@@ -114,7 +118,9 @@ class Foundation:
                 externals.console.members, signer, ports.clock, ports.entropy, stores.series
             )
         members = None if self.sign_ins is None else ConsoleMembers(self.sign_ins)
-        self.actors = ActorDirectory(ports.access, members, DoorDevices(ports, signer))
+        self.actors = ActorDirectory(
+            ports.access, members, DoorDevices(ports.documents, ports.entropy, signer)
+        )
         self.audit_log = AuditLog(ports, signer, self.actors)
 
         self.reads = ConsistentReads(ports.queries)

@@ -47,9 +47,7 @@ def site_handlers(base: Foundation, features: Features, pages: Pages) -> list[ob
         base.ports.vault, base.signer, base.event_cache, pages, features.series.rebooking, refunds
     )
     friends = BouncedAttendeesSection(base.ports.vault, base.mail_reach)
-    passes = PassPart(
-        base.ports, base.signer, base.event_cache, pages, base.stores.series, features.passes.operations
-    )
+    passes = _pass_part(base, features, pages)
     parts: dict[str, SectionLoader] = {
         "card": passes.part,
         "of_card": passes.of_visit,
@@ -77,7 +75,8 @@ def site_handlers(base: Foundation, features: Features, pages: Pages) -> list[ob
         base.notification,
         pages,
         RegistrationViewLoader(
-            base.ports,
+            base.ports.queries,
+            base.ports.vault,
             base.links,
             base.waitlists,
             base.stores.payment_accounts,
@@ -100,7 +99,8 @@ def _event_pages(base: Foundation, features: Features, pages: Pages) -> list[obj
     """The pages before registering."""
     registrations = features.registrations
     lists = PublicEventListPages(
-        base.ports,
+        base.ports.queries,
+        base.ports.clock,
         base.settings,
         base.links,
         base.stores.brandings,
@@ -178,7 +178,8 @@ def _registration_pages(
             own_page,
         ),
         TicketTransferPages(
-            base.ports,
+            base.ports.queries,
+            base.ports.clock,
             base.settings,
             base.signer,
             base.event_cache,
@@ -242,7 +243,8 @@ def _series_pages(
             base.stores.payment_accounts,
         ),
         PassPages(
-            base.ports,
+            base.ports.vault,
+            base.ports.clock,
             base.settings,
             base.links,
             pages,
@@ -256,12 +258,24 @@ def _series_pages(
 
 def _ticket_pages(base: Foundation, features: Features, pages: Pages) -> list[object]:
     tickets = ValidTicketLoader(
-        base.ports, base.links, base.stores.payment_accounts, pages, features.registrations.actions
+        base.ports.vault,
+        base.ports.clock,
+        base.links,
+        base.stores.payment_accounts,
+        pages,
+        features.registrations.actions,
     )
     return [
         TicketPage(base.ports.clock, base.settings, pages, tickets),
         TicketDownloads(
-            base.ports, base.settings, base.links, pages, tickets, base.isolation, features.wallet_updates
+            base.ports.queries,
+            base.ports.clock,
+            base.settings,
+            base.links,
+            pages,
+            tickets,
+            base.isolation,
+            features.wallet_updates,
         ),
         AppleWalletOperations(base.settings, features.wallet_updates),
     ]
@@ -278,7 +292,15 @@ def preference_pages(base: Foundation, features: Features, pages: Pages) -> list
     )
     return [
         MailPreferencePages(
-            base.ports, base.settings, base.signer, notification, hashes, pages, actions, resending
+            base.ports.vault,
+            base.ports.clock,
+            base.settings,
+            base.signer,
+            notification,
+            hashes,
+            pages,
+            actions,
+            resending,
         ),
         resending,
     ]
@@ -302,8 +324,35 @@ def address_pages(base: Foundation, features: Features, pages: Pages) -> list[ob
             features.corrections,
             mailer,
             AddressProofs(
-                base.ports, base.event_cache, base.submitter.random_bytes, base.reads, notification.secret_key
+                base.ports.queries,
+                base.ports.clock,
+                base.event_cache,
+                base.submitter.random_bytes,
+                base.reads,
+                notification.secret_key,
             ),
         ),
-        MyTicketsOperations(base.ports, base.settings, base.links, base.stores.brandings, pages, mailer),
+        MyTicketsOperations(
+            base.ports.queries,
+            base.ports.vault,
+            base.ports.clock,
+            base.settings,
+            base.links,
+            base.stores.brandings,
+            pages,
+            mailer,
+        ),
     ]
+
+
+def _pass_part(base: Foundation, features: Features, pages: Pages) -> PassPart:
+    return PassPart(
+        base.ports.queries,
+        base.ports.vault,
+        base.ports.clock,
+        base.signer,
+        base.event_cache,
+        pages,
+        base.stores.series,
+        features.passes.operations,
+    )

@@ -22,8 +22,8 @@ from veltrix.formatting.formats import format_local_datetime
 from veltrix.formatting.ical import build_calendar_entry, new_calendar, utc_datetime
 from veltrix.formatting.markdown import markdown_to_text
 from veltrix.organizers.websites import WebsiteOperations
-from veltrix.ports.queries import EventView
-from veltrix.ports.registration import Ports
+from veltrix.ports.queries import EventView, Queries
+from veltrix.ports.system import Clock
 from veltrix.records.brandings import BrandingStore
 from veltrix.series.occurrence_generator import public_occurrences, template_title
 from veltrix.site.common.event_view import EventPageView, event_view
@@ -57,7 +57,8 @@ class SeriesListRow(NamedTuple):
 class PublicEventListPages:
     def __init__(
         self,
-        ports: Ports,
+        queries: Queries,
+        clock: Clock,
         settings: LiveSettings,
         links: Links,
         brandings: BrandingStore,
@@ -65,7 +66,8 @@ class PublicEventListPages:
         websites: WebsiteOperations,
         series: SeriesPages,
     ) -> None:
-        self._ports = ports
+        self._queries = queries
+        self._clock = clock
         self._settings = settings
         self._links = links
         self._brandings = brandings
@@ -85,7 +87,7 @@ class PublicEventListPages:
         if not views and not series:
             await self._listed_events(organizer)  # raises if the organizer has no public event
         await self._pages.load_branding(request, organizer)
-        now_ms, language = self._ports.clock.now_ms(), self._pages.language(request)
+        now_ms, language = self._clock.now_ms(), self._pages.language(request)
         upcoming = [view for view in views if view.event.spec.ends_ms() > now_ms]
         rows: list[tuple[str, SeriesListRow | None, EventPageView | None]]
         rows = [(series_row.starts, series_row, None) for series_row in series]
@@ -109,11 +111,11 @@ class PublicEventListPages:
     @html_page("GET", "/", "startPage", Audience.EVERYBODY)
     async def start(self, request: HttpRequest) -> HttpResponse:
         """List the organizers with upcoming events, or redirect to the configured `start_page`."""
-        settings, now_ms = self._settings.current, self._ports.clock.now_ms()
+        settings, now_ms = self._settings.current, self._clock.now_ms()
         if settings.start_page:
             return HttpResponse(302, headers=[(b"location", settings.start_page.encode())], private=False)
         organizers = []
-        for organizer in await self._ports.queries.organizers(limits.ORGANIZERS_ON_START_PAGE):
+        for organizer in await self._queries.organizers(limits.ORGANIZERS_ON_START_PAGE):
             try:
                 has_upcoming = bool(await self._series_rows(request, organizer)) or any(
                     view.event.spec.ends_ms() > now_ms
@@ -156,7 +158,7 @@ class PublicEventListPages:
         self, request: HttpRequest, organizer: str, views: Sequence[EventView], title: str = ""
     ) -> HttpResponse:
         await self._pages.load_branding(request, organizer)
-        oldest_ms = self._ports.clock.now_ms() - limits.LISTED_PAST_DAYS * limits.DAY_MS
+        oldest_ms = self._clock.now_ms() - limits.LISTED_PAST_DAYS * limits.DAY_MS
         calendar = new_calendar("PUBLISH")
         name = title or request.branding.name or organizer
         calendar.add("name", name)
@@ -170,7 +172,7 @@ class PublicEventListPages:
 
     async def _single_event_calendar(self, request: HttpRequest, event: str) -> HttpResponse:
         """One event, for visitors who add it to their calendar. Raises `Problem` unknown_event."""
-        view = await self._ports.queries.event(event) if is_id(EVENT, event) else None
+        view = await self._queries.event(event) if is_id(EVENT, event) else None
         if view is None or view.event.status not in _PUBLIC_STATUSES:
             raise Problem("unknown_event")
         calendar = new_calendar("PUBLISH")
@@ -195,7 +197,7 @@ class PublicEventListPages:
     async def _series_rows(self, request: HttpRequest, organizer: str) -> list[SeriesListRow]:
         """One row for each listed, open series with upcoming occurrences."""
         unlisted, language = (await self._websites.find(organizer)).unlisted, self._pages.language(request)
-        now_ms, rows = self._ports.clock.now_ms(), []
+        now_ms, rows = self._clock.now_ms(), []
         for record in await self.series.store.list_all(organizer):
             upcoming = [
                 occurrence
@@ -213,7 +215,7 @@ class PublicEventListPages:
         """The listed public events, the earliest first, from a short-lived cache. Raises `Problem`
         unknown_event if the organizer has no public event. With `single`, only events outside any series, and
         an empty result is no error."""
-        now_s, key = self._ports.clock.monotonic_s(), (organizer, single)
+        now_s, key = self._clock.monotonic_s(), (organizer, single)
         cached = self._cache.get(key)
         if cached is None or cached.until_s <= now_s:
             views = await (
@@ -231,7 +233,7 @@ class PublicEventListPages:
         return listed
 
     async def _load_standalone_events(self, organizer: str) -> Sequence[EventView]:
-        queries, occurrence_ids = self._ports.queries, await self.series.store.series_ids_by_event(organizer)
+        queries, occurrence_ids = self._queries, await self.series.store.series_ids_by_event(organizer)
         ids = [event_id for event_id in await queries.event_ids(organizer) if event_id not in occurrence_ids]
         views = [await queries.event(event_id) for event_id in ids[-limits.LISTED_SCANNED_MAX :]]
         public = [view for view in views if view is not None and view.event.status in _PUBLIC_STATUSES]
@@ -241,7 +243,7 @@ class PublicEventListPages:
         views: list[EventView] = []
         cursor, scanned = "", 0
         while scanned < limits.LISTED_SCANNED_MAX:
-            page = await self._ports.queries.events(organizer, cursor, limits.PAGE_MAX_ROWS)
+            page = await self._queries.events(organizer, cursor, limits.PAGE_MAX_ROWS)
             views += [view for view in page if view.event.status in _PUBLIC_STATUSES]
             scanned += len(page)
             if len(page) < limits.PAGE_MAX_ROWS:

@@ -31,7 +31,9 @@ from veltrix.messaging.direct_mail_rendering import DirectMail
 from veltrix.messaging.direct_mails import DirectMailer
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.notices import FAILED, OPEN
+from veltrix.ports.queries import Queries
 from veltrix.ports.registration import Ports
+from veltrix.ports.system import Clock
 from veltrix.records.brandings import BrandingStore
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.registrations.corrections import ChangeBody, ContactChange, CorrectionOperations
@@ -124,13 +126,15 @@ class AddressProofs:
 
     def __init__(
         self,
-        ports: Ports,
+        queries: Queries,
+        clock: Clock,
         event_cache: EventCache,
         random_bytes: RandomBytes,
         reads: ConsistentReads,
         secret_key: bytes,
     ) -> None:
-        self._ports = ports
+        self._queries = queries
+        self._clock = clock
         self._event_cache = event_cache
         self._random_bytes = random_bytes
         self._reads = reads
@@ -155,8 +159,8 @@ class AddressProofs:
         token = self.decrypt(request.params["proof"], _token_decoder, _PURPOSE, _PURPOSE)
         if token is None:
             raise Problem("address_link_over")
-        registration = await self._reads.find(lambda: self._ports.queries.registration(token.registration))
-        expired = self._ports.clock.now_ms() >= token.until_h * _HOUR_MS
+        registration = await self._reads.find(lambda: self._queries.registration(token.registration))
+        expired = self._clock.now_ms() >= token.until_h * _HOUR_MS
         if registration is None or expired:
             raise Problem("address_link_over")
         entry = await self._event_cache.find(registration.event)

@@ -23,7 +23,9 @@ from veltrix.formatting.email_addresses import stored_email_forms
 from veltrix.messaging.suppressions import address_hashes, suppressions_of
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.settings import EVERY_CATEGORY, Reason, Suppression
-from veltrix.ports.registration import NotificationPorts, Ports
+from veltrix.ports.registration import NotificationPorts
+from veltrix.ports.system import Clock
+from veltrix.ports.vault import Vault
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.site.common.forms import read_form
@@ -63,7 +65,8 @@ def _preferences_page(method: str, path: str, name: str, open_to: Audience) -> O
 class MailPreferencePages:
     def __init__(
         self,
-        ports: Ports,
+        vault: Vault,
+        clock: Clock,
         settings: LiveSettings,
         signer: Signer,
         notification_ports: NotificationPorts,
@@ -72,7 +75,8 @@ class MailPreferencePages:
         registrations: RegistrationOperations,
         tickets: ResendTicketsOperations,
     ) -> None:
-        self._ports = ports
+        self._vault = vault
+        self._clock = clock
         self._settings = settings
         self._signer = signer
         self._notification_ports = notification_ports
@@ -175,7 +179,7 @@ class MailPreferencePages:
 
     async def _recipient_from_link(self, subject: RegistrationAccess) -> tuple[str, list[str]]:
         """The organizer, and the hashes of the address of the link's holder, older spellings last."""
-        (personal_data,) = await decrypt_registrations(self._ports.vault, [subject.registration])
+        (personal_data,) = await decrypt_registrations(self._vault, [subject.registration])
         person = personal_data.person if subject.seat is None else personal_data.seats.get(subject.seat)
         if person is None:
             raise Problem("person_erased")
@@ -199,7 +203,7 @@ class MailPreferencePages:
         not removed."""
         notification_settings = self._notification_ports.notification_settings
         if not subscribed:
-            now_ms = self._ports.clock.now_ms()
+            now_ms = self._clock.now_ms()
             await notification_settings.suppress(
                 [Suppression(organizer, addresses[0], category, Reason.UNSUBSCRIBE, now_ms)]
             )

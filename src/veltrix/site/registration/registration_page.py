@@ -25,8 +25,10 @@ from veltrix.domain.registration import PaymentState, Registration, Registration
 from veltrix.messaging.deliverability import DeliverabilityChecker, DeliveryProblem
 from veltrix.payments.bank.refund_files import RefundFileStore
 from veltrix.payments.online.lifecycle import OnlinePayments
-from veltrix.ports.registration import NotificationPorts, Ports
+from veltrix.ports.queries import Queries
+from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock
+from veltrix.ports.vault import Vault
 from veltrix.records.refund_accounts import NO_ACCOUNT, BankAccount
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.schemas.email_typos import suggest_email_correction
@@ -71,7 +73,8 @@ class RegistrationViewLoader:
 
     def __init__(
         self,
-        ports: Ports,
+        queries: Queries,
+        vault: Vault,
         links: Links,
         waitlists: WaitlistPositions,
         online_sales: OnlineSales,
@@ -79,7 +82,8 @@ class RegistrationViewLoader:
         refund_files: RefundFileStore,
         refunds: RefundStatus,
     ) -> None:
-        self._ports = ports
+        self._queries = queries
+        self._vault = vault
         self._links = links
         self._waitlists = waitlists
         self._online_sales = online_sales
@@ -91,8 +95,8 @@ class RegistrationViewLoader:
         self, subject: RegistrationAccess, event: Event, language: str, now_ms: int
     ) -> RegistrationViewBuilder:
         """Create the view builder, with its waitlist, seat and payment data loaded."""
-        queries, registration = self._ports.queries, subject.registration
-        (personal_data,) = await decrypt_registrations(self._ports.vault, [registration])
+        queries, registration = self._queries, subject.registration
+        (personal_data,) = await decrypt_registrations(self._vault, [registration])
         ahead = None
         if registration.status is RegistrationStatus.WAITLISTED:
             ahead = await queries.waiting_ahead(registration)

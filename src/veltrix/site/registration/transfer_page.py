@@ -20,7 +20,8 @@ from veltrix.domain.event import QuestionScope
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import PaymentMethod, Registration, RegistrationStatus, Seat
 from veltrix.formatting.formats import amount
-from veltrix.ports.registration import Ports
+from veltrix.ports.queries import Queries
+from veltrix.ports.system import Clock
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations, TransferBody
 from veltrix.registrations.transfer_offers import TransferOfferOperations
 from veltrix.schemas.registration_requests import check_answers, check_contact
@@ -41,7 +42,8 @@ _ROUTE: Final = "POST /o/{offer}"
 class TicketTransferPages:
     def __init__(
         self,
-        ports: Ports,
+        queries: Queries,
+        clock: Clock,
         settings: LiveSettings,
         signer: Signer,
         event_cache: EventCache,
@@ -51,7 +53,8 @@ class TicketTransferPages:
         registration_pages: RegistrationRenderer,
         offers: TransferOfferOperations,
     ) -> None:
-        self._ports = ports
+        self._queries = queries
+        self._clock = clock
         self._settings = settings
         self._signer = signer
         self._event_cache = event_cache
@@ -77,7 +80,7 @@ class TicketTransferPages:
             return await self._registration_pages.page(request, subject, problem=problem)
         await self._pages.load_branding(request, subject.entry.event.organizer, subject.entry.event.id)
         event, language = self._pages.translated(request, subject.entry.event), self._pages.language(request)
-        text, view = texts(language, "pages"), event_view(event, language, self._ports.clock.now_ms())
+        text, view = texts(language, "pages"), event_view(event, language, self._clock.now_ms())
         waitlisted = subject.registration.status is RegistrationStatus.WAITLISTED
         message = text["offer_message_waits" if waitlisted else "offer_message"].format(
             title=view.title, url=offer.url
@@ -177,10 +180,10 @@ class TicketTransferPages:
         """The path of the new holder's page, if this same form already accepted the offer and was submitted
         again."""
         offer = self._signer.read_offer(token)
-        registration = None if offer is None else await self._ports.queries.registration(offer.registration)
+        registration = None if offer is None else await self._queries.registration(offer.registration)
         if offer is None or registration is None:
             return None
-        prior_decision = await self._ports.queries.decision(
+        prior_decision = await self._queries.decision(
             self._submitter.command_id(request, await self._event_cache.find(registration.event))
         )
         if (
@@ -204,7 +207,7 @@ class TicketTransferPages:
         subject, seat = await self._offers.resolve_offer(token)
         await pages.load_branding(request, subject.entry.event.organizer, subject.entry.event.id)
         event, language = pages.translated(request, subject.entry.event), pages.language(request)
-        page_view = event_view(event, language, self._ports.clock.now_ms())
+        page_view = event_view(event, language, self._clock.now_ms())
         offer = await self._offers.describe_offer(token, language)
         registration = subject.registration
         categories = registration.categories_of(seat.number)

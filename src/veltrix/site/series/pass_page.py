@@ -40,8 +40,9 @@ from veltrix.formatting.formats import (
 )
 from veltrix.messaging.direct_mail_rendering import DirectMail
 from veltrix.messaging.direct_mails import DirectMailer
-from veltrix.ports.queries import EventView
-from veltrix.ports.registration import Ports
+from veltrix.ports.queries import EventView, Queries
+from veltrix.ports.system import Clock
+from veltrix.ports.vault import Vault
 from veltrix.records.store import Record
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.schemas.personal_data import decrypt_registrations
@@ -129,14 +130,18 @@ class PassPart:
 
     def __init__(
         self,
-        ports: Ports,
+        queries: Queries,
+        vault: Vault,
+        clock: Clock,
         signer: Signer,
         event_cache: EventCache,
         pages: Pages,
         store: SeriesStore,
         passes: PassOperations,
     ) -> None:
-        self._ports = ports
+        self._queries = queries
+        self._vault = vault
+        self._clock = clock
         self._signer = signer
         self._event_cache = event_cache
         self._pages = pages
@@ -149,15 +154,15 @@ class PassPart:
         visit = registration.visit
         if not visit or subject.seat is not None:
             return None
-        visit_pass = await self._ports.queries.registration(visit.card)
-        if visit_pass is None or not await is_same_person(self._ports.vault, visit_pass, registration):
+        visit_pass = await self._queries.registration(visit.card)
+        if visit_pass is None or not await is_same_person(self._vault, visit_pass, registration):
             return None
         words, note = texts(self._pages.language(request), "pages"), ""
         if visit_pass.status is RegistrationStatus.CONFIRMED:
             is_restored = event.status is EventStatus.CANCELLED or not has_visit(registration)
             if is_restored and all(use.id != visit.id for use in state_of(visit_pass).uses):
                 note = words["card_visit_again"]
-            elif is_restored and self._ports.clock.now_ms() < event.spec.ends_ms():
+            elif is_restored and self._clock.now_ms() < event.spec.ends_ms():
                 note = words["card_visit_back"]
             elif visit.spent:
                 note = words["card_visit_spent"]
@@ -166,10 +171,10 @@ class PassPart:
     async def part(self, request: HttpRequest, subject: RegistrationAccess) -> PassSectionView | None:
         """The pass section; None if the registration is not a pass."""
         visit_pass, event = subject.registration, subject.entry.event
-        spec, now_ms, language = event.spec, self._ports.clock.now_ms(), self._pages.language(request)
+        spec, now_ms, language = event.spec, self._clock.now_ms(), self._pages.language(request)
         if subject.seat is not None or not cards_of(spec, visit_pass):
             return None
-        (personal_data,) = await decrypt_registrations(self._ports.vault, [visit_pass])
+        (personal_data,) = await decrypt_registrations(self._vault, [visit_pass])
         begin_early = (
             personal_data.person is not None
             and personal_data.person.answers.get(BEGIN_EARLY_QUESTION) is True
@@ -238,15 +243,13 @@ class PassPart:
     ) -> list[EventView]:
         """The next occurrences bookable with a pass for this ticket category: at most `_OFFERED_MAX`, plus
         one to show that there are more. Only those that begin after the local time `after` count."""
-        now_ms = self._ports.clock.now_ms()
+        now_ms = self._clock.now_ms()
         offers: list[EventView] = []
         upcoming = [
             occurrence for occurrence in upcoming_occurrences(series, now_ms) if occurrence.starts > after
         ]
         for occurrence in upcoming[:_SEARCHED_MAX]:
-            view = (
-                await self._ports.queries.event(occurrence.event) if occurrence.event not in taken else None
-            )
+            view = await self._queries.event(occurrence.event) if occurrence.event not in taken else None
             if view is None or view.event.status is not EventStatus.OPEN or view.waiting:
                 continue
             spec = view.event.spec
@@ -260,13 +263,9 @@ class PassPart:
 
     async def _visit(self, record: Record[Visit], visit_pass: Registration, language: str) -> BookedVisit:
         value = record.value
-        registration = (
-            await self._ports.queries.registration(value.registration) if value.registration else None
-        )
+        registration = await self._queries.registration(value.registration) if value.registration else None
         spec = (await self._event_cache.find(value.date)).event.spec
-        same_person = registration is not None and await is_same_person(
-            self._ports.vault, visit_pass, registration
-        )
+        same_person = registration is not None and await is_same_person(self._vault, visit_pass, registration)
         link = (
             self._signer.link(registration.id, registration.holder)
             if registration is not None and same_person
@@ -280,7 +279,8 @@ class PassPages:
 
     def __init__(
         self,
-        ports: Ports,
+        vault: Vault,
+        clock: Clock,
         settings: LiveSettings,
         links: Links,
         pages: Pages,
@@ -289,7 +289,8 @@ class PassPages:
         passes: PassOperations,
         mailer: DirectMailer | None,
     ) -> None:
-        self._ports = ports
+        self._vault = vault
+        self._clock = clock
         self._settings = settings
         self._links = links
         self._pages = pages
@@ -350,11 +351,11 @@ class PassPages:
         problem: Problem | None = None,
     ) -> HttpResponse:
         visit_pass, event = subject.registration, self._pages.translated(request, subject.entry.event)
-        spec, now_ms, language = event.spec, self._ports.clock.now_ms(), self._pages.language(request)
+        spec, now_ms, language = event.spec, self._clock.now_ms(), self._pages.language(request)
         if not may_withdraw(spec, visit_pass, now_ms):
             return self._pages.redirect(request, f"/r/{subject.link}")
         await self._pages.load_branding(request, event.organizer, event.id)
-        (personal_data,) = await decrypt_registrations(self._ports.vault, [visit_pass])
+        (personal_data,) = await decrypt_registrations(self._vault, [visit_pass])
         person = personal_data.person
         defaults = {} if person is None else {"name": person.name, "email": person.email}
         after_withdrawal = visit_pass.following(now_ms)
@@ -386,7 +387,7 @@ class PassPages:
         if self._mailer is None:
             return
         event, language = subject.entry.event, language_of(self._pages.language(request))
-        (personal_data,) = await decrypt_registrations(self._ports.vault, [subject.registration])
+        (personal_data,) = await decrypt_registrations(self._vault, [subject.registration])
         is_contact_address = personal_data.person is not None and canonical_email(
             personal_data.person.email
         ) == canonical_email(contact.email)
@@ -395,7 +396,7 @@ class PassPages:
         mail = PassWithdrawalMail(
             language,
             title=event.spec.title.best(language),
-            received_at=format_instant(self._ports.clock.now_ms(), event.spec.time_zone, language),
+            received_at=format_instant(self._clock.now_ms(), event.spec.time_zone, language),
             url=self._links.page(subject.link or ""),
         )
         deduplication_key = f"{subject.registration.id} withdrawn"

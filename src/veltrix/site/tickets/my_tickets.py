@@ -23,8 +23,9 @@ from veltrix.messaging.direct_mail_rendering import DirectMail
 from veltrix.messaging.direct_mails import DirectMailer
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
-from veltrix.ports.queries import Filter
-from veltrix.ports.registration import Ports
+from veltrix.ports.queries import Filter, Queries
+from veltrix.ports.system import Clock
+from veltrix.ports.vault import Vault
 from veltrix.records.brandings import BrandingStore
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_requests import email_spellings
@@ -79,14 +80,18 @@ class MyTicketsMail(DirectMail):
 class MyTicketsOperations:
     def __init__(
         self,
-        ports: Ports,
+        queries: Queries,
+        vault: Vault,
+        clock: Clock,
         settings: LiveSettings,
         link_builder: Links,
         brandings: BrandingStore,
         pages: Pages,
         mailer: DirectMailer,
     ) -> None:
-        self._ports = ports
+        self._queries = queries
+        self._vault = vault
+        self._clock = clock
         self._settings = settings
         self._link_builder = link_builder
         self._brandings = brandings
@@ -97,7 +102,7 @@ class MyTicketsOperations:
         self._current_events: dict[str, list[_CurrentEvent]] = {}
         self._fresh_until_s = float("-inf")
         self._rate_limits = RateLimiter(
-            ports.clock,
+            clock,
             1 / limits.MY_TICKETS_ASKED_S,
             limits.MY_TICKETS_ASKED_MAX,
             settings.current.trusted_proxies,
@@ -181,7 +186,7 @@ class MyTicketsOperations:
         self, current_event: _CurrentEvent, email: str
     ) -> list[tuple[Event, Registration, str]]:
         """This person's registrations for one event."""
-        queries, person = self._ports.queries, current_event.hashes.person(email)
+        queries, person = self._queries, current_event.hashes.person(email)
         links: list[tuple[Registration, str]] = []
         for query_filter in (
             Filter(current_event.event, ACTIVE, person=person),
@@ -199,16 +204,16 @@ class MyTicketsOperations:
 
     async def _refresh_current_events(self) -> None:
         """Reload the current events of all organizers, unless the cached list is still fresh."""
-        ports, now_s = self._ports, self._ports.clock.monotonic_s()
+        now_s = self._clock.monotonic_s()
         if now_s < self._fresh_until_s:
             return
         events_by_organizer: dict[str, list[_CurrentEvent]] = {}
-        for organizer in await ports.queries.organizers(limits.PAGE_MAX_ROWS):
+        for organizer in await self._queries.organizers(limits.PAGE_MAX_ROWS):
             events_by_organizer[organizer], cursor = [], ""
-            while page := await ports.queries.events(organizer, cursor, _PAGE_SIZE):
-                cursor, now_ms = page[-1].event.id, ports.clock.now_ms()
+            while page := await self._queries.events(organizer, cursor, _PAGE_SIZE):
+                cursor, now_ms = page[-1].event.id, self._clock.now_ms()
                 events = [view.event for view in page if _is_current(view.event, now_ms)]
-                keys = await ports.vault.keys([event.hash_key for event in events]) if events else {}
+                keys = await self._vault.keys([event.hash_key for event in events]) if events else {}
                 events_by_organizer[organizer] += [
                     _CurrentEvent(event.id, KeyedHashes(keys[event.hash_key]))
                     for event in events
@@ -237,7 +242,7 @@ class MyTicketsOperations:
         matches: Sequence[tuple[Event, Registration, str]],
         language: str | None,
     ) -> None:
-        (personal_data,) = await decrypt_registrations(self._ports.vault, [matches[0][1]])
+        (personal_data,) = await decrypt_registrations(self._vault, [matches[0][1]])
         default_locale = (
             matches[0][0].spec.title.default if personal_data.person is None else personal_data.person.locale
         )
@@ -261,7 +266,7 @@ class MyTicketsOperations:
             for event, registration, link in earliest_first[: limits.MY_TICKETS_LINKS_MAX]
         ]
         mail = MyTicketsMail(language, branding.name or organizer, registrations)
-        period = self._ports.clock.now_ms() // 1000 // limits.TICKETS_AGAIN_S
+        period = self._clock.now_ms() // 1000 // limits.TICKETS_AGAIN_S
         await self._mailer.send(organizer, email, "", mail, once=f"my tickets {period}")
 
     def _render(

@@ -12,7 +12,8 @@ from veltrix.formatting.sanitizing import sanitize_multiline
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
 from veltrix.ports.isolation import Isolation
-from veltrix.ports.registration import Ports
+from veltrix.ports.queries import Queries
+from veltrix.ports.system import Clock
 from veltrix.printing.typesetting import pdf_response, render_pdf
 from veltrix.site.common.event_view import event_view
 from veltrix.site.common.pages import SECURITY_HEADERS, Pages
@@ -36,7 +37,8 @@ _NO_SNIFFING: Final = (b"x-content-type-options", b"nosniff")
 class TicketDownloads:
     def __init__(
         self,
-        ports: Ports,
+        queries: Queries,
+        clock: Clock,
         settings: LiveSettings,
         links: Links,
         pages: Pages,
@@ -44,7 +46,8 @@ class TicketDownloads:
         isolation: Isolation,
         updates: WalletUpdates,
     ) -> None:
-        self._ports = ports
+        self._queries = queries
+        self._clock = clock
         self._settings = settings
         self._links = links
         self._pages = pages
@@ -59,7 +62,7 @@ class TicketDownloads:
         fact's number) at least as high. It contains no secret link or ticket code, because calendars are
         often shared."""
         tickets = await self._tickets.load_valid_tickets(request)
-        head = await self._ports.queries.head(tickets.subject.entry.partition)
+        head = await self._queries.head(tickets.subject.entry.partition)
         spec, subject, language = tickets.event.spec, tickets.subject, self._pages.language(request)
         entry = build_calendar_entry(
             sanitize_multiline(spec.title.best(language)),
@@ -75,7 +78,7 @@ class TicketDownloads:
             uid, sequence = tickets.person.calendar_uid_and_sequence(uid, sequence)
         entry.add("uid", uid)
         entry.add("sequence", sequence)
-        entry.add("dtstamp", utc_datetime(self._ports.clock.now_ms()))
+        entry.add("dtstamp", utc_datetime(self._clock.now_ms()))
         calendar = new_calendar("PUBLISH")
         calendar.add_component(entry)
         return HttpResponse(200, calendar.to_ical(), _attachment_headers(f"{spec.slug}.ics"), _CALENDAR)
@@ -111,7 +114,7 @@ class TicketDownloads:
         passes = self._settings.current.google_passes
         if passes is None:
             raise Problem("not_found")
-        content, now_s = await self._wallet_pass_content(request), self._ports.clock.now_ms() // 1000
+        content, now_s = await self._wallet_pass_content(request), self._clock.now_ms() // 1000
         try:
             location = await self._updates.short_link(content, passes, now_s)
         except PortError as error:  # fall back to a self-contained link, which gets no updates
@@ -136,7 +139,7 @@ class TicketDownloads:
 
     def _pdf_data(self, request: HttpRequest, tickets: ValidTickets) -> dict[str, Any]:
         language = self._pages.language(request)
-        page_view = event_view(tickets.event, language, self._ports.clock.now_ms())
+        page_view = event_view(tickets.event, language, self._clock.now_ms())
         return {
             "title": sanitize_multiline(page_view.title),
             "language": language,

@@ -8,7 +8,8 @@ from typing import NamedTuple
 from veltrix.commands.feature_interfaces import OnlineSales
 from veltrix.domain.event import Event
 from veltrix.encoding.encryption import Person
-from veltrix.ports.registration import Ports
+from veltrix.ports.system import Clock
+from veltrix.ports.vault import Vault
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.site.common.pages import Pages
@@ -32,13 +33,15 @@ class ValidTickets(NamedTuple):
 class ValidTicketLoader:
     def __init__(
         self,
-        ports: Ports,
+        vault: Vault,
+        clock: Clock,
         links: Links,
         online_sales: OnlineSales,
         pages: Pages,
         registrations: RegistrationOperations,
     ) -> None:
-        self._ports = ports
+        self._vault = vault
+        self._clock = clock
         self._links = links
         self._online_sales = online_sales
         self._pages = pages
@@ -50,8 +53,8 @@ class ValidTicketLoader:
         subject = await self._registrations.resolve_for_page(request)
         await pages.load_branding(request, subject.entry.event.organizer, subject.entry.event.id)
         event = pages.translated(request, subject.entry.event)
-        (personal_data,) = await decrypt_registrations(self._ports.vault, [subject.registration])
-        language, now_ms = pages.language(request), self._ports.clock.now_ms()
+        (personal_data,) = await decrypt_registrations(self._vault, [subject.registration])
+        language, now_ms = pages.language(request), self._clock.now_ms()
         builder = RegistrationViewBuilder(
             subject.registration,
             event,
