@@ -76,6 +76,7 @@ def test_the_last_release_is_updated_and_put_back(tmp_path):
     before, after, back = [answers(tmp_path / f"{name}.json") for name in ("before", "after", "back")]
     assert [line.split()[1] for line in said.splitlines() if line.startswith("veltrix 0")] == [
         "0.7.0",
+        "0.8.0.dev0",  # the last step of the update
         "0.8.0.dev0",
         "0.7.0",
     ]

@@ -82,7 +82,7 @@ class PayPages:
 
     @html_page("GET", "/r/{link}/pay", "payPage", Audience.CONTACT)
     async def wait(self, request: HttpRequest) -> HttpResponse:
-        """Wait until the provider has opened the payment."""
+        """Redirect to the provider once it has opened the payment; until then, show a waiting page."""
         subject = await self._registrations.resolve_for_page(request)
         await self._pages.load_branding(request, subject.entry.event.organizer, subject.entry.event.id)
         return self.forward_to_provider(request, await self._open_payment(subject), f"/r/{subject.link}")

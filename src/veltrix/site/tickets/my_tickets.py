@@ -203,7 +203,7 @@ class MyTicketsOperations:
         return [] if view is None else [(view.event, registration, link) for registration, link in links]
 
     async def _refresh_current_events(self) -> None:
-        """Reload the current events of all organizers, unless the cached list is still fresh."""
+        """Reload the current events of the first `PAGE_MAX_ROWS` organizers, unless the cache is fresh."""
         now_s = self._clock.monotonic_s()
         if now_s < self._fresh_until_s:
             return
