@@ -33,7 +33,7 @@ if "VELTRIX_REQUIRE_ENGINES" in os.environ:
     os.environ["TESTS_REQUIRE_ENGINES"] = os.environ.pop("VELTRIX_REQUIRE_ENGINES")
 REQUIRED = os.environ.get("TESTS_REQUIRE_ENGINES", "") not in ("", "0")
 START_S = 90.0
-PORTS = range(10_000, 20_000)
+PORTS = range(10_000, 15_000)
 """Below the ports of local clusters, and those that the system gives to outgoing connections."""
 SCRATCH_BYTES = 4 << 30
 
@@ -80,12 +80,13 @@ class Running:
 def free_port() -> int:
     """A TCP port that stays free until this process uses it, however late that is.
 
-    A UDP socket with the same number reserves the port against the other test processes.
+    A UDP socket reserves the port against the other test processes. Its number differs, because a proxy
+    needs the same UDP port for HTTP/3.
     """
     for port in random.SystemRandom().sample(PORTS, 100):
         reservation = socket.socket(type=socket.SOCK_DGRAM)
         try:
-            reservation.bind(("127.0.0.1", port))
+            reservation.bind(("127.0.0.1", port + len(PORTS)))
             with socket.socket() as probe:
                 probe.bind(("127.0.0.1", port))
         except OSError:
