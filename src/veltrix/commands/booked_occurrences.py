@@ -20,7 +20,7 @@ from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.money.course_fees import course_fees
 from veltrix.domain.money.refunds import back_minor, may_return, sure_minor, undecided_minor
 from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
-from veltrix.domain.rules.version_10 import VERSION_10
+from veltrix.domain.rules_versions import VERSION_10
 from veltrix.encoding.encryption import Person
 from veltrix.formatting.email_addresses import same_email
 from veltrix.ports.registration import Ports

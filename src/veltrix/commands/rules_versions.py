@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from typing import Final
 
-from veltrix.domain.seating import TICKETING
+from veltrix.domain.rules_versions import TICKETING
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 from veltrix.web.problems import Problem

@@ -49,14 +49,14 @@ def price_with(code: AccessCode | None, category: Category) -> int:
 
 
 def ordered_minor(spec: EventSpec, body: Register) -> list[int]:
-    """The price of each ticket and add-on that is asked for, in minor units."""
+    """The price of each ticket and add-on that is ordered, in minor units."""
     code = None if body.access_code is None else find_code(spec, body.access_code)
-    addons = [each.category for each in body.addons or ()]
+    addons = [addon.category for addon in body.addons or ()]
     chosen = [*(body.prices or ()), *[None] * (len(body.categories) + len(addons))]
-    found = [spec.category(key) for key in (*body.categories, *addons)]
+    categories = [spec.category(key) for key in (*body.categories, *addons)]
     return [
         price_with(code, category) if price_minor is None else price_minor
-        for category, price_minor in zip(found, chosen, strict=False)
+        for category, price_minor in zip(categories, chosen, strict=False)
         if category is not None
     ]
 

@@ -7,11 +7,8 @@ refusal. It changes nothing, so after an exception the state is as the last fact
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import cast
-
-from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.commands import (
@@ -19,7 +16,6 @@ from veltrix.domain.commands import (
     Actor,
     AdoptRules,
     AttributeKey,
-    Command,
     ContinuePromotions,
     CorrectTime,
     CreateEvent,
@@ -32,20 +28,10 @@ from veltrix.domain.event import EventStatus
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.identifiers import arrival_number
 from veltrix.domain.outcomes import KEY_SEPARATOR, Decided, Decision, Outcome, Refusal
-from veltrix.domain.rules import (
-    door,
-    events,
-    since_4,
-    until_3,
-    version_6,
-    version_7,
-    version_8,
-    version_9,
-    version_10,
-)
 from veltrix.domain.rules.context import Context, refused
-from veltrix.domain.rules.invoices import correct_invoice
-from veltrix.domain.seating import TICKETING, promotions
+from veltrix.domain.rules.legacy.table import LEGACY_RULES
+from veltrix.domain.rules.rule_set import RuleSet, Step, Steps
+from veltrix.domain.rules.table import CURRENT_RULES
 from veltrix.domain.state import EventState, PartitionState, evolve
 
 
@@ -63,9 +49,6 @@ class Judgement:
     more: bool = False
 
 
-Step = Callable[[Context, Command], Decided]
-
-
 def _adopt_rules(context: Context, body: AdoptRules) -> Decided:
     if body.version not in RULES:
         raise RulesUnknown(f"partition {context.state.partition} is to adopt rules version {body.version}")
@@ -78,39 +61,32 @@ def _correct_time(context: Context, body: CorrectTime) -> Decided:
     return Decided([])
 
 
-_ADOPTING: dict[type[Command], Step] = {
-    AdoptRules: _adopt_rules,  # type: ignore[dict-item] # each step takes the command it is filed under
-}
-_CORRECTING: dict[type[Command], Step] = {
-    CorrectTime: _correct_time,  # type: ignore[dict-item] # as above
-}
+def _with_partition_steps(rules: RuleSet, version: int) -> RuleSet:
+    """The rules with the steps for commands about the partition itself."""
+    steps: Steps = {**rules.steps, AdoptRules: _adopt_rules}
+    if version >= CORRECTING_RULES:
+        steps[CorrectTime] = _correct_time
+    return replace(rules, steps=steps)
 
-RULES: dict[int, dict[type[Command], Step]] = {
-    1: {**events.STEPS, **until_3.STEPS, **_ADOPTING},
-    2: {**events.STEPS_2, **until_3.STEPS, **_ADOPTING},
-    3: {**events.STEPS_2, **until_3.STEPS_3, **_ADOPTING, **_CORRECTING},
-    TICKETING: {**events.STEPS_2, **since_4.STEPS_4, **_ADOPTING, **_CORRECTING},
-    door.CHECK_IN_LISTS: {**events.STEPS_2, **door.STEPS_5, **_ADOPTING, **_CORRECTING},
-    version_6.MONEY_SOURCES: {**events.STEPS_2, **version_6.STEPS_6, **_ADOPTING, **_CORRECTING},
-    version_7.VERSION_7: {**events.STEPS_2, **version_7.STEPS_7, **_ADOPTING, **_CORRECTING},
-    version_8.VERSION_8: {**events.STEPS_2, **version_8.STEPS_8, **_ADOPTING, **_CORRECTING},
-    version_9.VERSION_9: {**events.STEPS_2, **version_9.STEPS_9, **_ADOPTING, **_CORRECTING},
-    version_10.VERSION_10: {**events.STEPS_2, **version_10.STEPS_10, **_ADOPTING, **_CORRECTING},
+
+NEWEST_RULES = limits.NEWEST_RULES
+"""The version of the current rules, the newest that this process supports."""
+assert max(LEGACY_RULES) + 1 == NEWEST_RULES, "the current rules follow the frozen ones"
+
+CORRECTING_RULES = 3
+"""The first rules version in which log time can be corrected, and so go back."""
+
+RULES: dict[int, RuleSet] = {
+    version: _with_partition_steps(rules, version)
+    for version, rules in {**LEGACY_RULES, NEWEST_RULES: CURRENT_RULES}.items()
 }
-"""All rules versions that logs may contain. Add a new one, but never change or remove an old one."""
+"""All rules versions that logs may contain. A released one is never changed or removed."""
 
-NEWEST_RULES = max(RULES)
-"""The newest rules version that this process supports."""
-assert NEWEST_RULES == limits.NEWEST_RULES, "limits.py has to say it, too"
-
-ATTENDEES_RULES = min(version for version, steps in RULES.items() if RemoveAttendee in steps)
+ATTENDEES_RULES = min(version for version, rules in RULES.items() if RemoveAttendee in rules.steps)
 """The first rules version that can erase an attendee without the contact who named them."""
 
-REMINDING_RULES = min(version for version, steps in RULES.items() if Remind in steps)
+REMINDING_RULES = min(version for version, rules in RULES.items() if Remind in rules.steps)
 """The first rules version with reminders."""
-
-CORRECTING_RULES = min(version for version, steps in RULES.items() if CorrectTime in steps)
-"""The first rules version in which log time can be corrected, and so go back."""
 
 FREEING = frozenset(
     {
@@ -159,7 +135,7 @@ def judge(state: PartitionState, envelope: Envelope, offset: int, append_ms: int
     """
     rules_version = state.rules_version
     rules = RULES.get(rules_version)
-    step = None if rules is None else rules.get(type(envelope.body))
+    step = None if rules is None else rules.steps.get(type(envelope.body))
     if step is None and rules is not None:
         # Processes with these rules could not read this command, and refused it as one of an unknown version.
         return refuse_record(state, offset, Refusal.UNKNOWN_VERSION, f"kind {envelope.kind!r} is unknown")
@@ -169,7 +145,7 @@ def judge(state: PartitionState, envelope: Envelope, offset: int, append_ms: int
         decision = _repeated(state, envelope, offset, now_ms, before)
         _advance(state, offset, now_ms)
         return Judgement(decision, [])
-    if step is None:
+    if rules is None or step is None:
         raise RulesUnknown(f"partition {state.partition} is under rules version {rules_version}")
     if isinstance(envelope.body, CorrectTime):
         now_ms = _correct(state, envelope.stamp_ms, envelope.body, append_ms)
@@ -178,20 +154,20 @@ def judge(state: PartitionState, envelope: Envelope, offset: int, append_ms: int
         event.event.organizer != envelope.organizer or event.event.status is EventStatus.DELETED
     ):
         event = None  # for this organizer, events of others do not exist
-    most = limits.PROMOTIONS_PER_DECISION
-    due = _promote(state, event, now_ms, most, offering=False)
+    most = rules.limits.PROMOTIONS_PER_DECISION
+    due = _promote(rules, state, event, now_ms, most, offering=False)
     decided = _decide(step, state, event, envelope, offset, now_ms)
     offering = isinstance(envelope.body, ContinuePromotions)  # it continues an offer
     for fact in decided.facts:
-        _apply(state, event, fact, now_ms)
+        _apply(rules, state, event, fact, now_ms)
         offering = offering or fact.kind in FREEING
     while decided.then is not None:
         following = decided.then()
         for fact in following.facts:
-            _apply(state, event, fact, now_ms)
+            _apply(rules, state, event, fact, now_ms)
         decided = replace(decided, facts=decided.facts + following.facts, then=following.then)
     left = most - len(due)
-    seated = _promote(state, event, now_ms, left, offering=True) if offering else []
+    seated = _promote(rules, state, event, now_ms, left, offering=True) if offering else []
     facts = [*due, *decided.facts, *seated]
     assert len(facts) <= limits.FACTS_PER_DECISION, "a decision is bounded"
     decision = _first_decision(state.partition, rules_version, envelope, offset, now_ms, decided)
@@ -206,7 +182,7 @@ def judge(state: PartitionState, envelope: Envelope, offset: int, append_ms: int
     more = (
         event is not None
         and len(seated) == left
-        and bool(promotions(event, now_ms, 1, state.rules_version, offering=offering))
+        and bool(RULES[state.rules_version].promotions(event, now_ms, 1, offering=offering))
     )
     return Judgement(decision, facts, more)
 
@@ -356,16 +332,16 @@ def unused_keys(envelope: Envelope) -> str | None:
 
 
 def _promote(
-    state: PartitionState, event: EventState | None, now_ms: int, most: int, *, offering: bool
+    rules: RuleSet, state: PartitionState, event: EventState | None, now_ms: int, most: int, *, offering: bool
 ) -> list[Fact]:
     if event is None or not event.waiting.parties or not most or (event.settled and not offering):
         return []
     promoted: list[Fact] = []
-    while facts := promotions(event, now_ms, most - len(promoted), state.rules_version, offering=offering):
+    while facts := rules.promotions(event, now_ms, most - len(promoted), offering=offering):
         for fact in facts:
-            _apply(state, event, fact, now_ms)
+            _apply(rules, state, event, fact, now_ms)
         promoted += facts
-        if state.rules_version < TICKETING or len(promoted) == most:
+        if not rules.promotes_in_rounds or len(promoted) == most:
             event.settled = False
             return promoted
         # Parties with a seat now wait for their add-ons, so there is another round.
@@ -373,11 +349,9 @@ def _promote(
     return promoted
 
 
-def _apply(state: PartitionState, event: EventState | None, fact: Fact, now_ms: int) -> None:
-    """Apply a fact. It also writes or corrects the invoice of its registration, if somebody wants one."""
-    after = fact.registration
-    if event is not None and after is not None and not (after.invoices is after.invoice_wish is UNSET):
-        correct_invoice(event, fact, now_ms, state.rules_version)
+def _apply(rules: RuleSet, state: PartitionState, event: EventState | None, fact: Fact, now_ms: int) -> None:
+    if event is not None:
+        rules.complete_fact(event, fact, now_ms)
     evolve(state, fact)
 
 

@@ -1,6 +1,6 @@
-"""Cards: tickets for several visits, which people choose later from the dates of a series.
+"""Passes (`Card` in stored data): tickets for several visits to occurrences of a series, chosen later.
 
-The event that sells a card counts its visits. Each date is a registration of its own event, see `CardVisit`.
+The event that sells a pass counts its visits. Each visit is a registration of its own, see `CardVisit`.
 """
 
 from __future__ import annotations
@@ -16,88 +16,86 @@ from msgspec import UNSET
 from veltrix.domain import limits
 from veltrix.domain.event import CardTerms, EventSpec, instant_ms
 from veltrix.domain.money.refunds import part_minor, percent_back, promised_now
-from veltrix.domain.registration import ACTIVE, Card, CardVisit, Registration, RegistrationStatus, Seat
+from veltrix.domain.registration import ACTIVE, Card, Registration, RegistrationStatus, Seat
 
 _SATURDAY: Final = 5
 _DAYS_OF_WEEK: Final = 7
 _MONTHS: Final = 12
 
 
-def terms_of(spec: EventSpec, seat: Seat) -> CardTerms | None:
-    """What a ticket offers as a card; None if it is none."""
+def _terms_of(spec: EventSpec, seat: Seat) -> CardTerms | None:
     category = spec.category(seat.category)
     return None if category is None or seat.addon is not UNSET else category.card
 
 
-def cards_of(spec: EventSpec, found: Registration) -> list[CardTerms]:
-    """The cards that a registration bought, also if it does not have them any more."""
-    everything = found.seats if found.status is RegistrationStatus.CANCELLED else found.active_seats()
-    return [terms for seat in everything if (terms := terms_of(spec, seat)) is not None]
+def cards_of(spec: EventSpec, registration: Registration) -> list[CardTerms]:
+    """The terms of each pass that a registration has, or had when it was cancelled."""
+    seats = (
+        registration.seats
+        if registration.status is RegistrationStatus.CANCELLED
+        else registration.active_seats()
+    )
+    return [terms for seat in seats if (terms := _terms_of(spec, seat)) is not None]
 
 
-def state_of(found: Registration) -> Card:
-    """What became of the cards of a registration."""
-    return Card() if found.card is UNSET else found.card
+def state_of(registration: Registration) -> Card:
+    """The used visits and the organizer's corrections of a registration's passes."""
+    return Card() if registration.card is UNSET else registration.card
 
 
-def visits_of(spec: EventSpec, found: Registration) -> int:
-    """How many visits the cards of a registration have in all."""
-    return max(0, sum(each.visits for each in cards_of(spec, found)) + state_of(found).more)
+def visits_of(spec: EventSpec, registration: Registration) -> int:
+    """The total number of visits of a registration's passes."""
+    return max(0, sum(terms.visits for terms in cards_of(spec, registration)) + state_of(registration).more)
 
 
-def visits_left(spec: EventSpec, found: Registration) -> int:
-    """How many of them are left."""
-    return max(0, visits_of(spec, found) - len(state_of(found).uses))
+def visits_left(spec: EventSpec, registration: Registration) -> int:
+    return max(0, visits_of(spec, registration) - len(state_of(registration).uses))
 
 
-def valid_until_ms(spec: EventSpec, found: Registration) -> int:
-    """When the cards of a registration end: with the day so many months after they were bought."""
-    state = state_of(found)
+def valid_until_ms(spec: EventSpec, registration: Registration) -> int:
+    """When a registration's passes expire: at the end of the day, so many months after the purchase."""
+    state = state_of(registration)
     if state.until_ms is not UNSET:
         return state.until_ms
-    months = max((each.months for each in cards_of(spec, found)), default=0)
-    bought = _day(found.decided_ms, spec.time_zone)
+    months = max((terms.months for terms in cards_of(spec, registration)), default=0)
+    bought = _day(registration.decided_ms, spec.time_zone)
     year, month = divmod(bought.year * _MONTHS + bought.month - 1 + months, _MONTHS)
     day = min(bought.day, monthrange(year, month + 1)[1])
     return _end_ms(date(year, month + 1, day), spec.time_zone)
 
 
-def service_time(spec: EventSpec, found: Registration) -> tuple[str, str]:
-    """When somebody gets what they buy, in local time: at the event, or on the days on which a card is
-    valid."""
-    if not cards_of(spec, found):
+def service_time(spec: EventSpec, registration: Registration) -> tuple[str, str]:
+    """The period of service for an invoice, in local time: the event, or the validity of a pass."""
+    if not cards_of(spec, registration):
         return spec.starts_local, spec.ends_local
-    days = (found.decided_ms, valid_until_ms(spec, found) - 1)
+    days = (registration.decided_ms, valid_until_ms(spec, registration) - 1)
     first, last = (_day(at_ms, spec.time_zone).isoformat() for at_ms in days)
     return first, last
 
 
-def withdrawal_ends_ms(spec: EventSpec, found: Registration) -> int:
-    """Until when somebody can withdraw from the contract: 14 days from the day after it on, and not at a
-    weekend."""
-    last = _day(found.decided_ms, spec.time_zone) + timedelta(days=limits.WITHDRAWAL_DAYS)
+def withdrawal_ends_ms(spec: EventSpec, registration: Registration) -> int:
+    """The end of the legal withdrawal period. If that is on a weekend, it moves to Monday."""
+    last = _day(registration.decided_ms, spec.time_zone) + timedelta(days=limits.WITHDRAWAL_DAYS)
     if last.weekday() >= _SATURDAY:
         last += timedelta(days=_DAYS_OF_WEEK - last.weekday())
     return _end_ms(last, spec.time_zone)
 
 
-def may_withdraw(spec: EventSpec, found: Registration, now_ms: int) -> bool:
-    """Whether the law lets somebody withdraw from what they bought."""
-    bought = found.status in ACTIVE and bool(cards_of(spec, found))
-    return bought and now_ms < withdrawal_ends_ms(spec, found)
+def may_withdraw(spec: EventSpec, registration: Registration, now_ms: int) -> bool:
+    bought = registration.status in ACTIVE and bool(cards_of(spec, registration))
+    return bought and now_ms < withdrawal_ends_ms(spec, registration)
 
 
-def with_visits_kept(spec: EventSpec, found: Registration) -> tuple[Seat, ...]:
-    """The seats after a withdrawal: the organizer keeps the part of the price for visits that were used, as
-    far as it was paid."""
-    used, all_visits = len(state_of(found).uses), visits_of(spec, found)
-    left_minor = 0 if found.payment is UNSET else found.payment.paid_minor
-    seats = list(found.seats)
+def with_used_visits_charged(spec: EventSpec, registration: Registration) -> tuple[Seat, ...]:
+    """The seats after a withdrawal: the fee is the price of the used visits, as far as it was paid."""
+    used, all_visits = len(state_of(registration).uses), visits_of(spec, registration)
+    left_minor = 0 if registration.payment is UNSET else registration.payment.paid_minor
+    seats = list(registration.seats)
     for index, seat in enumerate(seats):
         if not seat.price_minor or not seat.active:
             continue
         kept_minor = seat.price_minor
-        if terms_of(spec, seat) is not None:
+        if _terms_of(spec, seat) is not None:
             unused = max(0, all_visits - used)
             kept_minor -= part_minor(seat.price_minor, unused, max(1, all_visits), seat.currency)
         kept_minor = min(left_minor, kept_minor)
@@ -106,42 +104,37 @@ def with_visits_kept(spec: EventSpec, found: Registration) -> tuple[Seat, ...]:
 
 
 def set_withdrawn(spec: EventSpec, after: Registration, now_ms: int, admitted: tuple[str, ...]) -> None:
-    """Let somebody who withdraws pay only for visits to dates that have begun, or to which they were
-    `admitted` already."""
+    """After a withdrawal, charge only the visits that have begun, or were `admitted` early."""
     state = state_of(after)
-    uses = tuple(each for each in state.uses if each.starts_ms <= now_ms or each.id in admitted)
+    uses = tuple(use for use in state.uses if use.starts_ms <= now_ms or use.id in admitted)
     if uses != state.uses:
         after.card = replace(state, uses=uses)
-    after.seats = with_visits_kept(spec, after)
+    after.seats = with_used_visits_charged(spec, after)
 
 
-def set_visit(visit: CardVisit, made: Registration) -> None:
-    """Let a new registration be paid by a card."""
-    made.visit = visit
-    for seat in made.seats:
-        seat.price_minor = 0
+def is_late(spec: EventSpec, registration: Registration, now_ms: int) -> bool:
+    """Whether cancelling now forfeits the visit, as it would forfeit a refund."""
+    return now_ms >= spec.starts_ms() or percent_back(spec, registration, now_ms) == 0
 
 
-def is_late(spec: EventSpec, found: Registration, now_ms: int) -> bool:
-    """Whether a visit is lost if its ticket is given back now, as money would be."""
-    return now_ms >= spec.starts_ms() or percent_back(spec, found, now_ms) == 0
-
-
-def visit_returns_until_ms(spec: EventSpec, found: Registration) -> int:
-    """Until when a visit comes back if its ticket is given back; 0 if it never does. See `is_late`."""
-    own = () if found.payment is UNSET or found.payment.promised is UNSET else found.payment.promised
-    edges = {spec.starts_ms(), *(each.until_ms for each in (*promised_now(spec), *own))}
+def visit_returns_until_ms(spec: EventSpec, registration: Registration) -> int:
+    """Until when cancelling returns the visit to its pass; 0 if it never does. See `is_late`."""
+    own = (
+        ()
+        if registration.payment is UNSET or registration.payment.promised is UNSET
+        else registration.payment.promised
+    )
+    edges = {spec.starts_ms(), *(step.until_ms for step in (*promised_now(spec), *own))}
     if spec.full_refund is not None:
         edges.add(spec.full_refund.until_ms)
-    return max((at_ms for at_ms in edges if not is_late(spec, found, at_ms - 1)), default=0)
+    return max((at_ms for at_ms in edges if not is_late(spec, registration, at_ms - 1)), default=0)
 
 
-def has_visit(found: Registration) -> bool:
-    """Whether the visit that a date was booked with is used up: somebody has the place, or gave it back too
-    late."""
-    if found.visit is UNSET or found.status in ACTIVE:
+def has_visit(registration: Registration) -> bool:
+    """Whether a registration uses up its visit: it is active, was transferred, or was cancelled late."""
+    if registration.visit is UNSET or registration.status in ACTIVE:
         return True
-    return found.visit.spent is True or any(seat.passed_on is True for seat in found.seats)
+    return registration.visit.spent is True or any(seat.passed_on is True for seat in registration.seats)
 
 
 def _day(at_ms: int, zone: str) -> date:

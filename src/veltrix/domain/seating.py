@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import Final
 
 from msgspec import UNSET
 
@@ -22,21 +21,17 @@ from veltrix.domain.registration import (
 from veltrix.domain.state import EventState
 from veltrix.domain.waitlist import Need, split_key
 
-HOLDS_END_WITH_EVENT: Final = 3
-"""From this rules version on, holds end with their event at the latest, and nobody is promoted after its
-end."""
 
-TICKETING: Final = 4
-"""From this rules version on, people wait only for the pools that are short, and there are add-ons, payments
-and codes for single categories."""
+def can_seat(event: EventState, need: Need) -> bool:
+    """Whether a newcomer gets these seats now: they are free, and nobody on the waitlist comes first."""
+    return _fits(event, need) and not must_queue(event, need)
 
 
-def fits(event: EventState, need: Need) -> bool:
-    """Whether there are enough free seats for the whole party."""
+def _fits(event: EventState, need: Need) -> bool:
     pools = event.pools
-    for pool, count in need:
-        has = pools[pool]
-        if has.capacity - has.taken < count:  # also if the capacity was lowered below the taken seats
+    for key, count in need:
+        pool = pools[key]
+        if pool.capacity - pool.taken < count:  # also if the capacity was lowered below the taken seats
             return False
     return True
 
@@ -46,77 +41,162 @@ def could_ever_fit(event: EventState, need: Need) -> bool:
     return all(event.pools[pool].capacity >= count for pool, count in need)
 
 
-def must_queue(event: EventState, need: Need) -> bool:
-    """Whether a newcomer with this need must go behind the waitlist, by the event's waitlist mode."""
-    waitlist = event.event.spec.waitlist
-    if not event.waiting.parties:
-        return False
-    if waitlist is not None and waitlist.mode is WaitlistMode.STRICT:
-        return event.waiting.waits_for(need)
-    return any_waiting_fits(event)
+def has_room(free: Mapping[str, int], need: Need) -> bool:
+    """Whether the free seats of each pool are enough for the whole party."""
+    return all(free[pool] >= count for pool, count in need)
 
 
-def must_queue_where_short(event: EventState, need: Need, free: Mapping[str, int] | None = None) -> bool:
-    """Whether a newcomer must go behind somebody who waits for one of the same pools.
+def take_seats(free: dict[str, int], need: Need) -> None:
+    for pool, count in need:
+        free[pool] -= count
 
-    In a strict event that is so if one of the common pools is short for the other one. In any event it is so
-    if the other one is due a seat, which happens when more are due than one decision may promote. `free` has
-    the free seats of each pool, if they are not the event's.
+
+def must_queue(event: EventState, need: Need, free: Mapping[str, int] | None = None) -> bool:
+    """Whether a newcomer must queue behind a party that waits for one of the same pools.
+
+    With a strict waitlist, that is so if a shared pool is short for that party. With any waitlist, it is so
+    if that party is due a seat, which happens when more are due than one decision may promote. `free`
+    overrides the event's free seats.
     """
     if not event.waiting.parties or not event.waiting.waits_for(need):
         return False
     if free is None:
         free = event.free_seats()
-    waitlist = event.event.spec.waitlist
-    strict = waitlist is not None and waitlist.mode is WaitlistMode.STRICT
-    pools = {pool for pool, _ in need}
+    strict, pools = _is_strict(event), {pool for pool, _ in need}
     heads = {other: line[0] for other, line in event.waiting.lines()}
-    alike = [other for other in heads if any(pool in pools for pool, _ in other)]
-    if strict and any(_short(other, pools, free) for other in alike):
+    competing = [other for other in heads if any(pool in pools for pool, _ in other)]
+    if strict and any(_is_short(other, pools, free) for other in competing):
         return True
     return any(
-        has_room(free, other) and not (strict and _ahead(heads, other, heads[other][0], free))
-        for other in alike
+        has_room(free, other) and not (strict and _parties_ahead(heads, other, heads[other][0], free))
+        for other in competing
     )
 
 
-def has_room(free: Mapping[str, int], need: Need) -> bool:
-    """Whether so many free seats are enough for the whole party."""
-    return all(free[pool] >= count for pool, count in need)
+def _is_strict(event: EventState) -> bool:
+    waitlist = event.event.spec.waitlist
+    return waitlist is not None and waitlist.mode is WaitlistMode.STRICT
 
 
-def _short(need: Need, pools: set[str], free: Mapping[str, int]) -> bool:
+def _is_short(need: Need, pools: set[str], free: Mapping[str, int]) -> bool:
     """Whether one of these pools has too few seats for this need."""
     return any(free[pool] < count for pool, count in need if pool in pools)
 
 
-def any_waiting_fits(event: EventState) -> bool:
-    """Whether any party on the waitlist fits now."""
-    return any(fits(event, need) for need, _ in event.waiting.lines())
+def hold_end_ms(event: EventState, until_ms: int) -> int:
+    """When a hold until `until_ms` really ends: with the event at the latest."""
+    return min(until_ms, event.event.spec.ends_ms())
 
 
-def may_promote(event: EventState, log_time_ms: int, rules_version: int) -> bool:
-    """Whether the event's status lets the waitlist get free seats."""
+def hold_s(
+    event: EventState, registration: Registration, extra_minor: int = 0, *, promoted: bool = False
+) -> int | None:
+    """How long a registration's seats are held if they cost `extra_minor` more; None if they need no hold.
+
+    Events with payment terms hold what is paid by bank transfer or online, until it is paid. People who are
+    `promoted` from the waitlist get more time to pay online, because they are not at the checkout.
+    """
+    spec = event.event.spec
+    if spec.payment is None:
+        return None if spec.holds is None else spec.holds.ttl_s
+    payment, terms = registration.payment, spec.payment
+    if payment is UNSET:
+        return None
+    if payment.method is PaymentMethod.TRANSFER and terms.transfer is not None:
+        ttl_s = terms.transfer.days * limits.PAYMENT_DAY_S
+    elif payment.method is PaymentMethod.ONLINE and terms.online is not None:
+        minutes = terms.online.waitlist_minutes if promoted else terms.online.minutes
+        ttl_s = minutes * limits.PAYMENT_MINUTE_S
+    else:
+        return None
+    is_paid = registration.total_minor() + extra_minor <= payment.paid_minor
+    return None if is_paid else ttl_s
+
+
+def seated_addon(
+    event: EventState,
+    registration: Registration,
+    seat: Seat,
+    extra_minor: int,
+    now_ms: int,
+    *,
+    promoted: bool = False,
+) -> Seat:
+    """An add-on that gets its seat and costs `extra_minor` more. The payment terms may hold it until paid."""
+    assert seat.addon is not UNSET, "tickets get their seats together"
+    addon = AddOn(seat.addon.ticket, seat.addon.arrival, AddOnStatus.GIVEN)
+    if event.event.spec.payment is not None and extra_minor > 0:
+        ttl_s = hold_s(event, registration, extra_minor, promoted=promoted)
+        if ttl_s is not None:
+            until_ms = hold_end_ms(event, now_ms + ttl_s * 1000)
+            addon = replace(addon, status=AddOnStatus.HELD, until_ms=until_ms)
+    return replace(seat, addon=addon)
+
+
+def promotions(event: EventState, now_ms: int, most: int, *, offering: bool) -> list[Fact]:
+    """Seat up to `most` parties and add-ons from the waitlist, in order of arrival.
+
+    A party gets all its seats or none. More promotions may be due once these facts are applied.
+
+    `offering`: seats became free, and are offered to everyone. Otherwise, with a strict waitlist, a party is
+    seated only if none of its pools is short for an earlier party: a newcomer must not gain by queuing what
+    was not available at once. A skipped party is named in the fact of the promotion that takes seats of a
+    pool it waits for, together with the pool that is short.
+    """
+    if not event.waiting.parties or not _may_promote(event, now_ms):
+        return []
+    fitting = [need for need, _ in event.waiting.lines() if _fits(event, need)]
+    if not fitting:
+        return []
+    keeps_order = not offering and _is_strict(event)
+    free = event.free_seats()
+    lines = {need: iter(line) for need, line in event.waiting.lines()}
+    heads = {need: next(line) for need, line in lines.items()}
+    facts: list[Fact] = []
+    latest: dict[str, Registration] = {}
+    while len(facts) < most:
+        fitting = [need for need in fitting if need in heads and has_room(free, need)]
+        offered = [
+            (heads[need], need)
+            for need in fitting
+            if not (keeps_order and _parties_ahead(heads, need, heads[need][0], free))
+        ]
+        if not offered:
+            break
+        (arrival, chosen), need = min(offered)
+        skipped = _skipped(_parties_ahead(heads, need, arrival, free), free)
+        take_seats(free, need)
+        following = next(lines[need], None)
+        if following is None:
+            del heads[need]
+        else:
+            heads[need] = following
+        registration_id, addon = split_key(chosen)
+        waiting = latest.get(registration_id) or event.registrations[registration_id]
+        assert waiting is not None, "every waiting registration is loaded"
+        if addon is None:
+            kind, after = FactKind.REGISTRATION_PROMOTED, _promoted(event, waiting, now_ms)
+        else:
+            kind, after = FactKind.ADDON_PROMOTED, _with_promoted_addon(event, waiting, addon, now_ms)
+            latest[registration_id] = after
+        facts.append(Fact(kind, event.event.id, event.event.organizer, after, seat=addon, skipped=skipped))
+        if addon is None and after.waits():
+            break  # its add-ons must join the waitlist first, in order of arrival
+    return facts
+
+
+def _may_promote(event: EventState, now_ms: int) -> bool:
     status, waitlist = event.event.status, event.event.spec.waitlist
-    if rules_version >= HOLDS_END_WITH_EVENT and log_time_ms >= event.event.spec.ends_ms():
+    if now_ms >= event.event.spec.ends_ms():
         return False  # its last holds end with it, but nobody needs those seats any more
     if status is EventStatus.OPEN:
         return True
     return status is EventStatus.CLOSED and waitlist is not None and waitlist.promote_after_close
 
 
-def hold_end_ms(event: EventState, until_ms: int, rules_version: int) -> int:
-    """When a hold until `until_ms` really ends: with the event at the latest."""
-    if rules_version < HOLDS_END_WITH_EVENT:
-        return until_ms
-    return min(until_ms, event.event.spec.ends_ms())
-
-
-def seated(
-    event: EventState, registration: Registration, log_time_ms: int, rules_version: int
-) -> Registration:
-    """The registration with its seats: held if the event uses holds, otherwise confirmed."""
-    after = registration.following(log_time_ms)
+def _promoted(event: EventState, registration: Registration, now_ms: int) -> Registration:
+    """The registration with its seats, held or confirmed."""
+    after = registration.following(now_ms)
     after.status = RegistrationStatus.CONFIRMED
     ttl_s = hold_s(event, after, promoted=True)
     if ttl_s is None:
@@ -124,69 +204,17 @@ def seated(
     else:
         after.status = RegistrationStatus.HELD
         after.hold_number += 1
-        after.hold_deadline_ms = hold_end_ms(event, log_time_ms + ttl_s * 1000, rules_version)
+        after.hold_deadline_ms = hold_end_ms(event, now_ms + ttl_s * 1000)
     return after
 
 
-def hold_s(
-    event: EventState, registration: Registration, more_minor: int = 0, *, promoted: bool = False
-) -> int | None:
-    """How long the places of a seated registration are held, if they cost `more_minor` more than now; None if
-    they are its own at once.
-
-    Events with payment terms hold what is paid by bank transfer or online, until it is paid. People who are
-    `promoted` from the waitlist have more time to pay online, because they are not there.
-    """
-    spec = event.event.spec
-    if spec.payment is None:
-        return None if spec.holds is None else spec.holds.ttl_s
-    payment, terms = registration.payment, spec.payment
-    if payment is UNSET or payment.method is PaymentMethod.AT_DOOR:
-        return None
-    if payment.method is PaymentMethod.TRANSFER and terms.transfer is not None:
-        ttl_s = terms.transfer.days * limits.PAYMENT_DAY_S
-    elif payment.method is PaymentMethod.ONLINE and terms.online is not None:
-        ttl_s = limits.PAYMENT_MINUTE_S * (
-            terms.online.waitlist_minutes if promoted else terms.online.minutes
-        )
-    else:
-        return None
-    is_paid = registration.total_minor() + more_minor <= payment.paid_minor
-    return None if is_paid else ttl_s
-
-
-def addon_with_place(
-    event: EventState,
-    registration: Registration,
-    seat: Seat,
-    more_minor: int,
-    now_ms: int,
-    rules_version: int,
-    *,
-    promoted: bool = False,
-) -> Seat:
-    """An add-on with its place, for which the registration owes `more_minor` more than now. It is held until
-    that is paid, where the event says so."""
-    assert seat.addon is not UNSET, "tickets get their seats together"
-    addon = AddOn(seat.addon.ticket, seat.addon.arrival, AddOnStatus.GIVEN)
-    if event.event.spec.payment is not None and more_minor > 0:
-        ttl_s = hold_s(event, registration, more_minor, promoted=promoted)
-        if ttl_s is not None:
-            until_ms = hold_end_ms(event, now_ms + ttl_s * 1000, rules_version)
-            addon = replace(addon, status=AddOnStatus.HELD, until_ms=until_ms)
-    return replace(seat, addon=addon)
-
-
-def _with_addon(
-    event: EventState, registration: Registration, number: int, log_time_ms: int, rules_version: int
+def _with_promoted_addon(
+    event: EventState, registration: Registration, number: int, now_ms: int
 ) -> Registration:
-    """The registration with the place of an add-on that waited."""
-    after = registration.following(log_time_ms)
+    after = registration.following(now_ms)
     after.set_seats(
         tuple(
-            addon_with_place(
-                event, registration, seat, seat.price_minor, log_time_ms, rules_version, promoted=True
-            )
+            seated_addon(event, registration, seat, seat.price_minor, now_ms, promoted=True)
             if seat.number == number
             else seat
             for seat in registration.seats
@@ -195,82 +223,19 @@ def _with_addon(
     return after
 
 
-def promotions(
-    event: EventState, log_time_ms: int, most: int, rules_version: int, *, offering: bool
-) -> list[Fact]:
-    """Give seats to up to `most` parties and add-ons on the waitlist, in order of arrival. A party gets all
-    its seats or none. There may be more to give once these facts are applied.
-
-    Offering: seats became free, and are offered to everyone. Otherwise, in a strict event, a party gets seats
-    only if no earlier party waits for the same pools (since `TICKETING`: because they are short): a newcomer
-    must not gain by queuing what was not available at once. A skipped party is named in the fact of the
-    promotion that takes seats of a pool it waits for, together with the pool that has too few.
-    """
-    if not event.waiting.parties or not may_promote(event, log_time_ms, rules_version):
-        return []
-    fitting = [need for need, _ in event.waiting.lines() if fits(event, need)]
-    if not fitting:
-        return []
-    waitlist = event.event.spec.waitlist
-    in_line = not offering and waitlist is not None and waitlist.mode is WaitlistMode.STRICT
-    free = event.free_seats()
-    lines = {need: iter(line) for need, line in event.waiting.lines()}
-    heads = {need: next(line) for need, line in lines.items()}
-    short = free if rules_version >= TICKETING else None
-    facts: list[Fact] = []
-    latest: dict[str, Registration] = {}
-    while len(facts) < most:
-        fitting = [need for need in fitting if need in heads and has_room(free, need)]
-        offered = [
-            (heads[need], need)
-            for need in fitting
-            if not (in_line and _ahead(heads, need, heads[need][0], short))
-        ]
-        if not offered:
-            break
-        (arrival, chosen), need = min(offered)
-        skipped = _skipped(_ahead(heads, need, arrival, short), free)
-        for pool, count in need:
-            free[pool] -= count
-        following = next(lines[need], None)
-        if following is None:
-            del heads[need]
-        else:
-            heads[need] = following
-        registration, addon = split_key(chosen)
-        waiting = latest.get(registration) or event.registrations[registration]
-        assert waiting is not None, "every waiting registration is loaded"
-        kind = FactKind.REGISTRATION_PROMOTED
-        if addon is None:
-            after = seated(event, waiting, log_time_ms, rules_version)
-        else:
-            kind = FactKind.ADDON_PROMOTED
-            after = latest[registration] = _with_addon(event, waiting, addon, log_time_ms, rules_version)
-        facts.append(Fact(kind, event.event.id, event.event.organizer, after, seat=addon, skipped=skipped))
-        if addon is None and after.waits():
-            break  # its add-ons join the line first, at their places
-    return facts
-
-
-def _ahead(
-    heads: dict[Need, tuple[int, str]], need: Need, arrival: int, short: Mapping[str, int] | None
+def _parties_ahead(
+    heads: dict[Need, tuple[int, str]], need: Need, arrival: int, free: Mapping[str, int]
 ) -> list[tuple[int, str, Need]]:
-    """Earlier parties that wait for one of the same pools: the first one of each need.
-
-    `short` has the free seats of each pool: only parties count for which a common pool has too few.
-    """
+    """Earlier parties for which one of the same pools is short: the first one of each need."""
     pools = {pool for pool, _ in need}
     return [
-        (*head, other)
-        for other, head in heads.items()
-        if head[0] < arrival
-        and (any(pool in pools for pool, _ in other) if short is None else _short(other, pools, short))
+        (*head, other) for other, head in heads.items() if head[0] < arrival and _is_short(other, pools, free)
     ]
 
 
 def _skipped(ahead: list[tuple[int, str, Need]], free: dict[str, int]) -> tuple[Skipped, ...]:
-    passed: list[Skipped] = []
-    for _, registration, need in sorted(ahead)[: limits.SKIPPED_SHOWN]:
+    skipped: list[Skipped] = []
+    for _, key, need in sorted(ahead)[: limits.SKIPPED_SHOWN]:
         pool, count = next((pool, count) for pool, count in need if free[pool] < count)
-        passed.append(Skipped(split_key(registration)[0], pool, count, free[pool]))
-    return tuple(passed)
+        skipped.append(Skipped(split_key(key)[0], pool, count, free[pool]))
+    return tuple(skipped)

@@ -24,8 +24,7 @@ from veltrix.domain.event import EventSpec
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import MoneySource, Registration, RegistrationStatus
-from veltrix.domain.rules.version_6 import MONEY_SOURCES
-from veltrix.domain.rules.version_7 import VERSION_7
+from veltrix.domain.rules_versions import MONEY_SOURCES, VERSION_7
 from veltrix.events.operations import load_own_event
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Queries

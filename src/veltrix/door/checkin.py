@@ -18,7 +18,7 @@ from veltrix.commands.submitter import CommandSubmitter, fingerprint_content
 from veltrix.domain.commands import CheckIn
 from veltrix.domain.identifiers import KEY, command_id
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules.door import CHECK_IN_LISTS
+from veltrix.domain.rules_versions import CHECK_IN_LISTS
 from veltrix.events.operations import load_own_event
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Queries

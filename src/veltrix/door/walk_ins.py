@@ -30,8 +30,7 @@ from veltrix.domain.event import EventSpec
 from veltrix.domain.identifiers import KEY, command_id
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import MoneySource, PaymentMethod, Registration, RegistrationStatus, Source
-from veltrix.domain.rules.door import CHECK_IN_LISTS
-from veltrix.domain.rules.version_7 import VERSION_7
+from veltrix.domain.rules_versions import CHECK_IN_LISTS, VERSION_7
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
 from veltrix.events.operations import load_own_event
 from veltrix.formatting.email_addresses import cleaned_email

@@ -33,9 +33,8 @@ from veltrix.domain.event import Event, EventSpec, EventStatus, FullRefund, OfSe
 from veltrix.domain.event_validation import check_change, check_spec
 from veltrix.domain.identifiers import EVENT, command_id, is_id, partition_of
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules.door import CHECK_IN_LISTS
-from veltrix.domain.rules.version_6 import MONEY_SOURCES as NEWEST
-from veltrix.domain.rules.version_7 import VERSION_7
+from veltrix.domain.rules_versions import CHECK_IN_LISTS, VERSION_7
+from veltrix.domain.rules_versions import MONEY_SOURCES as NEWEST
 from veltrix.encoding.encryption import KeyedHashes
 from veltrix.formatting.name_matching import fold_name
 from veltrix.ports.access import ApiKey, Scope

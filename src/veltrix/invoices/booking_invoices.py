@@ -39,9 +39,8 @@ from veltrix.domain.registration import (
     PaymentState,
     Registration,
 )
-from veltrix.domain.rules.settling import payment_of
-from veltrix.domain.rules.version_8 import VERSION_8
-from veltrix.domain.rules.version_9 import VERSION_9
+from veltrix.domain.rules.lookup import payment_of
+from veltrix.domain.rules_versions import VERSION_9
 from veltrix.invoices.content import asking_ends_ms
 from veltrix.invoices.other_occurrences import CoInvoicedRegistration, on_invoice
 from veltrix.jobs.system_commands import SystemCommands
@@ -198,11 +197,13 @@ class BookingInvoices:
         if not dates:
             return OtherOccurrenceLines()
         partition = (await self._event_cache.find(first.event)).partition
-        rules_version = VERSION_9 if await self._rules.adopted(partition, VERSION_9) else VERSION_8
+        marks_fees = await self._rules.adopted(partition, VERSION_9)
         lines, paid_minor = list[InvoiceLine](), 0
         for other, numbers in dates:
             event = (await self._event_cache.latest(other.event)).event
-            own = without_seats(invoice_lines(event, other, language, rules_version), passed_seats(other))
+            own = without_seats(
+                invoice_lines(event, other, language, marks_fees=marks_fees), passed_seats(other)
+            )
             paid_minor += min(payment_of(other).paid_minor, total_of(own))
             for line in own:
                 seats = tuple(numbers[seat] for seat in line.seats)

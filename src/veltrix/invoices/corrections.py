@@ -25,7 +25,7 @@ from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.money.invoicing import box_of, invoice_lines, is_shared, open_invoice, says_the_same
 from veltrix.domain.registration import Registration
-from veltrix.domain.rules.version_9 import VERSION_9
+from veltrix.domain.rules_versions import VERSION_9
 from veltrix.invoices.number_prefixes import InvoicePrefixOperations, Prefix
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError

@@ -27,7 +27,7 @@ from veltrix.domain.registration import (
     Registration,
     RegistrationStatus,
 )
-from veltrix.domain.rules.version_7 import VERSION_7
+from veltrix.domain.rules_versions import VERSION_7
 from veltrix.encoding.encryption import NONCE_BYTES, encrypt_content
 from veltrix.formatting.formats import amount, language_of, local_day
 from veltrix.invoices.booking_invoices import BookingInvoices, has_present_days

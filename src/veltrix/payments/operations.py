@@ -19,9 +19,7 @@ from veltrix.domain.commands import RecordPayment, ReturnMoney
 from veltrix.domain.money.refunds import bought_ms
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import MoneySource, Registration
-from veltrix.domain.rules.version_6 import MONEY_SOURCES
-from veltrix.domain.rules.version_7 import VERSION_7
-from veltrix.domain.rules.version_8 import VERSION_8
+from veltrix.domain.rules_versions import MONEY_SOURCES, VERSION_7, VERSION_8
 from veltrix.formatting.formats import local_day
 from veltrix.ports.access import Scope
 from veltrix.ports.system import Clock

@@ -6,7 +6,7 @@ from collections.abc import Collection, Sequence
 
 from veltrix.domain import limits
 from veltrix.domain.commands import Envelope, RecordPayment
-from veltrix.domain.rules.settling import passed_on_from
+from veltrix.domain.rules.transferred_payments import passed_on_from
 from veltrix.domain.state import Needs, PartitionState
 from veltrix.ports.ledger import Ledger
 from veltrix.processing.batch import Entry, merge, needs_of

@@ -15,7 +15,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Actor, AdoptRules, Command, EndEvent, Envelope, ExpireHold, Remind
 from veltrix.domain.decider import NEWEST_RULES, REMINDING_RULES
 from veltrix.domain.identifiers import command_id
-from veltrix.domain.seating import HOLDS_END_WITH_EVENT
+from veltrix.domain.rules_versions import HOLDS_END_WITH_EVENT
 from veltrix.encoding.wire import encode_command
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.logging import get_logger

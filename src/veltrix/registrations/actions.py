@@ -42,8 +42,7 @@ from veltrix.domain.languages import tag_of
 from veltrix.domain.money.refunds import may_return_moved
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
-from veltrix.domain.rules.version_6 import MONEY_SOURCES
-from veltrix.domain.rules.version_7 import VERSION_7
+from veltrix.domain.rules_versions import MONEY_SOURCES, VERSION_7
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
 from veltrix.formatting.email_addresses import canonical_email, cleaned_email
 from veltrix.ports.access import Scope

@@ -23,8 +23,7 @@ from veltrix.domain.event import Form, QuestionScope
 from veltrix.domain.languages import tag_of
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import Registration
-from veltrix.domain.rules.version_7 import VERSION_7
-from veltrix.domain.rules.version_8 import VERSION_8
+from veltrix.domain.rules_versions import VERSION_7, VERSION_8
 from veltrix.encoding.encryption import NONCE_BYTES, Attendee, Person, encrypt_person
 from veltrix.encoding.encryption import Answer as FormAnswer
 from veltrix.formatting.email_addresses import canonical_email, cleaned_email, same_email

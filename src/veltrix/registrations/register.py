@@ -23,8 +23,7 @@ from veltrix.domain.commands import ChosenAddOn, Envelope, Guest, Register
 from veltrix.domain.event import Event, Form
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import InvoiceWish, PaymentMethod, Source
-from veltrix.domain.rules.invoices import INVOICES
-from veltrix.domain.rules.prices import CHOSEN_PRICES
+from veltrix.domain.rules_versions import CHOSEN_PRICES, INVOICES
 from veltrix.encoding.encryption import (
     NONCE_BYTES,
     DateBefore,

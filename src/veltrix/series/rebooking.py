@@ -34,9 +34,8 @@ from veltrix.domain.registration import (
     Seat,
     Source,
 )
-from veltrix.domain.rules.bookings import BOOKINGS, is_incomplete
-from veltrix.domain.rules.version_8 import VERSION_8
-from veltrix.domain.rules.version_10 import VERSION_10
+from veltrix.domain.rules.bookings import is_incomplete
+from veltrix.domain.rules_versions import BOOKINGS, VERSION_8, VERSION_10
 from veltrix.encoding.encryption import DateBefore, EntryBefore, Person
 from veltrix.formatting.email_addresses import canonical_email
 from veltrix.formatting.formats import local_day

@@ -25,7 +25,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import ReturnMoney
 from veltrix.domain.event import EventSpec, EventStatus, OfSeries, Told
 from veltrix.domain.registration import ACTIVE, Registration
-from veltrix.domain.rules.version_9 import VERSION_9
+from veltrix.domain.rules_versions import VERSION_9
 from veltrix.events.copies import shift_event
 from veltrix.jobs.runner import Job, JobContext, JobKind, JobRunner
 from veltrix.ports.access import ApiKey

@@ -10,7 +10,7 @@ from veltrix.domain.event import EventStatus
 from veltrix.domain.facts import FactKind
 from veltrix.domain.notices import fan_out
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules.version_7 import VERSION_7
+from veltrix.domain.rules_versions import VERSION_7
 
 
 @pytest.fixture

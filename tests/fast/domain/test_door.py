@@ -13,7 +13,7 @@ from veltrix.domain.event import CheckInList, PoolSpec, Window
 from veltrix.domain.facts import FactKind
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import Visits
-from veltrix.domain.rules.door import CHECK_IN_LISTS
+from veltrix.domain.rules_versions import CHECK_IN_LISTS
 
 LISTS = (
     CheckInList("day-1", text("Day 1")),

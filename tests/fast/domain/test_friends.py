@@ -10,9 +10,7 @@ from tests.support.domain.conference import by_contact, by_ticket, conference, o
 from tests.support.domain.partition import sealed, under_rules
 from veltrix.domain import commands as ask
 from veltrix.domain.notices import NoticeKind, addressees
-from veltrix.domain.rules.version_7 import VERSION_7
-from veltrix.domain.rules.version_8 import VERSION_8
-from veltrix.domain.rules.version_9 import VERSION_9
+from veltrix.domain.rules_versions import VERSION_7, VERSION_8, VERSION_9
 
 
 @pytest.mark.parametrize(

@@ -23,7 +23,8 @@ from veltrix.domain.decider import Judgement
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import Registration, RegistrationStatus
-from veltrix.domain.seating import TICKETING
+from veltrix.domain.rules.legacy import limits as legacy_limits
+from veltrix.domain.rules_versions import TICKETING
 from veltrix.domain.state import EventState, PartitionState, evolve
 from veltrix.domain.waitlist import addon_key
 
@@ -305,7 +306,7 @@ class TestBusyEvenings(BusyEvenings.TestCase):  # type: ignore[misc, valid-type]
 
     @pytest.fixture(autouse=True)
     def _few_promotions(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        monkeypatch.setattr(limits, "PROMOTIONS_PER_DECISION", BusyEvenings.promotions_max)
+        monkeypatch.setattr(legacy_limits, "PROMOTIONS_PER_DECISION", BusyEvenings.promotions_max)
 
 
 class TestEveningsBefore(EveningsBefore.TestCase):  # type: ignore[misc, valid-type] # Hypothesis makes the class
@@ -318,7 +319,7 @@ class TestEveningsBefore(EveningsBefore.TestCase):  # type: ignore[misc, valid-t
 @pytest.mark.parametrize("seed", range(30))
 def test_long_evenings(monkeypatch: pytest.MonkeyPatch, promotions_max: int, seed: int):
     """Rules and model agree along random walks, which get further than Hypothesis' short and odd ones."""
-    monkeypatch.setattr(limits, "PROMOTIONS_PER_DECISION", promotions_max)
+    monkeypatch.setattr(legacy_limits, "PROMOTIONS_PER_DECISION", promotions_max)
     random = Random(seed)
     evening = Evenings() if promotions_max > 2 else BusyEvenings()
     evening.publish(random)

@@ -16,7 +16,7 @@ from veltrix.domain.notices import NoticeKind, addressees
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.passes import has_visit, valid_until_ms, visits_left, withdrawal_ends_ms
 from veltrix.domain.registration import CardVisit, MoneySource, PaymentState, RegistrationStatus
-from veltrix.domain.rules.cards import CARDS
+from veltrix.domain.rules_versions import CARDS
 
 DAY_S = 24 * 3600
 SALE = event_spec(

@@ -12,8 +12,7 @@ from veltrix.domain.facts import FactKind
 from veltrix.domain.notices import addressees
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import MoneySource, PaymentMethod, RegistrationStatus
-from veltrix.domain.rules.version_7 import VERSION_7
-from veltrix.domain.rules.version_8 import VERSION_8
+from veltrix.domain.rules_versions import VERSION_7, VERSION_8
 
 
 @pytest.fixture

@@ -38,7 +38,7 @@ from veltrix.domain.event import (
 )
 from veltrix.domain.outcomes import Refusal as R  # noqa: N817 - the tables below read better
 from veltrix.domain.registration import PaymentMethod
-from veltrix.domain.rules.version_7 import VERSION_7
+from veltrix.domain.rules_versions import VERSION_7
 
 PRECEDENCE = list(R)
 CLOSED = Window(None, 1)

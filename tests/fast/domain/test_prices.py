@@ -13,7 +13,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.event import AccessCode, Discount, DiscountKind, EventSpec, PaymentTerms
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules.prices import CHOSEN_PRICES
+from veltrix.domain.rules_versions import CHOSEN_PRICES
 
 HALF = AccessCode("half", discount=Discount(DiscountKind.PERCENT, 5_000), locks=False)
 STAFF = AccessCode("staff", categories=("crew",), locks=False)

@@ -25,6 +25,7 @@ from veltrix.domain.facts import FactKind
 from veltrix.domain.notices import addressees
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import RegistrationStatus
+from veltrix.domain.rules.legacy import limits as legacy_limits
 
 
 @pytest.fixture
@@ -103,7 +104,7 @@ def test_what_a_decision_had_no_room_for_is_due_with_the_next(
     partition: Partition, monkeypatch: pytest.MonkeyPatch
 ):
     """Promotions that were due may leave none for what the command frees; the next command has them."""
-    monkeypatch.setattr(limits, "PROMOTIONS_PER_DECISION", 1)
+    monkeypatch.setattr(legacy_limits, "PROMOTIONS_PER_DECISION", 1)
     event = partition.create(event_spec(1, waitlist=Waitlist(9)))
     first = partition.registered(event)
     for _ in range(4):

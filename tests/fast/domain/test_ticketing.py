@@ -51,8 +51,7 @@ from veltrix.domain.registration import (
     RegistrationStatus,
     Seat,
 )
-from veltrix.domain.rules.version_7 import VERSION_7
-from veltrix.domain.seating import TICKETING
+from veltrix.domain.rules_versions import TICKETING, VERSION_7
 
 
 @pytest.fixture

@@ -388,7 +388,7 @@ async def test_the_buyer_has_the_corrections_of_a_ticket_that_was_passed_on():
 
 async def test_a_ticket_that_older_rules_charged_twice_is_corrected_after_the_update(monkeypatch):
     """Within a day, although nothing happens to its registration."""
-    monkeypatch.setattr("veltrix.domain.rules.invoices.OTHER_DATES_BEFORE_9", 1)
+    monkeypatch.setattr("veltrix.domain.rules.legacy.steps.invoices.OTHER_DATES_BEFORE_9", 1)
     async with a_house(rules_version=8) as house:
         await house.adopted()
         await house.organizer.put("/v1/invoice-details", json=SELLER)

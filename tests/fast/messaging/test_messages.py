@@ -9,7 +9,7 @@ import pytest
 from tests.support.messaging.office import NOW, WORDS, Office, an_office
 from veltrix.commands import rules_versions
 from veltrix.domain import limits
-from veltrix.domain.seating import TICKETING
+from veltrix.domain.rules_versions import TICKETING
 from veltrix.jobs.runner import JobRunner
 from veltrix.ports.errors import Unavailable
 

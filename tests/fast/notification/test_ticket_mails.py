@@ -46,9 +46,7 @@ from veltrix.domain.event import (
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.money.payment_reference import payment_reference, transfer_code
 from veltrix.domain.registration import MoneySource, PaymentMethod, Registration
-from veltrix.domain.rules.version_7 import VERSION_7
-from veltrix.domain.rules.version_8 import VERSION_8
-from veltrix.domain.seating import TICKETING
+from veltrix.domain.rules_versions import TICKETING, VERSION_7, VERSION_8
 from veltrix.encoding.encryption import Person
 from veltrix.formatting.qr_codes import qr_code
 from veltrix.notification.admin_actions import AdminActionRunner

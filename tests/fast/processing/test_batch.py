@@ -138,7 +138,7 @@ async def test_what_is_no_command_is_refused_and_the_partition_goes_on(partition
 
 def poison(monkeypatch: pytest.MonkeyPatch, person: str) -> None:
     """Let the decision about one person raise, after it has changed some of the state."""
-    honest = decider.RULES[1][ask.Register]
+    honest = decider.RULES[1].steps[ask.Register]
 
     def step(context: Any, body: Any) -> Any:
         if body.person == person:
@@ -146,7 +146,7 @@ def poison(monkeypatch: pytest.MonkeyPatch, person: str) -> None:
             raise ZeroDivisionError("a defect")
         return honest(context, body)
 
-    monkeypatch.setitem(decider.RULES[1], ask.Register, step)
+    monkeypatch.setitem(decider.RULES[1].steps, ask.Register, step)
 
 
 async def test_a_decision_that_raises_is_told_with_its_index(

@@ -144,14 +144,14 @@ async def test_a_ledger_that_is_away_ends_ownership(bench: Bench):
 
 def poison(monkeypatch: pytest.MonkeyPatch, *persons: str) -> None:
     """Let decisions about these people raise."""
-    honest = decider.RULES[1][ask.Register]
+    honest = decider.RULES[1].steps[ask.Register]
 
     def step(context: Any, body: Any) -> Any:
         if body.person in persons:
             raise ZeroDivisionError("a defect")
         return honest(context, body)
 
-    monkeypatch.setitem(decider.RULES[1], ask.Register, step)
+    monkeypatch.setitem(decider.RULES[1].steps, ask.Register, step)
 
 
 async def test_a_decision_that_raises_is_tried_alone_and_quarantined(
@@ -181,7 +181,7 @@ async def test_a_decision_that_raises_is_tried_alone_and_quarantined(
 async def test_a_decision_that_raises_once_is_not_quarantined(bench: Bench, monkeypatch: pytest.MonkeyPatch):
     """Alone on freshly loaded state it may succeed: then nothing is set aside."""
     _, last = await opened(bench)
-    honest = decider.RULES[1][ask.Register]
+    honest = decider.RULES[1].steps[ask.Register]
     raised: list[int] = []
 
     def step(context: Any, body: Any) -> Any:
@@ -190,7 +190,7 @@ async def test_a_decision_that_raises_once_is_not_quarantined(bench: Bench, monk
             raise ZeroDivisionError("a passing defect")
         return honest(context, body)
 
-    monkeypatch.setitem(decider.RULES[1], ask.Register, step)
+    monkeypatch.setitem(decider.RULES[1].steps, ask.Register, step)
     await bench.run_until_decided(await bench.processor(), last)
     assert raised == [2]
     assert await bench.ledger.quarantined(0) == {}
@@ -260,7 +260,7 @@ async def test_trouble_of_the_machine_quarantines_nothing(
         raise error
 
     with monkeypatch.context() as patch:
-        patch.setitem(decider.RULES[1], ask.Register, step)
+        patch.setitem(decider.RULES[1].steps, ask.Register, step)
         with pytest.raises(Unavailable, match=type(error).__name__):
             await (await bench.processor()).run()
     await bench.run_until_decided(await bench.processor("partition/0b"), last)

@@ -17,7 +17,7 @@ from veltrix.domain import commands as ask
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.registration import EncryptedPayload
-from veltrix.domain.seating import TICKETING
+from veltrix.domain.rules_versions import TICKETING
 from veltrix.ports.errors import Fenced, OutcomeUnknown, Unavailable
 from veltrix.ports.ledger import Term
 from veltrix.processing.processor import Processor

@@ -15,7 +15,7 @@ import pytest
 from tests.support.house import House, a_house, person, strong_key
 from tests.support.registrations.erasure import erase, readable
 from veltrix.domain.decider import ATTENDEES_RULES
-from veltrix.domain.seating import TICKETING
+from veltrix.domain.rules_versions import TICKETING
 from veltrix.ops.audit import audit
 
 GINA = {"name": "Gina Guest", "email": "gina@example.org"}

@@ -65,7 +65,7 @@ def test_every_command_of_a_version_is_accepted_in_its_recording(recording: Reco
         for decision in decisions
         if decision["outcome"] == "accepted" and decision["rules_version"] == recording.rules_version
     }
-    assert accepted_kinds == {KIND_OF[command] for command in RULES[recording.rules_version]}
+    assert accepted_kinds == {KIND_OF[command] for command in RULES[recording.rules_version].steps}
 
 
 def test_a_different_decision_is_reported(short_log: RecordedLog):

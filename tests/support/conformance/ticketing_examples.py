@@ -16,7 +16,7 @@ from veltrix.domain.commands import (
 )
 from veltrix.domain.event import EventSpec, PoolSpec, Waitlist
 from veltrix.domain.registration import Registration
-from veltrix.domain.seating import TICKETING
+from veltrix.domain.rules_versions import TICKETING
 
 
 def conference(**changes: Any) -> EventSpec:

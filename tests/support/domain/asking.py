@@ -33,8 +33,7 @@ from veltrix.domain.event import (
     Window,
 )
 from veltrix.domain.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus
-from veltrix.domain.rules.prices import CHOSEN_PRICES
-from veltrix.domain.seating import TICKETING
+from veltrix.domain.rules_versions import CHOSEN_PRICES, TICKETING
 
 CATEGORIES: dict[str, tuple[str, ...]] = {
     "std": ("main",),

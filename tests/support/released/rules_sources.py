@@ -66,6 +66,14 @@ def simulated_logs(rules_version: int, seed: int) -> list[Log]:
     return logs
 
 
+def bounded_logs(seed: int) -> tuple[list[Log], dict[str, float]]:
+    """Run the simulator as usual, and return the logs of its partitions with the limits that it lowered."""
+    with _captured_logs(f"simulator, seed {seed}") as logs:
+        plan = explore.run(seed, SIMULATED_S).plan
+    assert plan is not None
+    return logs, dict(plan.bounds)
+
+
 def logs_of_tests(arguments: Sequence[str]) -> list[Log]:
     """Run pytest in this process, and return the logs that the tests wrote."""
     collector = _LogCollector()
@@ -201,7 +209,7 @@ def _crowded_registration(rules_version: int) -> Log:
         *[commands.AddTicket(registration, "std")] * limits.SEATS_PER_REGISTRATION_MAX,
     ]
     for body in bodies:
-        if type(body) in RULES[rules_version]:
+        if type(body) in RULES[rules_version].steps:
             partition.ask(body, event)
     return _log_of("many questions, payments, invoices and tickets", partition)
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
-from typing import Final
 
 from msgspec import UNSET
 
@@ -24,16 +23,6 @@ from veltrix.domain.registration import (
     RegistrationStatus,
     Seat,
 )
-
-KEPT_IN_PART: Final = 8
-"""The rules version from which on the invoice of a cancelled event keeps what was paid of it, also if that
-was only a part."""
-
-SAYS_UNDECIDED: Final = 9
-"""The rules version from which on a line says if nobody has decided yet to keep its amount."""
-
-KEPT_IS_WORTHLESS: Final = 9
-"""The rules version from which on a donor gets nothing for what is kept of a ticket's price."""
 
 _WHOLE_BP = 10_000
 
@@ -151,25 +140,26 @@ def without_seats(lines: Iterable[InvoiceLine], seats: Collection[int]) -> tuple
 
 
 def invoice_lines(
-    event: Event, found: Registration, language: str, rules_version: int = limits.NEWEST_RULES
+    event: Event, found: Registration, language: str, *, marks_fees: bool = True
 ) -> tuple[InvoiceLine, ...]:
     """What a registration has to pay for, by line: its places, and what was kept of the price of others.
 
     A ticket that was passed on stays on the invoice that it is on. For an event that is cancelled, nobody has
     to pay: what is on an invoice and was paid counts until it is given back.
+
+    `marks_fees`: the line of a fee says whether it is undecided, and that a donor gets nothing for it.
     """
     single, known = list[InvoiceLine](), open_invoice(found)
     takes_place = event.status is not EventStatus.CANCELLED
-    in_part = rules_version >= KEPT_IN_PART and not takes_place
     for seat in found.seats:
         if seat.passed_on is True and known is not None:
             single += [
                 replace(line, seats=(seat.number,)) for line in known.lines if seat.number in line.seats
             ]
-    for seat, price_minor in _charged(found, takes_place=takes_place, in_part=in_part):
-        kept = not seat.has_place or found.status not in SEATED or in_part
-        undecided = kept and seat.kept_minor is UNSET and rules_version >= SAYS_UNDECIDED
-        worthless = kept and rules_version >= KEPT_IS_WORTHLESS
+    for seat, price_minor in _charged(found, takes_place=takes_place):
+        kept = not seat.has_place or found.status not in SEATED or not takes_place
+        undecided = kept and seat.kept_minor is UNSET and marks_fees
+        worthless = kept and marks_fees
         for line in _parts(event.spec, seat, price_minor, language):
             worth_minor = 0 if worthless and line.worth_minor else line.worth_minor
             single.append(
@@ -194,7 +184,7 @@ def sold_by_rate(event: Event, found: Registration) -> dict[int, int]:
     return sold
 
 
-def _charged(found: Registration, *, takes_place: bool, in_part: bool) -> list[tuple[Seat, int]]:
+def _charged(found: Registration, *, takes_place: bool) -> list[tuple[Seat, int]]:
     """The seats that cost something or are free, each with what is charged for it.
 
     Of places that were given back, that is what is kept. While nobody has decided that, see `_undecided`.
@@ -209,7 +199,7 @@ def _charged(found: Registration, *, takes_place: bool, in_part: bool) -> list[t
         if seat.kept_minor is not UNSET or (seated and seat.has_place)
     }
     lost = [seat for seat in own if seat.number not in charged]
-    charged |= _undecided(found, lost, sum(charged.values()), in_part=in_part)
+    charged |= _undecided(found, lost, sum(charged.values()), in_part=not takes_place)
     return [
         (seat, charged[seat.number])
         for seat in own

@@ -8,15 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
-from typing import Final
 
 from msgspec import UNSET
 
 from veltrix.domain.money.refunds import part_minor
 from veltrix.domain.registration import SEATED, Money, MoneySource, Payment, Registration, Seat
-
-PAYERS_KNOWN: Final = 10
-"""The rules version from which on seats know what paid for them."""
 
 
 class _Purse:

@@ -25,8 +25,6 @@ from veltrix.domain.registration import (
 
 _HOUR_MS: Final = 3_600_000
 _ALL: Final = 100
-PROMISES_KEPT: Final = 8
-"""The rules version from which on the organizer cannot keep what was promised."""
 _COINS: Final = {"MGA": 100}
 _COIN_OF_THOUSANDTHS: Final = 10
 """Payment providers move no smaller amounts of currencies with three digits, nor parts of an ariary."""
@@ -201,35 +199,32 @@ def if_given_back(spec: EventSpec, found: Registration, numbers: Set[int], now_m
     return after
 
 
-def with_money_returned(found: Registration, *, cancelled: bool, late: bool = True) -> tuple[Seat, ...]:
+def with_money_returned(found: Registration, *, cancelled: bool) -> tuple[Seat, ...]:
     """The seats after the organizer has decided that everything goes back for places that it does not have;
-    for all of them if the event is `cancelled`. What was decided before stays. Before rules version 8, nobody
-    decided about `late` money, which came after the time to pay."""
-    everything = cancelled or _is_gone(found, late=late)
+    for all of them if the event is `cancelled`. What was decided before stays."""
+    everything = cancelled or _is_gone(found)
     return tuple(
         replace(seat, kept_minor=0) if (everything or not seat.active) and _is_undecided(seat) else seat
         for seat in found.seats
     )
 
 
-def _is_gone(found: Registration, *, late: bool) -> bool:
+def _is_gone(found: Registration) -> bool:
     """Whether a registration has none of its places any more, and somebody decides about its money. What was
     paid online too late goes back by itself."""
-    if found.status is RegistrationStatus.EXPIRED and late and found.payment is not UNSET:
+    if found.status is RegistrationStatus.EXPIRED and found.payment is not UNSET:
         return all(each.source is not MoneySource.PROVIDER for each in found.payment.money or ())
     return found.status is RegistrationStatus.CANCELLED
 
 
-def with_rest_kept(
-    found: Registration, promised: int | None = None, *, late: bool = True
-) -> tuple[Seat, ...]:
+def with_rest_kept(found: Registration, promised: int | None = None) -> tuple[Seat, ...]:
     """The seats after the organizer has decided to keep what is left of places that were lost or given back,
     the last ones first. What was decided before stays. So much of the price was `promised`, and goes back,
-    unless a seat has its own promise; with None, no promise counts. `late`: as before."""
+    unless a seat has its own promise; with None, no promise counts."""
     seats = list(found.seats)
     paid_minor = 0 if found.payment is UNSET else found.payment.paid_minor
     left_minor = max(0, paid_minor - found.total_minor())
-    is_gone = _is_gone(found, late=late)
+    is_gone = _is_gone(found)
     for index in range(len(seats) - 1, -1, -1):
         seat = seats[index]
         if left_minor and (is_gone or not seat.active) and _is_undecided(seat):

@@ -1,1 +1,5 @@
-"""The business rules: one pure step for each kind of command."""
+"""The current business rules: one pure function for each command, listed in `table.py`.
+
+A function checks its refusals in the order of precedence, and returns facts. Earlier versions are in
+`legacy`.
+"""

@@ -1,4 +1,4 @@
-"""Checks which add-ons a ticket can have, and decides whether they get a place."""
+"""Rules for add-ons, such as a workshop or a dinner: which a ticket can have, and whether they get a seat."""
 
 from __future__ import annotations
 
@@ -7,141 +7,159 @@ from collections.abc import Iterator, Sequence
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.commands import ChosenAddOn, Register
+from veltrix.domain.codes import price_with
+from veltrix.domain.commands import ChooseAddOn, Register
+from veltrix.domain.event import AccessCode
+from veltrix.domain.facts import FactKind
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import AddOn, AddOnStatus, Registration, Seat
-from veltrix.domain.rules.admission import on_sale
-from veltrix.domain.rules.context import Context, refused
-from veltrix.domain.seating import could_ever_fit, has_room, must_queue_where_short
+from veltrix.domain.registration import SEATED, AddOn, AddOnStatus, Registration, Seat
+from veltrix.domain.rules.admission import category_refusal, closed_refusal, ticket_code
+from veltrix.domain.rules.context import Context, accepted, refused
+from veltrix.domain.rules.lookup import (
+    active_seat,
+    addon_seats,
+    find_active_registration,
+    is_addon_to,
+    next_version,
+)
+from veltrix.domain.seating import could_ever_fit, has_room, must_queue, seated_addon, take_seats
 from veltrix.domain.waitlist import Need
 
 
-def addons_of(body: Register) -> tuple[ChosenAddOn, ...]:
-    """The add-ons in a request."""
-    return () if body.addons is UNSET else body.addons
+def choose_addon(context: Context, body: ChooseAddOn) -> Decided:
+    """Add an add-on to an existing ticket. It gets a seat or joins the waitlist."""
+    if context.by_registrant and (refusal := closed_refusal(context)):
+        return refusal
+    registration = find_active_registration(context, body.registration)
+    if isinstance(registration, Decided):
+        return registration
+    if context.envelope.seat is not None:
+        return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the contact chooses what costs more")
+    ticket = active_seat(registration, body.seat)
+    if ticket is None or ticket.addon is not UNSET:
+        return refused(Refusal.UNKNOWN_SEAT, f"the registration has no ticket {body.seat}")
+    event, code = context.event, ticket_code(context, ticket)
+    if refusal := category_refusal(context, body.category, code):
+        return refusal
+    other_addons = [seat.category for seat in addon_seats(registration, ticket.number)]
+    if conflict := addon_conflict(context, ticket.category, other_addons, body.category):
+        return refused(Refusal.ADDON_NOT_ALLOWED, conflict)
+    free = event.free_seats() if registration.status in SEATED else None
+    status = _addon_status(context, event.need_of((body.category,)), free)
+    if status is AddOnStatus.FULL:
+        return refused(Refusal.FULL, f"there is no room in category {body.category!r}")
+    addon = _new_addon(context, registration, ticket, body.category, code)
+    addon.addon = AddOn(ticket.number, context.arrival, status)
+    if status is AddOnStatus.GIVEN:
+        addon = seated_addon(event, registration, addon, addon.price_minor, context.now_ms)
+    after = next_version(context, registration)
+    after.set_seats((*(seat for seat in registration.seats if seat.number != addon.number), addon))
+    return accepted(context.fact(FactKind.ADDON_CHOSEN, after, seat=addon.number))
 
 
-def choice_refused(context: Context, body: Register) -> Decided | None:
-    """Why these tickets and add-ons cannot be registered together, even if all places are free."""
-    if body.addons is UNSET and context.event.always_offers(body.categories):
-        return None
-    spec = context.event.event.spec
-    off_sale: str | None = None
-    wanted, plain = body.categories, body.addons is UNSET
-    if body.addons is not UNSET:
-        wanted = (*wanted, *(addon.category for addon in body.addons))
-    for key in wanted:
-        category = spec.category(key)
-        if category is None:
-            return refused(Refusal.UNKNOWN_CATEGORY, f"there is no category {key!r}")
-        if context.by_registrant and not on_sale(context, category):
-            off_sale = key
-        plain = plain and category.addon_to is None
-    if off_sale is not None:
-        return refused(Refusal.CATEGORY_NOT_ON_SALE, f"category {off_sale!r} is not on sale now")
-    if not 1 <= len(body.categories) <= spec.seats_per_registration:
-        return refused(
-            Refusal.PARTY_TOO_LARGE,
-            f"{len(body.categories)} seats; 1 to {spec.seats_per_registration} are allowed",
-        )
-    conflict = None if plain else next(_conflicts(context, body), None)
-    return None if conflict is None else refused(Refusal.ADDON_NOT_ALLOWED, conflict)
-
-
-def _conflicts(context: Context, body: Register) -> Iterator[str]:
-    for key in body.categories:
-        if not _is_ticket(context, key):
-            yield f"{key!r} is an add-on; choose it with a ticket"
-    chosen: dict[int, list[str]] = {}
-    for addon in addons_of(body):
-        if not 0 <= addon.seat < len(body.categories):
-            yield f"there is no ticket {addon.seat} for an add-on"
-            continue
-        theirs = chosen.setdefault(addon.seat, [])
-        conflict = addon_conflict(context, body.categories[addon.seat], theirs, addon.category)
-        if conflict is not None:
-            yield conflict
-        theirs.append(addon.category)
-
-
-def addon_conflict(context: Context, ticket: str, others: Sequence[str], key: str) -> str | None:
-    """Why a ticket of category `ticket` that has these other add-ons cannot have this one, if so."""
-    spec = context.event.event.spec
-    category = spec.category(key)
-    if category is None or not category.adds_to(ticket):
-        return f"{key!r} is not an add-on to {ticket!r}"
-    if key in others:
-        return f"the ticket has add-on {key!r} already"
-    if len(others) >= limits.ADDONS_PER_TICKET_MAX:
-        return f"a ticket can have {limits.ADDONS_PER_TICKET_MAX} add-ons"
-    for other in others:
-        known = spec.category(other)
-        if category.group is not None and known is not None and known.group == category.group:
-            return f"{key!r} and {other!r} cannot be chosen together"
-    return None
-
-
-def move_conflict(context: Context, found: Registration, seat: Seat, key: str) -> str | None:
-    """Why a seat cannot move to this category, if so: a ticket keeps its add-ons, and an add-on its
-    ticket."""
-    if seat.addon is not UNSET:
-        number = seat.addon.ticket
-        ticket = next(each.category for each in found.seats if each.number == number)
-        others = [each.category for each in addon_seats(found, number) if each is not seat]
-        return addon_conflict(context, ticket, others, key)
-    if not _is_ticket(context, key):
-        return f"{key!r} is an add-on, and the seat is a ticket"
-    spec = context.event.event.spec
-    for each in addon_seats(found, seat.number):
-        category = spec.category(each.category)
-        if category is not None and not category.adds_to(key):
-            return f"the ticket has add-on {each.category!r}, which does not go with {key!r}"
-    return None
-
-
-def addon_seats(registration: Registration, ticket: int) -> list[Seat]:
-    """The active add-ons to a ticket."""
-    return [seat for seat in registration.seats if seat.active and is_addon_to(seat, ticket)]
-
-
-def is_addon_to(seat: Seat, ticket: int) -> bool:
-    """Whether a seat is an add-on to this ticket."""
-    return seat.addon is not UNSET and seat.addon.ticket == ticket
-
-
-def _is_ticket(context: Context, key: str) -> bool:
+def _new_addon(
+    context: Context, registration: Registration, ticket: Seat, key: str, code: AccessCode | None
+) -> Seat:
+    """The seat of a new add-on. If the ticket had this add-on before, its seat number is reused, so that a
+    registration cannot grow without bound. A seat that bears a cancellation fee is not reused."""
     category = context.event.event.spec.category(key)
-    return category is not None and category.addon_to is None
+    assert category is not None, "an unknown category is refused"
+    reusable = (
+        seat.number
+        for seat in registration.seats
+        if is_addon_to(seat, ticket.number) and seat.category == key and not seat.kept_minor
+    )
+    addon = Seat(next(reusable, context.event.next_seat), key, price_with(code, category), category.currency)
+    if code is not None and code.opens((key,)):
+        addon.code = code.hash
+    return addon
 
 
-def chosen_addons(
-    context: Context, tickets: tuple[Seat, ...], body: Register, free: dict[str, int] | None
-) -> Iterator[Seat]:
-    """The seats of new add-ons. They take places from `free`; None while the tickets wait themselves."""
-    spec = context.event.event.spec
-    for number, chosen in enumerate(addons_of(body), context.event.next_seat + len(tickets)):
-        category = spec.category(chosen.category)
+def ordered_addons(context: Context, registration: Registration, body: Register) -> Iterator[Seat]:
+    """The add-ons of a new registration that has only its tickets so far."""
+    event, tickets, free = context.event, registration.seats, None
+    if registration.status in SEATED:
+        free = event.free_seats()
+        take_seats(free, event.need_of(body.categories))
+    for number, chosen in enumerate(body.addons or (), event.next_seat + len(tickets)):
+        category = event.event.spec.category(chosen.category)
         assert category is not None, "an unknown category is refused"
-        need = context.event.need_of((category.key,))
-        status = addon_status(context, need, free)
+        need = event.need_of((category.key,))
+        status = _addon_status(context, need, free)
         if status is AddOnStatus.GIVEN and free is not None:
-            for pool, count in need:
-                free[pool] -= count
-        seat = Seat(number, category.key, category.price_minor, category.currency)
-        seat.active = status is not AddOnStatus.FULL
-        seat.addon = AddOn(tickets[chosen.seat].number, context.arrival, status)
-        yield seat
+            take_seats(free, need)
+        addon = Seat(number, category.key, category.price_minor, category.currency)
+        addon.active = status is not AddOnStatus.FULL
+        addon.addon = AddOn(tickets[chosen.seat].number, context.arrival, status)
+        yield addon
 
 
-def addon_status(context: Context, need: Need, free: dict[str, int] | None) -> AddOnStatus:
-    """Whether an add-on gets a place, waits for one, or neither; `free` None: its ticket has no seat yet.
+def _addon_status(context: Context, need: Need, free: dict[str, int] | None) -> AddOnStatus:
+    """Whether an add-on gets a seat, waits for one, or neither. `free` is None while its ticket has no seat.
 
     Each kind of add-on has a waitlist of its own, as long as that of the event.
     """
     event = context.event
-    if free is not None and has_room(free, need) and not must_queue_where_short(event, need, free):
+    if free is not None and has_room(free, need) and not must_queue(event, need, free):
         return AddOnStatus.GIVEN
     waitlist = event.event.spec.waitlist
     if waitlist is None or not could_ever_fit(event, need):
         return AddOnStatus.FULL
     return AddOnStatus.WAITING if event.waiting.addons_for(need) < waitlist.size else AddOnStatus.FULL
+
+
+def combination_refusal(context: Context, body: Register) -> Decided | None:
+    """Why the tickets and add-ons of a new registration do not go together."""
+    if body.addons is UNSET and context.event.always_offers(body.categories):
+        return None
+    for key in body.categories:
+        if not _is_ticket(context, key):
+            return refused(Refusal.ADDON_NOT_ALLOWED, f"{key!r} is an add-on; choose it with a ticket")
+    addons_by_ticket: dict[int, list[str]] = {}
+    for addon in body.addons or ():
+        if not 0 <= addon.seat < len(body.categories):
+            return refused(Refusal.ADDON_NOT_ALLOWED, f"there is no ticket {addon.seat} for an add-on")
+        other_addons = addons_by_ticket.setdefault(addon.seat, [])
+        if conflict := addon_conflict(context, body.categories[addon.seat], other_addons, addon.category):
+            return refused(Refusal.ADDON_NOT_ALLOWED, conflict)
+        other_addons.append(addon.category)
+    return None
+
+
+def addon_conflict(context: Context, ticket_key: str, other_addons: Sequence[str], key: str) -> str | None:
+    """Why a ticket that has these other add-ons cannot have this one. All are named by category."""
+    spec = context.event.event.spec
+    category = spec.category(key)
+    if category is None or not category.adds_to(ticket_key):
+        return f"{key!r} is not an add-on to {ticket_key!r}"
+    if key in other_addons:
+        return f"the ticket has add-on {key!r} already"
+    if len(other_addons) >= limits.ADDONS_PER_TICKET_MAX:
+        return f"a ticket can have {limits.ADDONS_PER_TICKET_MAX} add-ons"
+    for other_key in other_addons:
+        other = spec.category(other_key)
+        if category.group is not None and other is not None and other.group == category.group:
+            return f"{key!r} and {other_key!r} cannot be chosen together"
+    return None
+
+
+def move_conflict(
+    context: Context, registration: Registration, ticket: Seat, seat: Seat, key: str
+) -> str | None:
+    """Why `seat`, which is `ticket` or one of its add-ons, cannot move to the category `key`."""
+    addons = addon_seats(registration, ticket.number)
+    if seat.addon is not UNSET:
+        other_addons = [addon.category for addon in addons if addon is not seat]
+        return addon_conflict(context, ticket.category, other_addons, key)
+    if not _is_ticket(context, key):
+        return f"{key!r} is an add-on, and the seat is a ticket"
+    for addon in addons:
+        category = context.event.event.spec.category(addon.category)
+        if category is not None and not category.adds_to(key):
+            return f"the ticket has add-on {addon.category!r}, which does not go with {key!r}"
+    return None
+
+
+def _is_ticket(context: Context, key: str) -> bool:
+    category = context.event.event.spec.category(key)
+    return category is not None and category.addon_to is None

@@ -1,27 +1,27 @@
-"""Checks whether a person may register, before seats are considered. The first reason to refuse counts."""
+"""Checks whether a person may register or choose a category, before free seats are considered.
+
+Each `…_refusal` function returns the first reason to refuse, or None.
+"""
 
 from __future__ import annotations
 
 from msgspec import UNSET
 
-from veltrix.domain.codes import find_code, times_used
+from veltrix.domain import limits
+from veltrix.domain.codes import find_code, ordered_minor, times_used
 from veltrix.domain.commands import Register
 from veltrix.domain.event import AccessCode, Category, EventStatus
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import Seat
+from veltrix.domain.registration import PaymentMethod, Seat
 from veltrix.domain.rules.context import Context, refused
+from veltrix.domain.rules.events import finished_refusal
 
 
-def closed_to(context: Context) -> Decided | None:
-    """Why the event accepts no registrations now. Windows do not apply to organizers."""
+def closed_refusal(context: Context) -> Decided | None:
+    """Why the event accepts no registrations now. Registration windows do not apply to organizers."""
     event = context.event.event
-    status = event.status
-    if status is not EventStatus.OPEN:
-        if status is EventStatus.CANCELLED:
-            return refused(Refusal.EVENT_CANCELLED, "the event is cancelled")
-        if status is EventStatus.ENDED:
-            return refused(Refusal.EVENT_ENDED, "the event has ended")
-        return refused(Refusal.NOT_OPEN, f"the event is {status}")
+    if event.status is not EventStatus.OPEN:
+        return finished_refusal(event) or refused(Refusal.NOT_OPEN, f"the event is {event.status}")
     windows = event.spec.windows
     if not context.by_registrant or not windows:
         return None
@@ -32,8 +32,18 @@ def closed_to(context: Context) -> Decided | None:
     return refused(Refusal.WINDOW_OVER, "registration is over")
 
 
-def access_refused(context: Context, body: Register) -> Decided | None:
-    """Why the access code is refused. Organizers need none."""
+def code_refusal(context: Context, body: Register) -> Decided | None:
+    """Why the access code is invalid or missing. Organizers need none."""
+    spec = context.event.event.spec
+    if not (spec.access_codes or spec.code_batches or context.event.locked):
+        return None
+    if spec.codes_by_category:
+        return _category_code_refusal(context, body)
+    return _event_code_refusal(context, body)
+
+
+def _event_code_refusal(context: Context, body: Register) -> Decided | None:
+    """For events in which any code locks the whole event. A registration is one use."""
     spec = context.event.event.spec
     if not spec.access_codes or not context.by_registrant:
         return None
@@ -49,38 +59,31 @@ def access_refused(context: Context, body: Register) -> Decided | None:
     return None
 
 
-def code_refused(context: Context, body: Register) -> Decided | None:
-    """Why the access code is refused, or is missing, where codes lock only their categories.
-
-    A ticket with its add-ons is one use.
-    """
-    event, spec = context.event, context.event.event.spec
-    if not (spec.access_codes or spec.code_batches or event.locked):
-        return None
-    if not spec.codes_by_category:
-        return access_refused(context, body)
+def _category_code_refusal(context: Context, body: Register) -> Decided | None:
+    """For events in which a code locks only its categories. A ticket with its add-ons is one use."""
+    event = context.event
     locked = event.locked if context.by_registrant else frozenset()
     if body.access_code is None and not locked:
         return None
     tickets = [{key} for key in body.categories]
-    for addon in () if body.addons is UNSET else body.addons:
+    for addon in body.addons or ():
         if 0 <= addon.seat < len(tickets):
             tickets[addon.seat].add(addon.category)
-    needing = tickets if "" in locked else [wanted & locked for wanted in tickets if wanted & locked]
+    needing = tickets if "" in locked else [keys & locked for keys in tickets if keys & locked]
     if body.access_code is None:
         return refused(Refusal.ACCESS_CODE_REQUIRED, "registration needs an access code") if needing else None
-    code = find_code(spec, body.access_code)
+    code = find_code(event.event.spec, body.access_code)
     if code is None:
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is unknown")
     if code.valid is not None and not code.valid.contains(context.now_ms):
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not valid now")
-    if not all(code.unlocks(wanted) for wanted in needing):
+    if not all(code.unlocks(keys) for keys in needing):
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not for these categories")
-    if code.uses is None or not any(code.opens((key,)) for wanted in tickets for key in wanted):
+    if code.uses is None or not any(code.opens((key,)) for keys in tickets for key in keys):
         return None
-    left = max(0, code.uses - times_used(event.code_uses, code.hash))
-    if left < max(1, len(needing)):
-        return refused(Refusal.ACCESS_CODE_USED_UP, f"the access code is left for {left} tickets")
+    uses_left = max(0, code.uses - times_used(event.code_uses, code.hash))
+    if uses_left < max(1, len(needing)):
+        return refused(Refusal.ACCESS_CODE_USED_UP, f"the access code is left for {uses_left} tickets")
     return None
 
 
@@ -92,24 +95,7 @@ def ticket_code(context: Context, ticket: Seat) -> AccessCode | None:
     return code
 
 
-def offer_refused(context: Context, key: str, code: AccessCode | None) -> Decided | None:
-    """Why a seat of this category cannot be had by somebody who is registered already, with this code."""
-    category = context.event.event.spec.category(key)
-    if category is None:
-        return refused(Refusal.UNKNOWN_CATEGORY, f"there is no category {key!r}")
-    if not context.by_registrant:
-        return None
-    if not on_sale(context, category):
-        return refused(Refusal.CATEGORY_NOT_ON_SALE, f"category {key!r} is not on sale now")
-    if key in context.event.locked and (code is None or not code.unlocks((key,))):
-        return refused(
-            Refusal.CATEGORY_NOT_ON_SALE, f"category {key!r} is only for people with a code for it"
-        )
-    return None
-
-
-def form_refused(context: Context, version: int) -> Decided | None:
-    """Why answers to this form version are not accepted."""
+def form_refusal(context: Context, version: int) -> Decided | None:
     form = context.event.event.spec.form
     if not form.min_version <= version <= form.version:
         return refused(
@@ -119,41 +105,105 @@ def form_refused(context: Context, version: int) -> Decided | None:
     return None
 
 
-def party_refused(context: Context, body: Register) -> Decided | None:
-    """Why these seats cannot be registered together, even if all are free."""
+def party_refusal(context: Context, body: Register) -> Decided | None:
+    """Why the categories are not on sale, or the number of tickets is not allowed."""
+    if body.addons is UNSET and context.event.always_offers(body.categories):
+        return None
     spec = context.event.event.spec
     off_sale: str | None = None
-    for key in body.categories:
+    for key in (*body.categories, *(addon.category for addon in body.addons or ())):
         category = spec.category(key)
         if category is None:
             return refused(Refusal.UNKNOWN_CATEGORY, f"there is no category {key!r}")
-        if context.by_registrant and not on_sale(context, category):
+        if context.by_registrant and not _is_on_sale(context, category):
             off_sale = key
     if off_sale is not None:
         return refused(Refusal.CATEGORY_NOT_ON_SALE, f"category {off_sale!r} is not on sale now")
     if not 1 <= len(body.categories) <= spec.seats_per_registration:
-        return refused(
-            Refusal.PARTY_TOO_LARGE,
-            f"{len(body.categories)} seats; 1 to {spec.seats_per_registration} are allowed",
-        )
+        detail = f"{len(body.categories)} seats; 1 to {spec.seats_per_registration} are allowed"
+        return refused(Refusal.PARTY_TOO_LARGE, detail)
     return None
 
 
-def person_refused(context: Context, person: str, seats: int) -> Decided | None:
-    """Why this person cannot get so many more seats."""
+def category_refusal(context: Context, key: str, code: AccessCode | None) -> Decided | None:
+    """Why an existing ticket with this access code cannot get a seat of the category."""
+    category = context.event.event.spec.category(key)
+    if category is None:
+        return refused(Refusal.UNKNOWN_CATEGORY, f"there is no category {key!r}")
+    if not context.by_registrant:
+        return None
+    if not _is_on_sale(context, category):
+        return refused(Refusal.CATEGORY_NOT_ON_SALE, f"category {key!r} is not on sale now")
+    if key in context.event.locked and (code is None or not code.unlocks((key,))):
+        detail = f"category {key!r} is only for people with a code for it"
+        return refused(Refusal.CATEGORY_NOT_ON_SALE, detail)
+    return None
+
+
+def _is_on_sale(context: Context, category: Category) -> bool:
+    return category.window is None or category.window.contains(context.now_ms)
+
+
+def price_refusal(context: Context, body: Register) -> Decided | None:
+    """Why a price that the buyer chose is not accepted. The minimum does not apply to organizers."""
+    if body.prices is UNSET:
+        return None
+    for key, price_minor in zip(body.categories, body.prices, strict=False):
+        category = context.event.event.spec.category(key)
+        if price_minor is None or category is None:
+            continue
+        if category.minimum_minor is None:
+            return refused(Refusal.PRICE_REFUSED, f"category {key!r} has a fixed price")
+        minimum_minor = category.minimum_minor if context.by_registrant else 0
+        if not minimum_minor <= price_minor <= limits.PRICE_MAX_MINOR:
+            return refused(Refusal.PRICE_REFUSED, f"category {key!r} costs at least {minimum_minor}")
+    return None
+
+
+def payment_method_refusal(context: Context, body: Register) -> Decided | None:
+    if body.payment is not UNSET:
+        if body.payment not in offered_methods(context):
+            return refused(Refusal.PAYMENT_REFUSED, f"{body.payment} is not offered")
+    elif (
+        body.visit is UNSET
+        and context.by_registrant
+        and bank_transfers_ended(context)
+        and any(ordered_minor(context.event.event.spec, body))
+    ):
+        return refused(Refusal.PAYMENT_REFUSED, "it is too late for a transfer")
+    return None
+
+
+def offered_methods(context: Context) -> list[PaymentMethod]:
+    """The payment methods that are offered now. The first one is the default."""
+    spec = context.event.event.spec
+    terms, methods = spec.payment, []
+    if terms is None:
+        return []
+    if terms.online is not None:
+        methods.append(PaymentMethod.ONLINE)
+    if terms.transfer is not None and terms.transfer.offered(context.now_ms, spec.starts_ms()):
+        methods.append(PaymentMethod.TRANSFER)
+    if terms.at_door:
+        methods.append(PaymentMethod.AT_DOOR)
+    return methods
+
+
+def bank_transfers_ended(context: Context) -> bool:
+    """Whether bank transfer was the only payment method, and it is too late for one."""
+    terms = context.event.event.spec.payment
+    return terms is not None and terms.transfer is not None and not offered_methods(context)
+
+
+def person_limit_refusal(context: Context, person: str, tickets: int) -> Decided | None:
+    """Why the person cannot get so many more tickets."""
     spec = context.event.event.spec
     if not spec.limits_people:
         return None
-    has = context.event.person(person)
-    if spec.one_per_email and has.registrations:
+    holdings = context.event.person(person)
+    if spec.one_per_email and holdings.registrations:
         return refused(Refusal.ALREADY_REGISTERED, "this e-mail address has a registration")
-    if spec.seats_per_person is not None and has.seats + seats > spec.seats_per_person:
-        return refused(
-            Refusal.SEATS_PER_PERSON, f"{has.seats} seats are held; {spec.seats_per_person} are allowed"
-        )
+    if spec.seats_per_person is not None and holdings.seats + tickets > spec.seats_per_person:
+        detail = f"{holdings.seats} seats are held; {spec.seats_per_person} are allowed"
+        return refused(Refusal.SEATS_PER_PERSON, detail)
     return None
-
-
-def on_sale(context: Context, category: Category) -> bool:
-    """Whether the category's own window is open."""
-    return category.window is None or category.window.contains(context.now_ms)

@@ -27,14 +27,21 @@ class Context:
     now_ms: int
     by_registrant: bool
 
-    def fact(self, kind: FactKind, registration: Registration, *, seat: int | None = None) -> Fact:
+    def fact(
+        self,
+        kind: FactKind,
+        registration: Registration,
+        *,
+        seat: int | None = None,
+        reason: str | None = None,
+    ) -> Fact:
         """A fact about a registration of this event."""
         event = self.event.event
-        return Fact(kind, event.id, event.organizer, registration, None, seat)
+        return Fact(kind, event.id, event.organizer, registration, None, seat, None, None, reason)
 
-    def event_fact(self, kind: FactKind, after: Event) -> Fact:
+    def event_fact(self, kind: FactKind, after: Event, *, reason: str | None = None) -> Fact:
         """A fact about the event itself."""
-        return Fact(kind, after.id, after.organizer, None, after)
+        return Fact(kind, after.id, after.organizer, None, after, reason=reason)
 
 
 def refused(refusal: Refusal, detail: str) -> Decided:

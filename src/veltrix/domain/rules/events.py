@@ -1,38 +1,38 @@
-"""The steps for commands about events."""
+"""Rules for the life cycle of an event: create, change, open, close, cancel, end, delete, and remind."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import fields, replace
+from typing import Any, Final
 
 from veltrix.domain.commands import (
     CancelEvent,
     ChangeEvent,
     CloseEvent,
-    Command,
     ContinuePromotions,
     CreateEvent,
+    DeleteEvent,
     EndEvent,
-    ErasePerson,
     OpenEvent,
     Remind,
 )
 from veltrix.domain.event import Event, EventSpec, EventStatus
 from veltrix.domain.event_validation import check_change, check_spec
-from veltrix.domain.facts import Fact, FactKind
+from veltrix.domain.facts import FactKind
 from veltrix.domain.identifiers import EVENT, entity_id
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.recorded_faults import recorded
 from veltrix.domain.rules.context import Context, accepted, refused
 
+_DELETABLE: Final = frozenset({EventStatus.DRAFT, EventStatus.CANCELLED})
+
 
 def create_event(context: Context, body: CreateEvent) -> Decided:
     """Create a draft, unless the organizer already has an event with that slug."""
-    taken = context.state.slugs.get((context.envelope.organizer, body.spec.slug))
-    if taken is not None:
-        return refused(Refusal.SLUG_TAKEN, f"slug {body.spec.slug!r} is event {taken}")
-    faults = check_spec(body.spec)
-    if faults:
+    slug_owner = context.state.slugs.get((context.envelope.organizer, body.spec.slug))
+    if slug_owner is not None:
+        return refused(Refusal.SLUG_TAKEN, f"slug {body.spec.slug!r} is event {slug_owner}")
+    if faults := check_spec(body.spec):
         return refused(Refusal.INVALID_CHANGE, recorded(faults[0]))
     event = Event(
         id=entity_id(EVENT, context.now_ms, context.state.partition, context.envelope.id),
@@ -46,44 +46,47 @@ def create_event(context: Context, body: CreateEvent) -> Decided:
 
 
 def change_event(context: Context, body: ChangeEvent) -> Decided:
-    """Replace the specification, if it did not change meanwhile and nobody loses a seat or category."""
-    event = context.event.event
+    """Replace the specification. An ended or cancelled event can only be archived or unarchived.
+
+    A new offer of full refunds applies to everybody who has registered by now.
+    """
+    event, spec = context.event.event, body.spec
     if event.version != body.if_version:
-        return refused(
-            Refusal.VERSION_CONFLICT, f"the event has version {event.version}, not {body.if_version}"
-        )
-    over = _over(event)
-    if over is not None:
-        return over
-    faults = check_change(event.spec, body.spec, published=event.status is not EventStatus.DRAFT)
-    if faults:
+        detail = f"the event has version {event.version}, not {body.if_version}"
+        return refused(Refusal.VERSION_CONFLICT, detail)
+    if spec.full_refund is not None and not spec.full_refund.before_ms:
+        spec = replace(spec, full_refund=replace(spec.full_refund, before_ms=context.now_ms))
+    changed = _changed_fields(event.spec, spec)
+    if refusal := finished_refusal(event):
+        if changed != "archived":
+            return refusal
+        after = replace(
+            event, spec=spec, version=event.version + 1
+        )  # `changed_ms` says when it was cancelled
+    elif faults := check_change(event.spec, spec, published=event.status is not EventStatus.DRAFT):
         return refused(Refusal.INVALID_CHANGE, recorded(faults[0]))
-    changed = changed_fields(event.spec, body.spec)
-    if not changed:
+    elif not changed:
         return accepted()
-    fact = context.event_fact(FactKind.EVENT_CHANGED, _after(context, spec=body.spec))
-    fact.reason = changed
-    return accepted(fact)
+    else:
+        after = _next_version(context, spec=spec)
+    return accepted(context.event_fact(FactKind.EVENT_CHANGED, after, reason=changed))
 
 
 def open_event(context: Context, body: OpenEvent) -> Decided:
-    """Open the event; does nothing if it is open."""
-    return _to(context, EventStatus.OPEN, FactKind.EVENT_OPENED)
+    return _change_status(context, EventStatus.OPEN, FactKind.EVENT_OPENED)
 
 
 def close_event(context: Context, body: CloseEvent) -> Decided:
-    """Close an open event."""
     if context.event.event.status is EventStatus.DRAFT:
         return refused(Refusal.NOT_OPEN, "a draft cannot be closed; open it first")
-    return _to(context, EventStatus.CLOSED, FactKind.EVENT_CLOSED)
+    return _change_status(context, EventStatus.CLOSED, FactKind.EVENT_CLOSED)
 
 
 def cancel_event(context: Context, body: CancelEvent) -> Decided:
-    """Cancel the event with a single fact. The notices to all its people follow from it."""
-    event = context.event.event
-    if event.status is EventStatus.CANCELLED:
+    """Cancel the event with a single fact. The notices to all attendees follow from it."""
+    if context.event.event.status is EventStatus.CANCELLED:
         return accepted()
-    return _to(context, EventStatus.CANCELLED, FactKind.EVENT_CANCELLED)
+    return _change_status(context, EventStatus.CANCELLED, FactKind.EVENT_CANCELLED)
 
 
 def end_event(context: Context, body: EndEvent) -> Decided:
@@ -91,16 +94,28 @@ def end_event(context: Context, body: EndEvent) -> Decided:
     event = context.event.event
     if event.status is EventStatus.ENDED:
         return accepted()
-    over = _over(event)
-    if over is not None:
-        return over
+    if refusal := finished_refusal(event):
+        return refusal
     if event.status is EventStatus.DRAFT:
         return refused(Refusal.NOT_OPEN, "a draft never took place")
     if context.now_ms < event.spec.ends_ms():
-        return refused(
-            Refusal.NOT_ENDED_YET, f"the event ends at {event.spec.ends_local} {event.spec.time_zone}"
-        )
-    return _to(context, EventStatus.ENDED, FactKind.EVENT_ENDED)
+        detail = f"the event ends at {event.spec.ends_local} {event.spec.time_zone}"
+        return refused(Refusal.NOT_ENDED_YET, detail)
+    return _change_status(context, EventStatus.ENDED, FactKind.EVENT_ENDED)
+
+
+def delete_event(context: Context, body: DeleteEvent) -> Decided:
+    """Delete a draft or a cancelled event that nobody registered for.
+
+    Its slug is replaced by one that nobody can choose, so that another event can use it.
+    """
+    event = context.event.event
+    if event.status not in _DELETABLE:
+        return refused(Refusal.NOT_DELETABLE, f"the event is {event.status}")
+    if context.event.next_seat > 1:
+        return refused(Refusal.NOT_DELETABLE, "somebody registered for the event")
+    after = _next_version(context, spec=replace(event.spec, slug=f"~{event.id}"), status=EventStatus.DELETED)
+    return accepted(context.event_fact(FactKind.EVENT_DELETED, after))
 
 
 def remind(context: Context, body: Remind) -> Decided:
@@ -109,24 +124,32 @@ def remind(context: Context, body: Remind) -> Decided:
     due_ms = event.remind_ms()
     if due_ms is None or not due_ms <= context.now_ms < event.spec.starts_ms():
         return accepted()
-    return accepted(context.event_fact(FactKind.EVENT_REMINDED, _after(context, reminded_ms=context.now_ms)))
-
-
-def erase_person(context: Context, body: ErasePerson) -> Decided:
-    """Record the erasure. The relay then destroys the keys in the vault."""
-    event = context.event.event
-    return accepted(Fact(FactKind.PERSON_ERASED, event.id, event.organizer, person=body.person))
+    after = _next_version(context, reminded_ms=context.now_ms)
+    return accepted(context.event_fact(FactKind.EVENT_REMINDED, after))
 
 
 def continue_promotions(context: Context, body: ContinuePromotions) -> Decided:
-    """Does nothing itself: due promotions are made before every command."""
+    """Does nothing itself: the decider makes the promotions that are due around every command."""
     return accepted()
 
 
-def changed_fields(before: EventSpec, after: EventSpec) -> str:
+def has_passed(event: Event, now_ms: int) -> bool:
+    """Whether the event is over or cancelled, so that nobody needs a ticket for it."""
+    return event.status is EventStatus.CANCELLED or event.spec.ends_ms() <= now_ms
+
+
+def finished_refusal(event: Event) -> Decided | None:
+    if event.status is EventStatus.CANCELLED:
+        return refused(Refusal.EVENT_CANCELLED, "the event is cancelled")
+    if event.status is EventStatus.ENDED:
+        return refused(Refusal.EVENT_ENDED, "the event has ended")
+    return None
+
+
+def _changed_fields(before: EventSpec, after: EventSpec) -> str:
     """The names of the changed fields, so that consumers need no history to know what changed.
 
-    Compares them as text, because the order of a question's choices matters.
+    Values are compared as text, because the order of a question's choices matters.
     """
     return ",".join(
         field.name
@@ -135,43 +158,14 @@ def changed_fields(before: EventSpec, after: EventSpec) -> str:
     )
 
 
-def _over(event: Event) -> Decided | None:
-    if event.status is EventStatus.CANCELLED:
-        return refused(Refusal.EVENT_CANCELLED, "the event is cancelled")
-    if event.status is EventStatus.ENDED:
-        return refused(Refusal.EVENT_ENDED, "the event has ended")
-    return None
-
-
-def _to(context: Context, status: EventStatus, kind: FactKind) -> Decided:
-    event = context.event.event
-    over = _over(event)
-    if over is not None:
-        return over
-    if event.status is status:
+def _change_status(context: Context, status: EventStatus, kind: FactKind) -> Decided:
+    if refusal := finished_refusal(context.event.event):
+        return refusal
+    if context.event.event.status is status:
         return accepted()
-    return accepted(context.event_fact(kind, _after(context, status=status)))
+    return accepted(context.event_fact(kind, _next_version(context, status=status)))
 
 
-def _after(context: Context, **changes: object) -> Event:
+def _next_version(context: Context, **changes: Any) -> Event:
     event = context.event.event
-    return replace(event, version=event.version + 1, changed_ms=context.now_ms, **changes)  # type: ignore[arg-type] # the fields' names are checked by the dataclass
-
-
-STEPS: dict[type[Command], Callable[[Context, Command], Decided]] = {
-    CreateEvent: create_event,  # type: ignore[dict-item] # each step takes the command it is filed under
-    ChangeEvent: change_event,  # type: ignore[dict-item]
-    OpenEvent: open_event,  # type: ignore[dict-item]
-    CloseEvent: close_event,  # type: ignore[dict-item]
-    CancelEvent: cancel_event,  # type: ignore[dict-item]
-    EndEvent: end_event,  # type: ignore[dict-item]
-    ErasePerson: erase_person,  # type: ignore[dict-item]
-    ContinuePromotions: continue_promotions,  # type: ignore[dict-item]
-}
-"""Rules version 1."""
-
-STEPS_2: dict[type[Command], Callable[[Context, Command], Decided]] = {
-    **STEPS,
-    Remind: remind,  # type: ignore[dict-item] # each step takes the command it is filed under
-}
-"""Rules version 2 adds reminders."""
+    return replace(event, version=event.version + 1, changed_ms=context.now_ms, **changes)

@@ -1,16 +1,15 @@
-"""The steps of rules versions 7 to 10 for invoices.
+"""Rules for issuing invoices and for keeping them correct.
 
-Somebody asks for the first one, when they register or later. From then on, a decision that changes what the
-registration has to pay also corrects its invoice: by a cancellation, and mostly by a new one. An invoice for
-several dates is the exception: other processes may decide them, so whoever knows all asks for its correction.
+The buyer asks for the first invoice, when registering or later. From then on, every fact that changes what is
+charged also issues a credit note, and usually a new invoice. An invoice for several occurrences is corrected
+only by a command, because other processes may decide those occurrences.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
-from typing import Final
 from zoneinfo import ZoneInfo
 
 from msgspec import UNSET, UnsetType
@@ -20,7 +19,6 @@ from veltrix.domain.commands import Actor, IssueInvoice
 from veltrix.domain.event import EventSpec
 from veltrix.domain.facts import INVOICE_ISSUED, MISTAKEN, Fact, FactKind
 from veltrix.domain.money.invoicing import (
-    KEPT_IN_PART,
     box_of,
     invoice_lines,
     is_shared,
@@ -34,7 +32,6 @@ from veltrix.domain.money.invoicing import (
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.passes import service_time
 from veltrix.domain.registration import (
-    OTHER_DATES_BEFORE_9,
     EncryptedPayload,
     Invoice,
     InvoiceLine,
@@ -43,252 +40,222 @@ from veltrix.domain.registration import (
     Registration,
     RegistrationStatus,
 )
-from veltrix.domain.rules.common import after_change, find_any_registration
 from veltrix.domain.rules.context import Context, accepted, refused
+from veltrix.domain.rules.lookup import find_any_registration, next_version, payment_of
 from veltrix.domain.state import EventState
 
-INVOICES: Final = 7
-"""The rules version from which on people get invoices."""
-
-ALWAYS_DUE: Final = 8
-"""The rules version from which on an invoice says until when to pay, also if nothing is held."""
-
-CORRECTED_ON_REQUEST: Final = 9
-"""The rules version from which on an invoice for several dates waits for a request to correct it, and such a
-request of Veltrix itself is for whoever had the invoice before."""
-
-IN_PARTS: Final = 9
-"""The rules version from which on a correction leaves the lines of tickets that were passed on to their new
-registrations. Before, both cancelled them."""
-
-AFTER_GIVING_BACK: Final = 10
-"""The rules version from which on what is kept has the day that it had on earlier documents, and an invoice
-for several dates waits for a request also after it was cancelled."""
-
 
 @dataclass(frozen=True, slots=True)
-class _Others:
-    """What an invoice says about other dates, and what was paid for them."""
+class _Draft:
+    """What a new invoice has apart from the registration's own lines.
 
-    lines: tuple[InvoiceLine, ...] = ()
-    paid_minor: int = 0
-
-
-_NO_OTHERS: Final = _Others()
-
-
-def issue_invoice(context: Context, body: IssueInvoice) -> Decided:
-    """Write an invoice, also after the event was cancelled. One that holds is cancelled before."""
-    found = find_any_registration(context, body.registration)
-    if isinstance(found, Decided):
-        return found
-    if context.envelope.seat is not None:
-        return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not show what others pay")
-    if found.is_practice:
-        return refused(Refusal.PAYMENT_REFUSED, "nobody paid for practice tickets")
-    corrects = context.envelope.actor is Actor.SYSTEM and context.state.rules_version >= CORRECTED_ON_REQUEST
-    if len(found.invoices or ()) >= limits.INVOICES_ASKED_MAX and not corrects:
-        return refused(Refusal.PAYMENT_REFUSED, f"it has {limits.INVOICES_ASKED_MAX} invoices already")
-    after = after_change(context, found)
-    others = _Others(body.others or (), body.others_paid_minor or 0)
-    head = _Head(body.prefix, body.language, after.holder, body.box, others, body.elsewhere or ())
-    if corrects:  # the first one is that of the order
-        holder = found.invoices[-1].holder if found.invoices else 1
-        head = replace(head, holder=holder, elsewhere=passed_seats(found))
-    _write(context.event, after, context.now_ms, head, context.state.rules_version)
-    if after.invoices == found.invoices:
-        return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}, and nothing was paid for it")
-    fact = context.fact(FactKind.REGISTRATION_CHANGED, after)
-    fact.reason = INVOICE_ISSUED
-    return accepted(fact)
-
-
-def correct_invoice(event: EventState, fact: Fact, now_ms: int, rules_version: int) -> None:
-    """Let the registration's invoice say what it has to pay after this fact."""
-    after = fact.registration
-    if after is None:
-        return
-    known = event.registrations.get(after.id)
-    if known is not None and len(known.invoices or ()) > len(after.invoices or ()):
-        after.invoices = known.invoices  # an earlier fact of this decision wrote or corrected it
-        after.invoice_wish = UNSET
-    if after.invoices is UNSET:
-        _write_wished(event, after, now_ms, rules_version)
-        return
-    last = after.invoices[-1]
-    if rules_version >= CORRECTED_ON_REQUEST and is_shared(after):
-        return
-    if rules_version >= AFTER_GIVING_BACK and was_shared(after):
-        return
-    others = _NO_OTHERS if last.cancels or rules_version >= CORRECTED_ON_REQUEST else _copied(last)
-    charged = invoice_lines(event.event, after, last.language, rules_version)
-    same = says_the_same(() if last.cancels else last.lines, (*charged, *others.lines))
-    if not same or (rules_version >= KEPT_IN_PART and _thanks_for_nothing(fact, after, last)):
-        head = _Head(last.prefix, last.language, last.holder, others=others, elsewhere=passed_seats(after))
-        _write(event, after, now_ms, head, rules_version)
-
-
-def _copied(last: Invoice) -> _Others:
-    """What a correction took over from the invoice before, until rules version 8. That was wrong from an
-    event's thousandth ticket on, which was charged once more with every change. Old logs replay so."""
-    lines = tuple(line for line in last.lines if line.seats[0] >= OTHER_DATES_BEFORE_9)
-    return _Others(lines, last.others_paid_minor or 0)
-
-
-def _thanks_for_nothing(fact: Fact, after: Registration, last: Invoice) -> bool:
-    """Whether the invoice says that it is paid, and that was a mistake."""
-    paid_minor = 0 if after.payment is UNSET else after.payment.paid_minor
-    said = not last.cancels and last.paid_minor >= last.total_minor()
-    return (
-        fact.reason == MISTAKEN and said and paid_minor + (last.others_paid_minor or 0) < last.total_minor()
-    )
-
-
-def _write_wished(event: EventState, after: Registration, now_ms: int, rules_version: int) -> None:
-    """Write the invoice that somebody asked for when they registered, once they have to pay or have paid.
-
-    An online payment that nobody completes needs none. The next holder gets none: they did not ask.
+    `other_lines` and `others_paid_minor` are those of other occurrences. The lines of `excluded_seats` are
+    neither credited nor invoiced again: the registrations that these were transferred to correct them.
     """
-    wish, payment = after.invoice_wish, after.payment
-    if wish is UNSET or wish.together:
-        return
-    if after.is_passed_on:
-        after.invoice_wish = UNSET
-        return
-    if wish.receipt is True and after.payment_state() is PaymentState.DUE:
-        return
-    awaits_money = payment is not UNSET and payment.method is PaymentMethod.TRANSFER
-    if after.status is RegistrationStatus.CONFIRMED or (
-        after.status is RegistrationStatus.HELD and awaits_money
-    ):
-        lines = invoice_lines(event.event, after, wish.language, rules_version)
-        if any(line.price_minor for line in lines) and not after.is_practice:
-            head = _Head(wish.prefix, wish.language, after.holder, wish.box)
-            _write(event, after, now_ms, head, rules_version)
-
-
-def pass_on_invoice(decided: Decided) -> None:
-    """Give the invoice of a ticket that was passed on to the ticket's new registration, so that it is
-    corrected if the new holder gets the money back, and nobody gets another one for the same ticket."""
-    given = next((fact for fact in decided.facts if fact.kind is FactKind.REGISTRATION_TRANSFERRED), None)
-    received = next((fact for fact in decided.facts if fact.kind is FactKind.REGISTRATION_RECEIVED), None)
-    if given is None or given.previous is None or received is None or received.registration is None:
-        return
-    before, new = given.previous, received.registration
-    invoice, ticket = open_invoice(before), given.seat
-    if invoice is None:
-        return
-    going = [seat for seat in before.seats if seat.active and seat.number == ticket]
-    going += [seat for seat in before.seats if seat.active and seat.addon and seat.addon.ticket == ticket]
-    numbers = {old.number: seat.number for old, seat in zip(going, new.seats, strict=True)}
-    lines = tuple(
-        replace(line, seats=tuple(numbers[seat] for seat in line.seats if seat in numbers))
-        for line in invoice.lines
-        if not numbers.keys().isdisjoint(line.seats)
-    )
-    if lines:
-        box = box_of(before)
-        new.invoices = (replace(invoice, lines=lines, box=box, received=True, holder=0),)
-
-
-@dataclass(frozen=True, slots=True)
-class _Head:
-    """What invoices have apart from what is paid for. A correction has that of the invoice before. The
-    lines of the seats `elsewhere` are neither cancelled nor written again."""
 
     prefix: str
     language: str
     holder: int
     box: EncryptedPayload | UnsetType = UNSET
-    others: _Others = _NO_OTHERS
-    elsewhere: Sequence[int] = ()
+    other_lines: tuple[InvoiceLine, ...] = ()
+    others_paid_minor: int = 0
+    excluded_seats: Sequence[int] = ()
 
 
-def _write(event: EventState, after: Registration, now_ms: int, head: _Head, rules_version: int) -> None:
-    """Add a cancellation of the invoice that holds, and a new one if there is something to pay for."""
-    spec, written, number = event.event.spec, list(after.invoices or ()), event.invoices + 1
-    date, holds = _local_date(spec, now_ms), open_invoice(after)
-    lines, others = invoice_lines(event.event, after, head.language, rules_version), head.others
-    before = written if rules_version >= AFTER_GIVING_BACK else []
-    lines, starts, ends = _dated(lines, others.lines, service_time(spec, after), before)
-    if rules_version >= IN_PARTS:
-        lines, holds = without_seats(lines, head.elsewhere), _part_of(holds, head.elsewhere)
-    if holds is not None:
-        cancellation = replace(holds, number=number, date=date, cancels=True, about=holds.name)
-        cancellation = replace(cancellation, due=UNSET, received=UNSET, box=UNSET, version=after.version)
-        written.append(cancellation)
+def issue_invoice(context: Context, body: IssueInvoice) -> Decided:
+    """Issue an invoice, even for a cancelled event. An existing one is credited first.
+
+    A command from the system is a correction, which stays with the recipient of the previous invoice.
+    """
+    registration = find_any_registration(context, body.registration)
+    if isinstance(registration, Decided):
+        return registration
+    if context.envelope.seat is not None:
+        return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not show what others pay")
+    if registration.is_practice:
+        return refused(Refusal.PAYMENT_REFUSED, "nobody paid for practice tickets")
+    excluded: Sequence[int]
+    if context.envelope.actor is Actor.SYSTEM:
+        holder = registration.invoices[-1].holder if registration.invoices else 1
+        excluded = passed_seats(registration)
+    elif len(registration.invoices or ()) >= limits.INVOICES_ASKED_MAX:
+        return refused(Refusal.PAYMENT_REFUSED, f"it has {limits.INVOICES_ASKED_MAX} invoices already")
+    else:
+        holder, excluded = registration.holder, body.elsewhere or ()
+    draft = _Draft(
+        body.prefix, body.language, holder, body.box, body.others or (), body.others_paid_minor or 0, excluded
+    )
+    after = next_version(context, registration)
+    _issue(context.event, after, context.now_ms, draft)
+    if after.invoices == registration.invoices:
+        detail = f"the registration is {registration.status}, and nothing was paid for it"
+        return refused(Refusal.NOT_ACTIVE, detail)
+    return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, reason=INVOICE_ISSUED))
+
+
+def update_invoice(event: EventState, fact: Fact, now_ms: int) -> None:
+    """Issue or correct the invoice of a fact's registration, so that it shows what is charged now."""
+    after = fact.registration
+    if after is None or after.invoices is after.invoice_wish is UNSET:
+        return
+    stored = event.registrations.get(after.id)
+    if stored is not None and len(stored.invoices or ()) > len(after.invoices or ()):
+        after.invoices = stored.invoices  # an earlier fact of this decision issued them
+        after.invoice_wish = UNSET
+    if after.invoices is UNSET:
+        _issue_requested(event, after, now_ms)
+        return
+    if is_shared(after) or was_shared(after):
+        return
+    last = after.invoices[-1]
+    charged = invoice_lines(event.event, after, last.language)
+    is_outdated = not says_the_same(() if last.cancels else last.lines, charged)
+    if is_outdated or (fact.reason == MISTAKEN and _is_wrongly_marked_paid(last, after)):
+        draft = _Draft(last.prefix, last.language, last.holder, excluded_seats=passed_seats(after))
+        _issue(event, after, now_ms, draft)
+
+
+def _is_wrongly_marked_paid(invoice: Invoice, registration: Registration) -> bool:
+    paid_minor = payment_of(registration).paid_minor + (invoice.others_paid_minor or 0)
+    return not invoice.cancels and paid_minor < invoice.total_minor() <= invoice.paid_minor
+
+
+def _issue_requested(event: EventState, after: Registration, now_ms: int) -> None:
+    """Issue the invoice that the buyer asked for when registering, once they have to pay or have paid.
+
+    An online payment that is never completed needs none. A new holder gets none, as they did not ask.
+    """
+    request, payment = after.invoice_wish, after.payment
+    if request is UNSET or request.together:
+        return
+    if after.is_passed_on:
+        after.invoice_wish = UNSET
+        return
+    if after.is_practice or (request.receipt is True and after.payment_state() is PaymentState.DUE):
+        return
+    awaits_bank_transfer = (
+        after.status is RegistrationStatus.HELD
+        and payment is not UNSET
+        and payment.method is PaymentMethod.TRANSFER
+    )
+    if after.status is not RegistrationStatus.CONFIRMED and not awaits_bank_transfer:
+        return
+    if any(line.price_minor for line in invoice_lines(event.event, after, request.language)):
+        _issue(event, after, now_ms, _Draft(request.prefix, request.language, after.holder, request.box))
+
+
+def transferred_invoices(origin: Registration, new_numbers: Mapping[int, int]) -> tuple[Invoice] | UnsetType:
+    """The part of an invoice that goes along with transferred seats, under their new numbers.
+
+    So it is corrected if the ticket is refunded, and nobody gets a second invoice for the same ticket.
+    """
+    invoice = open_invoice(origin)
+    if invoice is None:
+        return UNSET
+    lines = tuple(
+        replace(line, seats=tuple(new_numbers[seat] for seat in line.seats if seat in new_numbers))
+        for line in invoice.lines
+        if not new_numbers.keys().isdisjoint(line.seats)
+    )
+    return (replace(invoice, lines=lines, box=box_of(origin), received=True, holder=0),) if lines else UNSET
+
+
+def _issue(event: EventState, after: Registration, now_ms: int, draft: _Draft) -> None:
+    """Add a credit note for the open invoice, and a new invoice if anything is charged."""
+    spec, documents, number = event.event.spec, list(after.invoices or ()), event.invoices + 1
+    date = _local_date(spec, now_ms)
+    own_lines = invoice_lines(event.event, after, draft.language)
+    lines, starts, ends = _with_service_days(
+        own_lines, draft.other_lines, service_time(spec, after), documents
+    )
+    lines = without_seats(lines, draft.excluded_seats)
+    if credit_note := _credit_note(after, number, date, draft.excluded_seats):
+        documents.append(credit_note)
         number += 1
-    replaced = written[-1] if written and written[-1].cancels else None
-    if lines and len(written) < limits.INVOICES_MAX:
-        paid_minor = 0 if after.payment is UNSET else after.payment.paid_minor
-        due_ms = after.hold_deadline_ms if after.total_minor() > paid_minor else None
-        paid_minor += others.paid_minor
-        owes = total_of(lines) > paid_minor
-        if due_ms is None and owes and rules_version >= ALWAYS_DUE:
-            due_ms = _due_ms(spec, after, now_ms)
-        written.append(
+    credited = documents[-1] if documents and documents[-1].cancels else None
+    if lines and len(documents) < limits.INVOICES_MAX:
+        paid_minor = payment_of(after).paid_minor + draft.others_paid_minor
+        due_ms = _due_ms(spec, after, now_ms, is_paid=total_of(lines) <= paid_minor)
+        documents.append(
             Invoice(
-                number,
-                head.prefix,
-                date,
-                after.seats[0].currency,
-                lines,
-                spec.title.best(head.language),
-                starts,
-                ends,
-                head.language,
-                head.holder,
-                paid_minor,
-                UNSET if due_ms is None else _local_date(spec, due_ms),
-                about=UNSET if replaced is None else replaced.about,
-                box=head.box,
+                number=number,
+                prefix=draft.prefix,
+                date=date,
+                currency=after.seats[0].currency,
+                lines=lines,
+                title=spec.title.best(draft.language),
+                starts=starts,
+                ends=ends,
+                language=draft.language,
+                holder=draft.holder,
+                paid_minor=paid_minor,
+                due=UNSET if due_ms is None else _local_date(spec, due_ms),
+                about=UNSET if credited is None else credited.about,
+                box=draft.box,
                 version=after.version,
-                others_paid_minor=others.paid_minor or UNSET,
-                partly=UNSET if replaced is None else replaced.partly,
+                others_paid_minor=draft.others_paid_minor or UNSET,
+                partly=UNSET if credited is None else credited.partly,
             )
         )
-    after.invoices = tuple(written) or UNSET
-    if written:
+    after.invoices = tuple(documents) or UNSET
+    if documents:
         after.invoice_wish = UNSET
 
 
-def _dated(
-    own: tuple[InvoiceLine, ...],
-    others: tuple[InvoiceLine, ...],
-    service: tuple[str, str],
-    before: Sequence[Invoice],
-) -> tuple[tuple[InvoiceLine, ...], str, str]:
-    """All lines, and when the service starts and ends. What is kept stays at its time in the documents
-    `before`: a date may have moved since somebody gave it back."""
-    had = {seat: line.day for each in before for line in each.lines for seat in line.seats}
-
-    def day_of(line: InvoiceLine, present: str) -> str:
-        return (had.get(line.seats[0]) if line.kept else None) or present
-
-    if others:
-        lines = (*(replace(line, day=service[0][: len("2031-03-18")]) for line in own), *others)
-        days = [day_of(line, line.day or "") for line in lines]
-        return (
-            tuple(replace(each, day=day) for each, day in zip(lines, days, strict=True)),
-            min(days),
-            max(days),
-        )
-    if before and own and all(line.kept for line in own):
-        return own, day_of(own[0], before[-1].starts), day_of(own[0], before[-1].ends)
-    return own, *service
-
-
-def _part_of(holds: Invoice | None, elsewhere: Sequence[int]) -> Invoice | None:
-    """What a registration cancels of the invoice that holds; None if all of it is left to others."""
-    lines = () if holds is None else without_seats(holds.lines, elsewhere)
-    if holds is None or not lines:
+def _credit_note(
+    after: Registration, number: int, date: str, excluded_seats: Sequence[int]
+) -> Invoice | None:
+    """The credit note for this registration's part of the open invoice; None if there is no such part."""
+    invoice = open_invoice(after)
+    if invoice is None or not (lines := without_seats(invoice.lines, excluded_seats)):
         return None
-    return replace(holds, lines=lines, partly=holds.received is True or lines != holds.lines or UNSET)
+    return replace(
+        invoice,
+        number=number,
+        date=date,
+        lines=lines,
+        due=UNSET,
+        cancels=True,
+        about=invoice.name,
+        box=UNSET,
+        received=UNSET,
+        version=after.version,
+        partly=invoice.received is True or lines != invoice.lines or UNSET,
+    )
 
 
-def _due_ms(spec: EventSpec, found: Registration, now_ms: int) -> int | None:
-    """Until when to pay for places that are not held. None if they are paid at the door."""
-    if found.payment is UNSET or found.payment.method is PaymentMethod.AT_DOOR:
+def _with_service_days(
+    own_lines: tuple[InvoiceLine, ...],
+    other_lines: tuple[InvoiceLine, ...],
+    service: tuple[str, str],
+    earlier: Sequence[Invoice],
+) -> tuple[tuple[InvoiceLine, ...], str, str]:
+    """All lines, and when the service starts and ends.
+
+    A fee keeps the day that it has on the `earlier` documents, because the occurrence may have moved since.
+    """
+    earlier_days = {seat: line.day for invoice in earlier for line in invoice.lines for seat in line.seats}
+
+    def day_of(line: InvoiceLine, default: str) -> str:
+        return (earlier_days.get(line.seats[0]) if line.kept else None) or default
+
+    if other_lines:
+        own_day = service[0].partition("T")[0]
+        lines = (*(replace(line, day=own_day) for line in own_lines), *other_lines)
+        days = [day_of(line, line.day or "") for line in lines]
+        dated = tuple(replace(line, day=day) for line, day in zip(lines, days, strict=True))
+        return dated, min(days), max(days)
+    if earlier and own_lines and all(line.kept for line in own_lines):
+        return own_lines, day_of(own_lines[0], earlier[-1].starts), day_of(own_lines[0], earlier[-1].ends)
+    return own_lines, *service
+
+
+def _due_ms(spec: EventSpec, registration: Registration, now_ms: int, *, is_paid: bool) -> int | None:
+    """When an invoice is due: with the hold, if there is one. None if it is paid, or is paid at the door."""
+    payment = payment_of(registration)
+    if registration.hold_deadline_ms is not None and registration.total_minor() > payment.paid_minor:
+        return registration.hold_deadline_ms
+    if is_paid or registration.payment is UNSET or payment.method is PaymentMethod.AT_DOOR:
         return None
     transfer, starts_ms = None if spec.payment is None else spec.payment.transfer, spec.starts_ms()
     return max(now_ms, starts_ms) if transfer is None else transfer.due_ms(now_ms, starts_ms)

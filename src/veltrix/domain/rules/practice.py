@@ -1,89 +1,56 @@
-"""The steps of rules version 7 for practice: organizers try to sell tickets, and no money moves.
+"""Rules for practice mode, in which organizers try out selling tickets and no money moves.
 
-Such tickets open no door, and are deleted when the organizer sells in earnest. So nobody who has a real
-ticket or an invoice pays for it in practice, and real money pays for no practice ticket.
+Practice tickets open no door, and are deleted when real sales begin. So a registration that has a real ticket
+or an invoice cannot be paid in practice mode.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import replace
-from typing import Final
 
 from msgspec import UNSET
 
-from veltrix.domain.commands import EndPractice, RecordPayment
+from veltrix.domain.commands import EndPractice
 from veltrix.domain.facts import FactKind
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import MoneySource, Registration, RegistrationStatus
-from veltrix.domain.rules.common import after_change, find_registration
+from veltrix.domain.registration import MoneySource, Payment, Registration, RegistrationStatus
 from veltrix.domain.rules.context import Context, accepted, refused
-from veltrix.domain.rules.settling import payment_of
-
-_REAL_MONEY: Final = 8
-"""The rules version from which on real money for a practice ticket is recorded."""
+from veltrix.domain.rules.lookup import find_registration, next_version, payment_of
 
 
 def end_practice(context: Context, body: EndPractice) -> Decided:
-    """Delete a practice registration, so that its places are free again. Nobody gets a notice."""
+    """Delete a practice registration, which frees its seats. Nobody is notified."""
     if context.by_registrant:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer ends practice")
-    found = find_registration(context, body.registration)
-    if isinstance(found, Decided):
-        return found
-    if not found.is_practice:
+    registration = find_registration(context, body.registration)
+    if isinstance(registration, Decided):
+        return registration
+    if not registration.is_practice:
         return accepted()
-    after = after_change(context, found, status=RegistrationStatus.DELETED, hold_deadline_ms=None)
+    after = next_version(context, registration, status=RegistrationStatus.DELETED, hold_deadline_ms=None)
     return accepted(context.fact(FactKind.REGISTRATION_DELETED, after))
 
 
-def mixture_refused(found: Registration, *, practice: bool) -> Decided | None:
-    """Why a payment cannot be for this registration: one of both is for practice, and the other is not."""
-    if practice == found.is_practice:
+def practice_refusal(registration: Registration, *, practice: bool) -> Decided | None:
+    """Why a real payment, or one in `practice` mode, cannot be for this registration."""
+    if practice == registration.is_practice:
         return None
     if not practice:
         return refused(Refusal.PAYMENT_REFUSED, "the tickets are for practice, and take no real money")
-    if found.status is RegistrationStatus.CONFIRMED or payment_of(found).paid_minor or found.invoices:
+    is_confirmed = registration.status is RegistrationStatus.CONFIRMED
+    if is_confirmed or payment_of(registration).paid_minor or registration.invoices:
         return refused(Refusal.PAYMENT_REFUSED, "the tickets are real, and cannot be paid in practice")
     return None
 
 
-def becomes_real(context: Context, found: Registration, body: RecordPayment) -> bool:
-    """Whether real money came for a practice ticket, such as by bank transfer. Before rules version 8, it was
-    refused, and nobody could give it back."""
-    counts = context.state.rules_version >= _REAL_MONEY and found.is_practice
-    return counts and body.amount_minor > 0 and body.practice is not True
-
-
-def made_real(decided: Decided, registration: str) -> Decided:
-    """Let a ticket that somebody paid for in earnest be a real one, without its practice money."""
-    for fact in decided.facts:
-        after = fact.registration
-        if after is None or after.id != registration or after.payment is UNSET:
-            continue
-        payment = after.payment
-        money = tuple(each for each in payment.money or () if each.source is not MoneySource.PROVIDER)
-        returned = tuple(each for each in payment.returned or () if each.source is not MoneySource.PROVIDER)
-        after.payment = replace(
-            payment,
-            paid_minor=sum(each.amount_minor for each in money),
-            money=money or UNSET,
-            returned=returned or UNSET,
-            practice=UNSET,
-        )
-    return decided
-
-
-def practised(decided: Decided) -> Decided:
-    """Mark the tickets that practice money pays for, also those that were passed on."""
-    for fact in decided.facts:
-        after = fact.registration
-        if after is not None and after.payment is not UNSET:
-            after.payment = replace(after.payment, practice=True)
-    if decided.then is not None:
-        decided.then = _marked(decided.then)
-    return decided
-
-
-def _marked(then: Callable[[], Decided]) -> Callable[[], Decided]:
-    return lambda: practised(then())
+def without_practice_money(payment: Payment) -> Payment:
+    """The payment of a practice registration that becomes a real one, because real money arrived for it."""
+    money = tuple(part for part in payment.money or () if part.source is not MoneySource.PROVIDER)
+    returned = tuple(part for part in payment.returned or () if part.source is not MoneySource.PROVIDER)
+    return replace(
+        payment,
+        paid_minor=sum(part.amount_minor for part in money),
+        money=money or UNSET,
+        returned=returned or UNSET,
+        practice=UNSET,
+    )

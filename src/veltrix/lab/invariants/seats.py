@@ -17,7 +17,7 @@ from msgspec import UNSET
 from veltrix.domain.event import Event, EventStatus, WaitlistMode
 from veltrix.domain.facts import LATE_PAYMENT, Fact, FactKind, NumberedFact
 from veltrix.domain.registration import ACTIVE, SEATED, AddOnStatus, Registration, RegistrationStatus, Seat
-from veltrix.domain.seating import TICKETING
+from veltrix.domain.rules_versions import TICKETING
 from veltrix.lab.invariants.tickets import CodeUses, wrong_tickets
 
 _WAITS: Final = RegistrationStatus.WAITLISTED

@@ -16,7 +16,7 @@ from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.identifiers import command_id, split_arrival
 from veltrix.domain.outcomes import Decision, Outcome
 from veltrix.domain.registration import Registration
-from veltrix.domain.seating import TICKETING
+from veltrix.domain.rules_versions import TICKETING
 from veltrix.encoding.encryption import DecryptionError, Person, decrypt_payload
 from veltrix.encoding.wire import decode_command
 from veltrix.lab.invariants import answers

@@ -107,6 +107,7 @@ def guarded() -> Generator[None]:
 
 
 NEWEST = max(decider.RULES)
+_ALL_RULES: Final = tuple(decider.RULES.values())
 
 
 class _Known(Mapping[int, Any]):
@@ -166,15 +167,21 @@ def draw_bounds(random: Random) -> dict[str, float]:
 
 @contextmanager
 def bounded(bounds: Mapping[str, float]) -> Generator[None]:
-    """Set limits for a whole run, including its audit: decisions depend on them."""
-    real = {name: getattr(limits, name) for name in bounds}
+    """Set limits of all rules versions for a whole run, including its audit: decisions depend on them."""
+    modules = dict.fromkeys(rules.limits for rules in _ALL_RULES)
+    real = [
+        (module, name, getattr(module, name))
+        for module in modules
+        for name in bounds
+        if hasattr(module, name)
+    ]
     try:
-        for name, bound in bounds.items():
-            setattr(limits, name, bound)
+        for module, name, _ in real:
+            setattr(module, name, bounds[name])
         yield
     finally:
-        for name, bound in real.items():
-            setattr(limits, name, bound)
+        for module, name, bound in real:
+            setattr(module, name, bound)
 
 
 SHARES: Final = (0.01, 0.05, 0.25)

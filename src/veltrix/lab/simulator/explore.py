@@ -194,7 +194,7 @@ async def _whole(
     for kind, least, most in (("registration", 1, 2), ("processing", 2, 3), ("notification", 1, 2)):
         for number in range(shape.randint(least, most)):
             host = cluster.add(f"{kind}-{number}", kind)
-            host.release = NEW_RELEASE if plan.conference and not upgrades else OLD_RELEASE
+            host.release = OLD_RELEASE if upgrades else NEW_RELEASE
             cluster.ensure(host)
     secrets = cluster.chance.of("api key")
     stored, key = new_api_key("acme", [Scope.WRITE], secrets, cluster.clock)

@@ -25,7 +25,7 @@ from veltrix.domain.event import EventStatus
 from veltrix.domain.money.refunds import returnable_minor
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import ACTIVE, PaymentState, Registration, RegistrationStatus
-from veltrix.domain.rules.version_7 import VERSION_7
+from veltrix.domain.rules_versions import VERSION_7
 from veltrix.events.operations import load_own_event
 from veltrix.jobs.api_requests import JobApiClient
 from veltrix.jobs.runner import PREVIEWED, JobContext, JobKind, JobRunner

@@ -30,7 +30,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, Form, QuestionKind
 from veltrix.domain.outcomes import KEY_SEPARATOR
 from veltrix.domain.registration import EncryptedPayload, Registration
-from veltrix.domain.rules.version_7 import VERSION_7
+from veltrix.domain.rules_versions import VERSION_7
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
 from veltrix.encoding.wire import WireError, decode_command
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner

@@ -23,7 +23,7 @@ from veltrix.domain.money.bank_refunds import CURRENCY, owed_by_transfer
 from veltrix.domain.money.payment_reference import payment_reference
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import MoneySource, Registration
-from veltrix.domain.rules.version_6 import MONEY_SOURCES
+from veltrix.domain.rules_versions import MONEY_SOURCES
 from veltrix.events.operations import load_own_event
 from veltrix.payments.bank.refund_files import FileState, RefundFile, RefundFileEntry, RefundFileStore
 from veltrix.payments.bank.sepa import SepaCreditTransfer, SepaDebtorAccount, credit_transfers

@@ -21,7 +21,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event
 from veltrix.domain.money.bank_refunds import Owed, owed_by_transfer
 from veltrix.domain.registration import PaymentState, Registration, RegistrationStatus
-from veltrix.domain.rules.version_10 import VERSION_10
+from veltrix.domain.rules_versions import VERSION_10
 from veltrix.ports.queries import Filter
 from veltrix.ports.registration import Ports
 from veltrix.records.locks import Locks

@@ -20,7 +20,7 @@ from veltrix.domain.commands import Actor, Command, Envelope, QuestionPayment, R
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import MoneySource, PaymentState, Registration, RegistrationStatus
-from veltrix.domain.rules.version_6 import MONEY_SOURCES
+from veltrix.domain.rules_versions import MONEY_SOURCES
 from veltrix.events.operations import load_own_event
 from veltrix.formatting.name_matching import phonetic_key
 from veltrix.observability.logging import get_logger

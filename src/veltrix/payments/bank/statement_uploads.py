@@ -14,7 +14,7 @@ from veltrix.commands.rules_versions import RulesVersions
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.domain.rules.version_6 import MONEY_SOURCES
+from veltrix.domain.rules_versions import MONEY_SOURCES
 from veltrix.events.operations import load_own_event
 from veltrix.jobs.files import StoredFile, TemporaryFiles, event_files_subject
 from veltrix.payments.bank.statement_import import TYPES, BankReport, StatementImportOperations

@@ -16,7 +16,7 @@ from veltrix.domain.commands import RecordPayment
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import MoneySource, Registration
-from veltrix.domain.rules.version_6 import MONEY_SOURCES
+from veltrix.domain.rules_versions import MONEY_SOURCES
 from veltrix.events.operations import load_own_event
 from veltrix.payments.bank.booking_payments import BookingTransferAllocator
 from veltrix.payments.bank.match_suggestions import still_suggested

@@ -29,7 +29,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import MoneySource, OpenedPayment, Registration, RegistrationStatus
 from veltrix.domain.rules.bookings import awaits_payment, is_incomplete
-from veltrix.domain.rules.version_8 import VERSION_8
+from veltrix.domain.rules_versions import VERSION_8
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.payments.online.records import PaymentRecord
 from veltrix.ports.registration import Ports

@@ -32,7 +32,7 @@ from veltrix.domain.money.course_fees import never_paid_minor
 from veltrix.domain.money.refunds import back_minor, undecided_minor
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import MoneySource, Registration, RegistrationStatus
-from veltrix.domain.rules.version_7 import VERSION_7
+from veltrix.domain.rules_versions import VERSION_7
 from veltrix.jobs.runner import Job, JobContext, JobKind, JobRunner, JobStatus
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.queries import Queries

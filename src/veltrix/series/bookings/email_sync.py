@@ -26,7 +26,8 @@ from veltrix.domain.money.invoicing import open_invoice
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.passes import cards_of
 from veltrix.domain.registration import Registration, RegistrationStatus
-from veltrix.domain.rules.version_9 import VERSION_9, has_passed
+from veltrix.domain.rules.events import has_passed
+from veltrix.domain.rules_versions import VERSION_9
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
 from veltrix.formatting.email_addresses import canonical_email, same_email
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner

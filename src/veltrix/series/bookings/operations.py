@@ -20,8 +20,7 @@ from veltrix.domain.commands import Envelope, Register
 from veltrix.domain.event import EventSpec
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.registration import PaymentMethod, RegistrationStatus, Source
-from veltrix.domain.rules.bookings import BOOKINGS, COURSE_BY_TRANSFER
-from veltrix.domain.rules.version_8 import VERSION_8
+from veltrix.domain.rules_versions import BOOKINGS, COURSE_BY_TRANSFER, VERSION_8
 from veltrix.formatting.formats import format_local_datetime
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Queries

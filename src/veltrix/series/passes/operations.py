@@ -26,8 +26,7 @@ from veltrix.domain.passes import (
     withdrawal_ends_ms,
 )
 from veltrix.domain.registration import Registration, RegistrationStatus
-from veltrix.domain.rules.cards import CARDS
-from veltrix.domain.rules.version_8 import VERSION_8
+from veltrix.domain.rules_versions import CARDS, VERSION_8
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock

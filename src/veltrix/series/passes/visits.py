@@ -30,7 +30,7 @@ from veltrix.domain.identifiers import REGISTRATION, command_id
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
 from veltrix.domain.passes import cards_of, has_visit, state_of
 from veltrix.domain.registration import ACTIVE, CardVisit, Registration, RegistrationStatus, Source
-from veltrix.domain.rules.cards import CARDS
+from veltrix.domain.rules_versions import CARDS
 from veltrix.encoding.encryption import Answer, Person
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.observability.logging import get_logger

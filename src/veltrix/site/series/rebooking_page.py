@@ -15,7 +15,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.event import EventStatus
 from veltrix.domain.money.refunds import returnable_minor, undecided_minor
 from veltrix.domain.registration import ACTIVE
-from veltrix.domain.rules.version_7 import VERSION_7
+from veltrix.domain.rules_versions import VERSION_7
 from veltrix.formatting.formats import amount, format_local_datetime, format_short_weekday_instant
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.ports.queries import Queries

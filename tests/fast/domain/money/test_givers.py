@@ -17,10 +17,7 @@ from veltrix.domain.money.bank_refunds import owed_by_transfer
 from veltrix.domain.money.payers import is_owed_by_organizer
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import MoneySource
-from veltrix.domain.rules.version_7 import VERSION_7
-from veltrix.domain.rules.version_8 import VERSION_8
-from veltrix.domain.rules.version_9 import VERSION_9
-from veltrix.domain.rules.version_10 import VERSION_10
+from veltrix.domain.rules_versions import VERSION_7, VERSION_8, VERSION_9, VERSION_10
 from veltrix.payments.online.refunds import surplus_of
 
 

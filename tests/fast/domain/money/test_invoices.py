@@ -43,9 +43,8 @@ from veltrix.domain.registration import (
     Registration,
     RegistrationStatus,
 )
-from veltrix.domain.rules.version_7 import VERSION_7
-from veltrix.domain.rules.version_8 import VERSION_8
-from veltrix.domain.rules.version_9 import VERSION_9
+from veltrix.domain.rules.legacy import limits as legacy_limits
+from veltrix.domain.rules_versions import VERSION_7, VERSION_8, VERSION_9
 from veltrix.invoices.content import title_of
 
 BOX = sealed("cmd_" + "7" * 32)
@@ -380,8 +379,8 @@ def test_who_gets_no_invoice(partition: Partition, event: str):
 
 def test_very_many_corrections_end(partition: Partition, event: str, monkeypatch: pytest.MonkeyPatch):
     """So that a registration does not grow without an end. The last document is then a cancellation."""
-    monkeypatch.setattr(limits, "INVOICES_MAX", 4)
-    monkeypatch.setattr(limits, "INVOICES_ASKED_MAX", 4)
+    monkeypatch.setattr(legacy_limits, "INVOICES_MAX", 4)
+    monkeypatch.setattr(legacy_limits, "INVOICES_ASKED_MAX", 4)
     found = partition.registration(partition.registered(event, "std"))
     invoiced(partition, found)
     for key in ("vip", "std", "vip", "std"):

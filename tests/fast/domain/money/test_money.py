@@ -36,7 +36,7 @@ from veltrix.domain.registration import (
     Registration,
     RegistrationStatus,
 )
-from veltrix.domain.rules.version_6 import MONEY_SOURCES
+from veltrix.domain.rules_versions import MONEY_SOURCES
 
 CONFIRMED, HELD, EXPIRED = (
     RegistrationStatus.CONFIRMED,

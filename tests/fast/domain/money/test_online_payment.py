@@ -16,7 +16,7 @@ from veltrix.domain.facts import FactKind
 from veltrix.domain.notices import NoticeKind, addressees
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import AddOnStatus, Money, MoneySource, PaymentMethod, RegistrationStatus
-from veltrix.domain.rules.version_7 import VERSION_7
+from veltrix.domain.rules_versions import VERSION_7
 
 MINUTE_S = 60
 

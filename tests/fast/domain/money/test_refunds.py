@@ -18,8 +18,7 @@ from veltrix.domain.money.refunds import refund_minor, returnable_minor, sure_mi
 from veltrix.domain.notices import NoticeKind, addressees
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import MoneySource, PaymentMethod, PaymentState
-from veltrix.domain.rules.version_7 import VERSION_7
-from veltrix.domain.rules.version_8 import VERSION_8
+from veltrix.domain.rules_versions import VERSION_7, VERSION_8
 from veltrix.payments.online.records import PaymentRecord
 from veltrix.payments.online.refunds import surplus_of
 from veltrix.payments.online.unsent_refunds import UnrefundablePayments

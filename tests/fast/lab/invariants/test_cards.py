@@ -9,7 +9,7 @@ from veltrix.domain.commands import Actor
 from veltrix.domain.event import CardTerms
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.registration import CardVisit
-from veltrix.domain.rules.cards import CARDS
+from veltrix.domain.rules_versions import CARDS
 from veltrix.lab.invariants.cards import check_cards
 
 

@@ -12,7 +12,7 @@ from veltrix.domain import commands as ask
 from veltrix.domain.event import OnlinePayment, PaymentTerms
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.registration import Money, MoneySource, RegistrationStatus
-from veltrix.domain.rules.version_7 import VERSION_7
+from veltrix.domain.rules_versions import VERSION_7
 from veltrix.lab.invariants.online import AtProvider, check_online, late_payments
 
 PRICE_MINOR = 30_000

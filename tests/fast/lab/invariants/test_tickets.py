@@ -15,7 +15,7 @@ from veltrix.domain.decider import Judgement
 from veltrix.domain.event import AccessCode, BankTransfer, EventSpec, PaymentTerms, PoolSpec, Waitlist
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.registration import Registration, RegistrationStatus
-from veltrix.domain.seating import TICKETING
+from veltrix.domain.rules_versions import TICKETING
 from veltrix.lab.invariants.seats import check_seats
 
 Change = Callable[[Fact], Fact]

@@ -7,7 +7,7 @@ import re
 from tests.support.house import a_house, person
 from veltrix.commands import rules_versions
 from veltrix.domain import limits
-from veltrix.domain.seating import TICKETING
+from veltrix.domain.rules_versions import TICKETING
 from veltrix.ports.notification.admin_actions import AdminActionKind
 from veltrix.ports.notification.notices import Wanted
 

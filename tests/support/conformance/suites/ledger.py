@@ -37,7 +37,7 @@ from veltrix.domain.facts import FactKind
 from veltrix.domain.identifiers import first_offset, split_arrival
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import RegistrationStatus
-from veltrix.domain.rules.version_7 import VERSION_7
+from veltrix.domain.rules_versions import VERSION_7
 from veltrix.domain.state import Needs, Person
 from veltrix.ports.errors import Fenced, Mismatch, Rejected, Unavailable
 from veltrix.ports.ledger import Due, PoolRow, Term

@@ -78,7 +78,13 @@ MUTANTS = (
     Mutant(
         "a card without an end",
         "nobody uses more visits than they bought",
-        (Patch("veltrix.domain.rules.cards", "    if not visits_left(spec, found):\n", "    if False:\n"),),
+        (
+            Patch(
+                "veltrix.domain.rules.passes",
+                "    if not visits_left(spec, registration):\n",
+                "    if False:\n",
+            ),
+        ),
         seeds=20,
         features=("cards",),
     ),

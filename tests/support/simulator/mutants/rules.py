@@ -5,24 +5,14 @@ from tests.support.simulator.mutants.planting import Mutant, Patch
 _DECIDER = "veltrix.domain.decider"
 _STATE = "veltrix.domain.state"
 _SEATING = "veltrix.domain.seating"
-_COMMON = "veltrix.domain.rules.common"
-_UNTIL_3 = "veltrix.domain.rules.until_3"
-_SINCE_4 = "veltrix.domain.rules.since_4"
-_DOOR = "veltrix.domain.rules.door"
-_PAYMENTS = "veltrix.domain.rules.payments"
-_SETTLING = "veltrix.domain.rules.settling"
-_PASSING_ON = "veltrix.domain.rules.passing_on"
 _ADMISSION = "veltrix.domain.rules.admission"
+_CANCELLING = "veltrix.domain.rules.cancelling"
+_CHECK_IN = "veltrix.domain.rules.check_in"
+_HOLDS = "veltrix.domain.rules.holds"
+_LOOKUP = "veltrix.domain.rules.lookup"
+_PAYMENTS = "veltrix.domain.rules.payments"
+_TRANSFERS = "veltrix.domain.rules.transfers"
 _TABLES = "veltrix.adapters.memory.tables"
-_EXPIRE = """        found is None
-        or found.status is not RegistrationStatus.HELD
-        or found.hold_number != body.hold_number
-        or found.hold_deadline_ms is None
-    ):
-        return accepted()
-    deadline_ms = hold_end_ms(context.event, found.hold_deadline_ms, context.state.rules_version)
-    if context.now_ms < deadline_ms:
-"""
 
 MUTANTS = (
     Mutant(
@@ -58,9 +48,9 @@ MUTANTS = (
         "a ticket is good for one",
         (
             Patch(
-                _DOOR,
-                "    if before is not None and times and before.times >= times:\n",
-                "    if before is not None and times and before.times >= times * 2:\n",
+                _CHECK_IN,
+                "    elif earlier is not None and allowed_times and earlier.times >= allowed_times:\n",
+                "    elif earlier is not None and allowed_times and earlier.times >= allowed_times * 2:\n",
             ),
         ),
     ),
@@ -81,22 +71,16 @@ MUTANTS = (
         "a hold ends once: by confirm or by expiry, as the log has it",
         (
             Patch(
-                _UNTIL_3,
-                _EXPIRE,
-                """        found is None
-        or found.status not in SEATED
-        or found.hold_number != body.hold_number
-    ):
-        return accepted()
-    deadline_ms = found.hold_deadline_ms or 0
-    if context.now_ms < deadline_ms:
-""",
+                _HOLDS,
+                "        or registration.hold_deadline_ms is None\n    ):\n",
+                "    ):\n",
             ),
             Patch(
-                _SETTLING,
-                "    if found.status is RegistrationStatus.CONFIRMED:\n        return _exp",
-                "    if False:\n        return _exp",
+                _HOLDS,
+                "registration.hold_deadline_ms) - context.now_ms\n",
+                "registration.hold_deadline_ms or 0) - context.now_ms\n",
             ),
+            Patch(_HOLDS, "    if registration.status is RegistrationStatus.HELD:\n", "    if True:\n"),
         ),
         rare=True,
     ),
@@ -105,9 +89,9 @@ MUTANTS = (
         "a hold stands until its deadline in log time",
         (
             Patch(
-                _UNTIL_3,
-                "    if context.now_ms < deadline_ms:\n",
-                "    if context.now_ms < deadline_ms - 60_000:\n",
+                _HOLDS,
+                "    if remaining_ms > 0:\n",
+                "    if remaining_ms > 60_000:\n",
             ),
         ),
         seeds=60,
@@ -119,8 +103,8 @@ MUTANTS = (
         (
             Patch(
                 _SEATING,
-                "        if has.capacity - has.taken < count:",
-                "        if has.capacity - has.taken < count - 1:",
+                "        if pool.capacity - pool.taken < count:",
+                "        if pool.capacity - pool.taken < count - 1:",
             ),
         ),
     ),
@@ -130,8 +114,8 @@ MUTANTS = (
         (
             Patch(
                 _SEATING,
-                "        if has.capacity - has.taken < count:",
-                "        if has.capacity - has.taken < count - 1:",
+                "        if pool.capacity - pool.taken < count:",
+                "        if pool.capacity - pool.taken < count - 1:",
             ),
             Patch(
                 _TABLES,
@@ -144,11 +128,6 @@ MUTANTS = (
         "newcomers overtake the waitlist",
         "who came first is served first",
         (
-            Patch(
-                _SEATING,
-                "        return event.waiting.waits_for(need)\n    return any_waiting_fits(event)\n",
-                "        return False\n    return False\n",
-            ),
             Patch(
                 _SEATING,
                 "    if not event.waiting.parties or not event.waiting.waits_for(need):\n"
@@ -189,9 +168,10 @@ MUTANTS = (
         "a link counts for its present holder alone",
         (
             Patch(
-                _COMMON,
-                "    if (context.by_registrant or proved is not None) and proved != holder:\n",
-                "    if context.by_registrant and proved is None:\n",
+                _LOOKUP,
+                "    if (context.by_registrant or envelope.holder is not None)"
+                " and envelope.holder != holder:\n",
+                "    if context.by_registrant and envelope.holder is None:\n",
             ),
         ),
         features=("holders",),
@@ -202,8 +182,8 @@ MUTANTS = (
         (
             Patch(
                 _SEATING,
-                "    if strict and any(_short(other, pools, free) for other in alike):\n",
-                "    if strict and alike:\n",
+                "    if strict and any(_is_short(other, pools, free) for other in competing):\n",
+                "    if strict and competing:\n",
             ),
         ),
         seeds=80,
@@ -214,9 +194,9 @@ MUTANTS = (
         "add-ons belong to a ticket",
         (
             Patch(
-                _SINCE_4,
-                "        going = [seat, *addon_seats(found, seat.number)]\n",
-                "        going = [seat]\n",
+                _CANCELLING,
+                "    return [seat, *addon_seats(registration, seat.number)]\n",
+                "    return [seat]\n",
             ),
         ),
         seeds=80,
@@ -227,9 +207,9 @@ MUTANTS = (
         "a ticket that is passed on changes hands",
         (
             Patch(
-                _SINCE_4,
-                "replace(seat, active=False, passed_on=True) if seat.number in numbers else seat\n",
-                "replace(seat, passed_on=True) if seat.number in numbers else seat\n",
+                _TRANSFERS,
+                "replace(seat, active=False, passed_on=True) if seat.number in new_numbers else seat\n",
+                "replace(seat, passed_on=True) if seat.number in new_numbers else seat\n",
             ),
         ),
         seeds=40,
@@ -238,7 +218,7 @@ MUTANTS = (
     Mutant(
         "a code is used by more people than it is for",
         "a code counts for as many tickets as it says",
-        (Patch(_ADMISSION, "    if left < max(1, len(needing)):\n", "    if left < 0:\n"),),
+        (Patch(_ADMISSION, "    if uses_left < max(1, len(needing)):\n", "    if uses_left < 0:\n"),),
         seeds=40,
         features=("conference",),
     ),
@@ -247,9 +227,9 @@ MUTANTS = (
         "what is paid by bank transfer is held until then",
         (
             Patch(
-                _PAYMENTS,
-                "        spec.payment is not None\n        or found.payment",
-                "        False and found.payment",
+                _HOLDS,
+                "        spec.payment is not None\n        or registration.payment",
+                "        False and registration.payment",
             ),
         ),
         seeds=40,
@@ -273,7 +253,7 @@ MUTANTS = (
         (
             Patch(
                 _DECIDER,
-                "        if state.rules_version < TICKETING or len(promoted) == most:\n"
+                "        if not rules.promotes_in_rounds or len(promoted) == most:\n"
                 "            event.settled = False\n",
                 "        if True:\n            event.settled = True\n",
             ),
@@ -286,8 +266,8 @@ MUTANTS = (
         "money is neither lost nor counted twice",
         (
             Patch(
-                _SETTLING,
-                "    own_minor = body.amount_minor - others_minor\n",
+                _PAYMENTS,
+                "    own_minor = body.amount_minor - forwarded_minor\n",
                 "    own_minor = body.amount_minor\n",
             ),
         ),
@@ -297,14 +277,20 @@ MUTANTS = (
     Mutant(
         "an unpaid ticket that was passed on stays its giver's",
         "a ticket that was passed on has one owner",
-        (Patch(_PASSING_ON, "splits_while=SEATED", "splits_while=since_4.CONFIRMED_ONLY"),),
+        (
+            Patch(
+                _TRANSFERS,
+                "registration.status in SEATED",
+                "registration.status is RegistrationStatus.CONFIRMED",
+            ),
+        ),
         seeds=40,
         features=("conference",),
     ),
     Mutant(
         "the clock takes a seat that is almost paid",
         "whoever paid keeps the seat",
-        (Patch(_SETTLING, "    if until_ms <= context.now_ms:\n", "    if until_ms >= 0:\n"),),
+        (Patch(_HOLDS, "    if until_ms <= context.now_ms:\n", "    if until_ms >= 0:\n"),),
         seeds=400,
         rare=True,
         features=("conference",),

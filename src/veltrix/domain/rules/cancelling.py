@@ -1,0 +1,140 @@
+"""The rule for cancelling a registration, a ticket or an add-on, and for the fee that this costs."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from msgspec import UNSET
+
+from veltrix.domain.commands import Cancel
+from veltrix.domain.facts import DATE_CHANGED, FactKind
+from veltrix.domain.money.course_fees import with_fee
+from veltrix.domain.money.refunds import may_return, set_kept, set_promised
+from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.passes import cards_of, is_late
+from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus, Seat
+from veltrix.domain.rules.context import Context, accepted, refused
+from veltrix.domain.rules.lookup import (
+    active_seat,
+    addon_seats,
+    find_registration,
+    link_covers,
+    next_version,
+    not_active,
+)
+from veltrix.domain.rules.settlement import confirm_if_paid, grant_paid_addons
+
+
+def cancel(context: Context, body: Cancel) -> Decided:
+    """Cancel the registration, a ticket with its add-ons, or one add-on.
+
+    Cancelling the last ticket cancels the registration. If seats remain, what was paid may now cover them.
+    """
+    registration = find_registration(context, body.registration)
+    if isinstance(registration, Decided):
+        return registration
+    if registration.status is RegistrationStatus.CANCELLED and body.seat is None:
+        return accepted()
+    if registration.status not in ACTIVE:
+        return not_active(registration)
+    seats = _requested_seats(context, registration, body.seat)
+    if context.by_registrant and not isinstance(seats, Decided):
+        seats = _cancellable_by_registrant(context, registration, seats, body.seat)
+    if isinstance(seats, Decided):
+        return seats
+    if not seats:
+        return accepted()
+
+    numbers = {seat.number for seat in seats}
+    after = next_version(context, registration)
+    if all(ticket.number in numbers for ticket in registration.tickets()):
+        kind, seat_number = FactKind.REGISTRATION_CANCELLED, None
+        after.status, after.hold_deadline_ms = RegistrationStatus.CANCELLED, None
+    else:
+        kind, seat_number = FactKind.REGISTRATION_SEAT_CANCELLED, seats[0].number
+        after.seats = tuple(
+            replace(seat, active=False) if seat.number in numbers else seat for seat in registration.seats
+        )
+    _apply_refund_terms(context, registration, after, numbers)
+    grant_paid_addons(context, after)
+    if body.fee_minor is not UNSET and body.seat is None:
+        _apply_course_fee(context, registration, after, body.fee_minor)
+    reason = DATE_CHANGED if body.moved else None
+    fact = context.fact(kind, after, seat=seat_number, reason=reason)
+    return accepted(fact, *confirm_if_paid(context, after, reason))
+
+
+def _requested_seats(
+    context: Context, registration: Registration, number: int | None
+) -> list[Seat] | Decided:
+    """The seat with this number and its add-ons; without a number, all active seats."""
+    if number is None:
+        if context.envelope.seat is not None:
+            return refused(Refusal.UNKNOWN_SEAT, "a ticket's link cancels only that ticket; name its seat")
+        return registration.active_seats()
+    seat = active_seat(registration, number)
+    if seat is None or not link_covers(context, seat):
+        return refused(Refusal.UNKNOWN_SEAT, f"the registration has no active seat {number}")
+    return [seat, *addon_seats(registration, seat.number)]
+
+
+def _cancellable_by_registrant(
+    context: Context, registration: Registration, seats: list[Seat], number: int | None
+) -> list[Seat] | Decided:
+    """Those of the requested seats that a registrant may cancel, or a refusal.
+
+    Anybody may leave a waitlist or give up a hold. The contact cannot cancel tickets that were transferred.
+    A pass can only be withdrawn from, because its visits count.
+    """
+    spec = context.event.event.spec
+    is_confirmed = registration.status is RegistrationStatus.CONFIRMED
+    has_confirmed_seat = is_confirmed and any(seat.has_place and seat.held_until_ms is None for seat in seats)
+    if has_confirmed_seat and not may_return(spec, registration, context.now_ms):
+        return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer cancels tickets of this event")
+    if any(seat.checked_in_ms is not None for seat in seats):
+        return refused(Refusal.SEAT_CHECKED_IN, "a seat that was checked in cannot be given back")
+    if context.envelope.seat is None:
+        transferred = _transferred_seats(registration)
+        if number in transferred:
+            return refused(Refusal.UNKNOWN_SEAT, f"ticket {number} was passed on")
+        seats = [seat for seat in seats if seat.number not in transferred]
+    if seats and is_confirmed and cards_of(spec, registration):
+        return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer takes back cards")
+    return seats
+
+
+def _transferred_seats(registration: Registration) -> set[int]:
+    """The numbers of the tickets that were transferred but stayed in the party, and of their add-ons."""
+    tickets = {
+        seat.number for seat in registration.tickets() if seat.person is not UNSET and seat.is_transferred
+    }
+    return tickets | {
+        seat.number for seat in registration.seats if seat.addon and seat.addon.ticket in tickets
+    }
+
+
+def _apply_refund_terms(
+    context: Context, before: Registration, after: Registration, numbers: set[int]
+) -> None:
+    """Apply the refund terms to the cancelled seats.
+
+    A registrant pays the fee of the terms, and loses the visit of a pass by cancelling late. If the organizer
+    cancels, the promised refund is due and the organizer decides about the rest; a pass has no such promise.
+    """
+    spec, now_ms = context.event.event.spec, context.now_ms
+    if context.by_registrant:
+        set_kept(spec, before, after, numbers, now_ms)
+        was_confirmed = before.status is RegistrationStatus.CONFIRMED
+        if before.visit is not UNSET and was_confirmed and is_late(spec, before, now_ms):
+            after.visit = replace(before.visit, spent=True)
+    elif not cards_of(spec, before):
+        set_promised(spec, before, after, numbers, now_ms)
+
+
+def _apply_course_fee(context: Context, before: Registration, after: Registration, fee_minor: int) -> None:
+    """Let the confirmed seats bear this occurrence's share of the fee for a course, instead of their own."""
+    charged = with_fee(before, fee_minor, decides=context.by_registrant)
+    after.seats = tuple(
+        seat if charged_seat is original else charged_seat
+        for original, charged_seat, seat in zip(before.seats, charged, after.seats, strict=True)
+    )

@@ -1,0 +1,141 @@
+"""Rules for changing an active registration: move a seat, add a ticket, change the answers."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from msgspec import UNSET
+
+from veltrix.domain import limits
+from veltrix.domain.codes import price_with
+from veltrix.domain.commands import AddTicket, ChangeAnswers, Move
+from veltrix.domain.event import AccessCode
+from veltrix.domain.facts import TICKET_ADDED, TICKET_CLAIMED, FactKind
+from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.passes import cards_of
+from veltrix.domain.registration import SEATED, Registration, RegistrationStatus, Seat
+from veltrix.domain.rules.addons import move_conflict
+from veltrix.domain.rules.admission import category_refusal, form_refusal, ticket_code
+from veltrix.domain.rules.context import Context, accepted, refused
+from veltrix.domain.rules.lookup import active_seat, find_active_registration, next_version, seats_with
+from veltrix.domain.rules.settlement import confirm_if_paid, grant_paid_addons
+from veltrix.domain.rules.transfers import with_new_code
+from veltrix.domain.seating import can_seat, hold_s, seated_addon
+
+
+def move(context: Context, body: Move) -> Decided:
+    """Move a ticket or an add-on to another category, at that category's price.
+
+    It needs a free seat that nobody waits for. A ticket keeps its add-ons, so they must fit the new category.
+    """
+    registration = find_active_registration(context, body.registration)
+    if isinstance(registration, Decided):
+        return registration
+    if context.envelope.seat is not None:
+        return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the contact chooses what costs more")
+    seat = active_seat(registration, body.seat)
+    if seat is None:
+        return refused(Refusal.UNKNOWN_SEAT, f"the registration has no active seat {body.seat}")
+    if context.by_registrant and seat.checked_in_ms is not None:
+        return refused(Refusal.SEAT_CHECKED_IN, "a seat that was checked in cannot be moved")
+    ticket = seat if seat.addon is UNSET else active_seat(registration, seat.addon.ticket)
+    assert ticket is not None, "add-ons are cancelled with their ticket"
+    code = ticket_code(context, ticket)
+    if refusal := category_refusal(context, body.category, code):
+        return refusal
+    if body.category == seat.category:
+        return accepted()
+    if conflict := move_conflict(context, registration, ticket, seat, body.category):
+        return refused(Refusal.ADDON_NOT_ALLOWED, conflict)
+    moved = _moved_seat(context, registration, seat, body.category, code)
+    if isinstance(moved, Decided):
+        return moved
+    spec = context.event.event.spec
+    if context.by_registrant and (registration.visit is not UNSET or cards_of(spec, registration)):
+        return refused(Refusal.ORGANIZER_MUST_CHANGE, "a card is for one kind of ticket")
+    after = next_version(context, registration, seats=seats_with(registration, moved))
+    grant_paid_addons(context, after)
+    fact = context.fact(FactKind.REGISTRATION_MOVED, after, seat=body.seat)
+    return accepted(fact, *confirm_if_paid(context, after))
+
+
+def _moved_seat(
+    context: Context, registration: Registration, seat: Seat, key: str, code: AccessCode | None
+) -> Seat | Decided:
+    """The seat in its new category, or why it cannot move there."""
+    event, spec = context.event, context.event.event.spec
+    source, target = spec.category(seat.category), spec.category(key)
+    assert source is not None, "a published event keeps its categories"
+    assert target is not None, "an unknown category is refused"
+    moved = replace(seat, category=key, price_minor=price_with(code, target), currency=target.currency)
+    if seat.addon is not UNSET:
+        moved.code = code.hash if code is not None and code.opens((key,)) else UNSET
+    if not seat.has_place or registration.status not in SEATED:
+        if seat.addon is not UNSET:  # it joins another waitlist, at the end
+            moved.addon = replace(seat.addon, arrival=context.arrival)
+        return moved
+    extra_minor = moved.price_minor - seat.price_minor
+    if (
+        context.by_registrant
+        and seat.addon is UNSET
+        and registration.status is RegistrationStatus.CONFIRMED
+        and spec.payment is not None
+        and extra_minor > 0
+        and hold_s(event, registration, extra_minor) is not None
+    ):
+        detail = "only the organizer moves a confirmed ticket that then costs more"
+        return refused(Refusal.PAYMENT_REFUSED, detail)
+    if not can_seat(event, tuple((pool, 1) for pool in sorted(target.pools) if pool not in source.pools)):
+        return refused(Refusal.FULL, f"there is no room in category {key!r}")
+    if seat.addon is UNSET or seat.held_until_ms is not None:
+        return moved
+    return seated_addon(event, registration, moved, extra_minor, context.now_ms)
+
+
+def add_ticket(context: Context, body: AddTicket) -> Decided:
+    """Add a ticket at the full price. Unless the registration is waitlisted, it needs a free seat that nobody
+    waits for."""
+    registration = find_active_registration(context, body.registration)
+    if isinstance(registration, Decided):
+        return registration
+    if context.by_registrant:
+        return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer adds tickets")
+    event = context.event
+    category = event.event.spec.category(body.category)
+    if category is None or category.addon_to is not None:
+        return refused(Refusal.UNKNOWN_CATEGORY, f"there is no ticket {body.category!r}")
+    if len(registration.tickets()) >= limits.SEATS_PER_REGISTRATION_MAX:
+        return refused(Refusal.SEATS_PER_PERSON, f"it has {limits.SEATS_PER_REGISTRATION_MAX} tickets")
+    if registration.status in SEATED and not can_seat(event, event.need_of((body.category,))):
+        return refused(Refusal.FULL, f"there is no room in category {body.category!r}")
+    ticket = Seat(event.next_seat, body.category, category.price_minor, category.currency)
+    after = next_version(context, registration)
+    after.set_seats((*registration.seats, ticket))
+    return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, reason=TICKET_ADDED))
+
+
+def change_answers(context: Context, body: ChangeAnswers) -> Decided:
+    """Replace names and answers. A ticket's link changes only those of its attendee.
+
+    The first person to enter data for a ticket claims it, as if they had been registered with their address.
+    An attendee who changes their address gets a new link and code, because a stranger may have the old ones.
+    """
+    registration = find_active_registration(context, body.registration)
+    if isinstance(registration, Decided):
+        return registration
+    if refusal := form_refusal(context, body.form_version):
+        return refusal
+    number = context.envelope.seat
+    if number is None:
+        after = next_version(context, registration, box=body.box)
+        return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after))
+    ticket = next(seat for seat in registration.seats if seat.number == number)
+    changed, reason = replace(ticket, box=body.box), None
+    if ticket.box is None:
+        changed.person, reason = body.person, TICKET_CLAIMED
+        if ticket.holder > 1:
+            changed.claimed = True
+    elif ticket.person is not UNSET and ticket.person != body.person:
+        changed, reason = replace(with_new_code(changed), person=body.person), TICKET_CLAIMED
+    after = next_version(context, registration, seats=seats_with(registration, changed))
+    return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, seat=number, reason=reason))

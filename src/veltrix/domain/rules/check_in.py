@@ -1,0 +1,97 @@
+"""The rule for checking in a ticket, on one of the event's check-in lists or for the whole event."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from msgspec import UNSET
+
+from veltrix.domain.commands import CheckIn
+from veltrix.domain.event import EventStatus
+from veltrix.domain.facts import FactKind
+from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.registration import Registration, RegistrationStatus, Seat, Visits
+from veltrix.domain.rules.context import Context, accepted, refused
+from veltrix.domain.rules.lookup import next_version, seats_with
+
+
+def check_in(context: Context, body: CheckIn) -> Decided:
+    """Check in a ticket as often as its list allows, or undo a check-in. Without a list, once."""
+    scanned = _scanned_ticket(context, body)
+    if isinstance(scanned, Decided):
+        return scanned
+    registration, ticket = scanned
+    at_ms = context.now_ms if body.scanned_at_ms is None else min(body.scanned_at_ms, context.now_ms)
+    allowed_times, key = 1, body.list_key or ""
+    if body.list_key is not UNSET:
+        check_in_list = context.event.event.spec.check_in_list(key)
+        if check_in_list is None:
+            return refused(Refusal.NOT_ON_LIST, f"there is no check-in list {key!r}")
+        if not check_in_list.admits(registration.admitted_to(ticket.number)):
+            return refused(Refusal.NOT_ON_LIST, f"the ticket is not valid for {key!r}")
+        if check_in_list.window is not None and not body.undo and not check_in_list.window.contains(at_ms):
+            return refused(Refusal.LIST_NOT_OPEN, f"{key!r} does not admit anybody at this time")
+        allowed_times = check_in_list.times
+    earlier = next((visits for visits in ticket.visits or () if visits.list_key == key), None)
+    if earlier is None and body.list_key is UNSET and ticket.checked_in_ms is not None:
+        earlier = Visits(key, 1, ticket.checked_in_ms)
+    if body.undo:
+        if earlier is None:
+            return refused(Refusal.NOT_CHECKED_IN, "the ticket is not checked in here")
+        kind, changed = FactKind.SEAT_CHECK_IN_UNDONE, _undone(ticket, earlier, body)
+    elif earlier is not None and allowed_times and earlier.times >= allowed_times:
+        by_device = f"by {earlier.device} " if earlier.device else ""
+        return refused(Refusal.ALREADY_CHECKED_IN, f"checked in {by_device}at {earlier.at_ms}")
+    else:
+        visits = Visits(key, 1 if earlier is None else earlier.times + 1, at_ms, body.device or "")
+        kind, changed = FactKind.SEAT_CHECKED_IN, _checked_in(ticket, visits, body)
+    after = next_version(context, registration, seats=seats_with(registration, changed))
+    fact = context.fact(kind, after, seat=ticket.number)
+    fact.scan_id = body.scan_id
+    return accepted(fact)
+
+
+def _scanned_ticket(context: Context, body: CheckIn) -> tuple[Registration, Seat] | Decided:
+    """The confirmed ticket that was scanned, with its registration; or why it is not valid."""
+    event = context.event
+    if event.event.status is EventStatus.CANCELLED:
+        return refused(Refusal.EVENT_CANCELLED, "the event is cancelled")
+    owner = event.seat_owners.get(body.seat)
+    registration = event.registrations.get(owner) if owner else None
+    seats = () if registration is None else registration.seats
+    ticket = next((seat for seat in seats if seat.number == body.seat), None)
+    if ticket is not None and ticket.passed_on is not UNSET:
+        return refused(Refusal.TICKET_REPLACED, "the ticket was passed on, and its new holder has another")
+    if ticket is not None and ticket.addon is not UNSET:
+        return refused(Refusal.UNKNOWN_SEAT, f"seat {body.seat} is an add-on; scan the ticket")
+    if registration is None or ticket is None or not ticket.active:
+        return refused(Refusal.UNKNOWN_SEAT, f"there is no active seat {body.seat}")
+    if ticket.holder != body.holder:
+        return refused(Refusal.TICKET_REPLACED, "the seat has a newer ticket")
+    if registration.is_practice:
+        return refused(Refusal.PRACTICE_TICKET, "no money was paid for the ticket")
+    if registration.status is not RegistrationStatus.CONFIRMED:
+        return refused(Refusal.NOT_CONFIRMED, f"the registration is {registration.status}")
+    return registration, ticket
+
+
+def _checked_in(ticket: Seat, visits: Visits, body: CheckIn) -> Seat:
+    first_ms = visits.at_ms if ticket.checked_in_ms is None else ticket.checked_in_ms
+    changed = replace(ticket, checked_in_ms=first_ms)
+    if body.list_key is not UNSET or visits.device:
+        changed.visits = (*_visits_of_other_lists(ticket, visits.list_key), visits)
+    return changed
+
+
+def _undone(ticket: Seat, earlier: Visits, body: CheckIn) -> Seat:
+    """The ticket without its last check-in on the list; if the command names no list, without any."""
+    visits: tuple[Visits, ...] = ()
+    if body.list_key is not UNSET:
+        visits = _visits_of_other_lists(ticket, earlier.list_key)
+        if earlier.times > 1:
+            visits = (*visits, replace(earlier, times=earlier.times - 1))
+    return replace(ticket, visits=visits or UNSET, checked_in_ms=ticket.checked_in_ms if visits else None)
+
+
+def _visits_of_other_lists(ticket: Seat, key: str) -> tuple[Visits, ...]:
+    return tuple(visits for visits in ticket.visits or () if visits.list_key != key)

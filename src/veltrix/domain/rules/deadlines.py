@@ -1,0 +1,95 @@
+"""Moves the deadlines of holds, and decides which holds continue as overdue when their time is up.
+
+A hold continues until the event ends while a payment for it waits for the organizer's decision, and until the
+event starts if it is nearly paid. The functions change `after`, a new version of the registration.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+
+from msgspec import UNSET
+
+from veltrix.domain import limits
+from veltrix.domain.registration import Registration, RegistrationStatus, Seat
+from veltrix.domain.rules.context import Context
+from veltrix.domain.rules.lookup import payment_of
+from veltrix.domain.rules.settlement import firm_total_minor
+from veltrix.domain.seating import hold_end_ms
+
+
+def move_deadlines(after: Registration, new_deadline_ms: Callable[[int], int]) -> None:
+    """Map the deadline of a held registration, and that of each held add-on."""
+    if after.status is RegistrationStatus.HELD and after.hold_deadline_ms is not None:
+        after.hold_number += 1
+        after.hold_deadline_ms = new_deadline_ms(after.hold_deadline_ms)
+    after.set_seats(
+        tuple(
+            seat
+            if seat.held_until_ms is None
+            else addon_held_until(seat, new_deadline_ms(seat.held_until_ms))
+            for seat in after.seats
+        )
+    )
+
+
+def set_next_deadline(after: Registration, until_ms: int) -> None:
+    """Set the deadline of a held registration; of a confirmed one, that of the add-ons which expire first."""
+    if after.status is RegistrationStatus.HELD:
+        after.hold_number += 1
+        after.hold_deadline_ms = until_ms
+    else:
+        first_ms = after.hold_deadline_ms
+        move_deadlines(after, lambda deadline_ms: until_ms if deadline_ms == first_ms else deadline_ms)
+
+
+def addon_held_until(seat: Seat, until_ms: int) -> Seat:
+    assert seat.addon is not UNSET, "tickets are held with their registration"
+    return replace(seat, addon=replace(seat.addon, until_ms=until_ms))
+
+
+def overdue_until_ms(context: Context, registration: Registration, addon: Seat | None = None) -> int:
+    """Until when the registration's hold, or that of one add-on, continues as overdue; 0 if it does not."""
+    spec, payment = context.event.event.spec, payment_of(registration)
+    if payment.questions:
+        return spec.ends_ms()
+    if registration.status is RegistrationStatus.HELD:
+        nearly_paid = _is_nearly_paid(payment.paid_minor, firm_total_minor(registration))
+    else:
+        numbers = _nearly_paid_addons(registration)
+        nearly_paid = bool(numbers) if addon is None else addon.number in numbers
+    return spec.starts_ms() if nearly_paid else 0
+
+
+def _is_nearly_paid(paid_minor: int, price_minor: int) -> bool:
+    return paid_minor > 0 and paid_minor * 100 >= price_minor * limits.NEARLY_PAID_PERCENT
+
+
+def _nearly_paid_addons(registration: Registration) -> set[int]:
+    """The seat numbers of the held add-ons that are nearly paid."""
+    spare_minor = payment_of(registration).paid_minor - firm_total_minor(registration)
+    numbers: set[int] = set()
+    for seat in registration.seats:
+        if seat.held_until_ms is not None and _is_nearly_paid(spare_minor, seat.price_minor):
+            numbers.add(seat.number)
+            spare_minor -= min(spare_minor, seat.price_minor)
+    return numbers
+
+
+def review_overdue_hold(context: Context, after: Registration) -> bool:
+    """Give an overdue hold a last few days once the reason to continue it is gone. True if that happened."""
+    payment = after.payment
+    if payment is UNSET or not payment.overdue:
+        return False
+    if after.hold_deadline_ms is not None and overdue_until_ms(context, after) > context.now_ms:
+        return False
+    after.payment = replace(payment, overdue=UNSET)
+    if after.hold_deadline_ms is None:
+        return False
+    grace_ms = limits.HOLD_AFTER_QUESTION_DAYS * limits.PAYMENT_DAY_S * 1000
+    until_ms = hold_end_ms(context.event, context.now_ms + grace_ms)
+    move_deadlines(after, lambda deadline_ms: min(deadline_ms, until_ms))
+    if after.status is RegistrationStatus.HELD:
+        after.hold_deadline_ms = until_ms
+    return True

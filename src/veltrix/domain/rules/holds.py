@@ -1,0 +1,173 @@
+"""Rules for holds: confirm, extend, release, expire, and correct after a wrong clock.
+
+A held registration has one deadline for all its seats. A confirmed one has a deadline while add-ons are held:
+the earliest of theirs. No hold outlasts its event.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from msgspec import UNSET
+
+from veltrix.domain import limits
+from veltrix.domain.commands import ConfirmHold, CorrectHold, ExpireHold, ExtendHold, ReleaseHold
+from veltrix.domain.facts import CLOCK, NEARLY_PAID, PAYMENT_QUESTION, FactKind
+from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.registration import SEATED, Registration, RegistrationStatus
+from veltrix.domain.rules.bookings import is_incomplete
+from veltrix.domain.rules.checkouts import hold_until_closed
+from veltrix.domain.rules.context import Context, accepted, refused
+from veltrix.domain.rules.deadlines import (
+    addon_held_until,
+    move_deadlines,
+    overdue_until_ms,
+    set_next_deadline,
+)
+from veltrix.domain.rules.lookup import find_registration, next_version, payment_of
+from veltrix.domain.rules.settlement import expired_addon, granted_addon
+from veltrix.domain.seating import hold_end_ms, hold_s
+
+
+def confirm_hold(context: Context, body: ConfirmHold) -> Decided:
+    """Confirm a held registration, or the held add-ons of a confirmed one."""
+    stored = context.event.registrations.get(body.registration)
+    if context.by_registrant and stored is not None and is_incomplete(stored):
+        detail = "it is confirmed with the dates that it was booked with"
+        return refused(Refusal.ORGANIZER_MUST_CONFIRM, detail)
+    registration = find_registration(context, body.registration)
+    if isinstance(registration, Decided):
+        return registration
+    if registration.hold_deadline_ms is None:
+        was_confirmed = registration.status is RegistrationStatus.CONFIRMED and registration.hold_number
+        return accepted() if was_confirmed else _not_held(registration)
+    if context.by_registrant and _organizer_must_confirm(context, registration):
+        return refused(Refusal.ORGANIZER_MUST_CONFIRM, "only the organizer confirms holds of this event")
+    if context.envelope.seat is not None:
+        return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not change the registration")
+    after = next_version(context, registration, status=RegistrationStatus.CONFIRMED)
+    after.external_ref = body.external_ref or registration.external_ref
+    after.set_seats(
+        tuple(seat if seat.held_until_ms is None else granted_addon(seat) for seat in after.seats)
+    )
+    return accepted(context.fact(FactKind.REGISTRATION_CONFIRMED, after))
+
+
+def _organizer_must_confirm(context: Context, registration: Registration) -> bool:
+    spec = context.event.event.spec
+    return (
+        spec.payment is not None
+        or registration.payment is not UNSET  # the event had payment terms earlier
+        or (spec.holds is not None and not spec.holds.registrant_may_confirm)
+    )
+
+
+def extend_hold(context: Context, body: ExtendHold) -> Decided:
+    """Extend the hold of a registration and its add-ons. Only the event's end makes a deadline earlier."""
+    registration = find_registration(context, body.registration)
+    if isinstance(registration, Decided):
+        return registration
+    if registration.hold_deadline_ms is None:
+        return _not_held(registration)
+    until_ms = context.now_ms + min(body.ttl_s, limits.HOLD_TTL_MAX_S) * 1000
+    after = next_version(context, registration)
+    move_deadlines(after, lambda deadline_ms: hold_end_ms(context.event, max(deadline_ms, until_ms)))
+    return accepted(context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after))
+
+
+def release_hold(context: Context, body: ReleaseHold) -> Decided:
+    registration = find_registration(context, body.registration)
+    if isinstance(registration, Decided):
+        return registration
+    if registration.status is not RegistrationStatus.HELD:
+        return _not_held(registration)
+    if context.envelope.seat is not None:
+        return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not change the registration")
+    after = next_version(context, registration, status=RegistrationStatus.CANCELLED, hold_deadline_ms=None)
+    return accepted(context.fact(FactKind.REGISTRATION_RELEASED, after))
+
+
+def _not_held(registration: Registration) -> Decided:
+    return refused(Refusal.NOT_HELD, f"the registration is {registration.status}")
+
+
+def expire_hold(context: Context, body: ExpireHold) -> Decided:
+    """End a hold whose time is up, unless it continues as overdue or a checkout is still open.
+
+    Does nothing if that hold is no longer the current one.
+    """
+    registration = context.event.registrations.get(body.registration)
+    if (
+        registration is None
+        or registration.status not in SEATED
+        or registration.hold_number != body.hold_number
+        or registration.hold_deadline_ms is None
+    ):
+        return accepted()
+    remaining_ms = hold_end_ms(context.event, registration.hold_deadline_ms) - context.now_ms
+    if remaining_ms > 0:
+        return refused(Refusal.HOLD_NOT_DUE, f"the hold stands for {remaining_ms} ms more")
+    if registration.status is RegistrationStatus.HELD:
+        kind, after = FactKind.REGISTRATION_EXPIRED, _expire_registration(context, registration)
+    else:
+        kind, after = FactKind.ADDON_EXPIRED, _expire_addons(context, registration)
+    payment = payment_of(after)
+    if after.status in SEATED and len(after.active_seats()) == len(registration.active_seats()):
+        reason = PAYMENT_QUESTION if payment.questions else NEARLY_PAID
+        return accepted(context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after, reason=reason))
+    closing_ms = hold_end_ms(context.event, context.now_ms + limits.PAYMENT_CLOSING_S * 1000)
+    if payment.opened is not UNSET and closing_ms > context.now_ms:
+        last_ms = payment.opened.closing_until_ms
+        if last_ms is UNSET or last_ms > context.now_ms:
+            return hold_until_closed(context, registration, payment.opened, closing_ms)
+        after.payment = replace(payment, opened=UNSET)  # nobody closed it in time; another one may begin
+    return accepted(context.fact(kind, after))
+
+
+def _expire_registration(context: Context, registration: Registration) -> Registration:
+    """A held registration after its deadline: expired or overdue."""
+    until_ms = overdue_until_ms(context, registration)
+    if until_ms <= context.now_ms:
+        return next_version(context, registration, status=RegistrationStatus.EXPIRED, hold_deadline_ms=None)
+    after = next_version(context, registration, payment=replace(payment_of(registration), overdue=True))
+    set_next_deadline(after, until_ms)
+    return after
+
+
+def _expire_addons(context: Context, registration: Registration) -> Registration:
+    """A confirmed registration after its deadline: each add-on that is due is expired or overdue."""
+    after, seats = next_version(context, registration), list(registration.seats)
+    for index, seat in enumerate(seats):
+        if seat.held_until_ms is None or hold_end_ms(context.event, seat.held_until_ms) > context.now_ms:
+            continue
+        until_ms = overdue_until_ms(context, registration, seat)
+        if until_ms > context.now_ms:
+            seats[index] = addon_held_until(seat, until_ms)
+            after.payment = replace(payment_of(registration), overdue=True)
+        else:
+            seats[index] = expired_addon(seat)
+    after.set_seats(tuple(seats))
+    return after
+
+
+def correct_hold(context: Context, body: CorrectHold) -> Decided:
+    """Move back the deadlines of a hold that was made while log time was ahead. Does nothing to others."""
+    registration = context.event.registrations.get(body.registration)
+    if (
+        registration is None
+        or registration.hold_deadline_ms is None
+        or registration.hold_number != body.hold_number
+        or registration.changed_ms <= context.now_ms
+    ):
+        return accepted()
+    usual_s = hold_s(context.event, registration)
+
+    def corrected_ms(deadline_ms: int) -> int:
+        if usual_s is not None and deadline_ms == context.event.event.spec.ends_ms():  # that had cut it short
+            deadline_ms = max(deadline_ms, registration.changed_ms + usual_s * 1000)
+        shift_ms = max(body.ahead_ms, registration.changed_ms - context.now_ms)
+        return hold_end_ms(context.event, max(context.now_ms, deadline_ms - shift_ms))
+
+    after = next_version(context, registration)
+    move_deadlines(after, corrected_ms)
+    return accepted(context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after, reason=CLOCK))

@@ -1,0 +1,210 @@
+"""What is on an invoice, and its arithmetic. Amounts are whole minor units, whatever the currency.
+
+The price that people saw stays, with the tax in it. Tax is computed once for each rate, from the sum, and the
+lines share the odd cents.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import replace
+from typing import Final
+
+from msgspec import UNSET
+
+from veltrix.domain.event import Category, Event, EventSpec, EventStatus
+from veltrix.domain.registration import (
+    SEATED,
+    AddOnStatus,
+    EncryptedPayload,
+    Invoice,
+    InvoiceLine,
+    Registration,
+    RegistrationStatus,
+    Seat,
+)
+
+KEPT_IN_PART: Final = 8
+"""The rules version from which on the invoice of a cancelled event keeps what was paid of it, also if that
+was only a part."""
+
+SAYS_UNDECIDED: Final = 9
+"""The rules version from which on a line says if nobody has decided yet to keep its amount."""
+
+KEPT_IS_WORTHLESS: Final = 9
+"""The rules version from which on a donor gets nothing for what is kept of a ticket's price."""
+
+
+def total_of(lines: Iterable[InvoiceLine]) -> int:
+    """The sum with taxes."""
+    return sum(line.price_minor * len(line.seats) for line in lines)
+
+
+def open_invoice(registration: Registration) -> Invoice | None:
+    """The invoice that holds: the last one, unless it is cancelled."""
+    last = registration.invoices[-1] if registration.invoices else None
+    return None if last is None or last.cancels else last
+
+
+def box_of(registration: Registration) -> EncryptedPayload:
+    """The seller, buyer and names that hold for the last of its invoices."""
+    return next(each.box for each in reversed(registration.invoices or ()) if each.box is not UNSET)
+
+
+def other_lines(invoice: Invoice, found: Registration) -> tuple[InvoiceLine, ...]:
+    """The lines of other dates than that of the registration which has the invoice."""
+    own = {seat.number for seat in found.seats}
+    return tuple(line for line in invoice.lines if line.seats[0] not in own)
+
+
+def is_shared(found: Registration) -> bool:
+    """Whether the invoice that holds has lines of other dates."""
+    holds = open_invoice(found)
+    return holds is not None and bool(other_lines(holds, found))
+
+
+def was_shared(found: Registration) -> bool:
+    """Whether an invoice for several dates was cancelled without a new one, as they were all given back."""
+    last = found.invoices[-1] if found.invoices else None
+    if last is None or not last.cancels or found.status is not RegistrationStatus.CANCELLED:
+        return False
+    return bool(other_lines(last, found))
+
+
+def passed_seats(found: Registration) -> list[int]:
+    """The seats that were passed on, and whose lines are corrected by the registrations that they became."""
+    return [seat.number for seat in found.seats if seat.passed_on is True]
+
+
+def without_seats(lines: Iterable[InvoiceLine], seats: Collection[int]) -> tuple[InvoiceLine, ...]:
+    """The lines of all other seats."""
+    rest = (replace(line, seats=tuple(seat for seat in line.seats if seat not in seats)) for line in lines)
+    return tuple(line for line in rest if line.seats)
+
+
+def invoice_lines(
+    event: Event, found: Registration, language: str, rules_version: int
+) -> tuple[InvoiceLine, ...]:
+    """What a registration has to pay for, by line: its places, and what was kept of the price of others.
+
+    A ticket that was passed on stays on the invoice that it is on. For an event that is cancelled, nobody has
+    to pay: what is on an invoice and was paid counts until it is given back.
+    """
+    single, known = list[InvoiceLine](), open_invoice(found)
+    takes_place = event.status is not EventStatus.CANCELLED
+    in_part = rules_version >= KEPT_IN_PART and not takes_place
+    for seat in found.seats:
+        if seat.passed_on is True and known is not None:
+            single += [
+                replace(line, seats=(seat.number,)) for line in known.lines if seat.number in line.seats
+            ]
+    for seat, price_minor in _charged(found, takes_place=takes_place, in_part=in_part):
+        kept = not seat.has_place or found.status not in SEATED or in_part
+        undecided = kept and seat.kept_minor is UNSET and rules_version >= SAYS_UNDECIDED
+        worthless = kept and rules_version >= KEPT_IS_WORTHLESS
+        for line in _parts(event.spec, seat, price_minor, language):
+            worth_minor = 0 if worthless and line.worth_minor else line.worth_minor
+            single.append(
+                replace(line, worth_minor=worth_minor, kept=kept or UNSET, undecided=undecided or UNSET)
+            )
+    lines: dict[InvoiceLine, list[int]] = {}
+    for line in single:
+        lines.setdefault(replace(line, seats=()), []).extend(line.seats)
+    return tuple(replace(line, seats=tuple(sorted(seats))) for line, seats in lines.items())
+
+
+def _charged(found: Registration, *, takes_place: bool, in_part: bool) -> list[tuple[Seat, int]]:
+    """The seats that cost something or are free, each with what is charged for it.
+
+    Of places that were given back, that is what is kept. While nobody has decided that, see `_undecided`.
+    """
+    if found.status is RegistrationStatus.WAITLISTED:
+        return []
+    own = [seat for seat in found.seats if seat.passed_on is not True]
+    seated = takes_place and found.status in SEATED
+    charged = {
+        seat.number: seat.price_minor if seat.kept_minor is UNSET else seat.kept_minor
+        for seat in own
+        if seat.kept_minor is not UNSET or (seated and seat.has_place)
+    }
+    lost = [seat for seat in own if seat.number not in charged]
+    charged |= _undecided(found, lost, sum(charged.values()), in_part=in_part)
+    return [
+        (seat, charged[seat.number])
+        for seat in own
+        if seat.number in charged and (charged[seat.number] or seat.kept_minor is UNSET)
+    ]
+
+
+def _undecided(
+    found: Registration, lost: Sequence[Seat], others_minor: int, *, in_part: bool
+) -> dict[int, int]:
+    """What is still charged for places that were sold and lost, while nobody has decided what goes back: what
+    is on the invoice that holds, as long as its money is there. The last ones come first.
+
+    Other money is for no place: it came too late, or was not enough. There is no invoice for it. If the event
+    is cancelled, what was paid counts `in_part`: the places were not lost because of it.
+    """
+    invoice = open_invoice(found)
+    if invoice is None or found.payment is UNSET:
+        return {}
+    sold: dict[int, int] = {}
+    for seat in reversed(lost):
+        if seat.addon is UNSET or seat.addon.status is AddOnStatus.GIVEN:
+            lines = [line for line in invoice.lines if seat.number in line.seats]
+            sold[seat.number] = sum(line.price_minor for line in lines if line.category == seat.category)
+    left_minor = found.payment.paid_minor - others_minor
+    returned_minor = sum(each.amount_minor for each in found.payment.returned or ())
+    if not in_part and left_minor + returned_minor < sum(sold.values()):
+        return {}
+    for number, sold_minor in sold.items():
+        sold[number] = max(0, min(left_minor, sold_minor))
+        left_minor -= sold[number]
+    return {number: sold_minor for number, sold_minor in sold.items() if sold_minor}
+
+
+def _parts(spec: EventSpec, seat: Seat, price_minor: int, language: str) -> list[InvoiceLine]:
+    """A seat's lines: one, or one for each part with a tax rate of its own. They add up to its price."""
+    category = spec.category(seat.category)
+    if category is None:
+        return [InvoiceLine(seat.category, seat.category, (seat.number,), price_minor)]
+    title = category.title.best(language)
+    worth_minor = UNSET if category.worth_minor is None else min(category.worth_minor, price_minor)
+    lines = [
+        InvoiceLine(
+            f"{title} – {part.title.best(language)}", seat.category, (seat.number,), part_minor, part.rate_bp
+        )
+        for part, part_minor in zip(category.tax_parts, part_prices(category, price_minor), strict=True)
+        if part_minor
+    ]
+    rest_minor = price_minor - sum(line.price_minor for line in lines)
+    if rest_minor or not lines:
+        rest = InvoiceLine(
+            title, seat.category, (seat.number,), rest_minor, category.tax_bp, worth_minor=worth_minor
+        )
+        lines.insert(0, rest)
+    return lines
+
+
+def part_prices(category: Category, price_minor: int) -> list[int]:
+    """What the parts of a ticket cost at this price: a discount lowers all of them alike."""
+    usual_minor, prices, sum_minor, before_minor = category.price_minor, list[int](), 0, 0
+    for part in category.tax_parts:
+        sum_minor += part.price_minor
+        upto_minor = (2 * price_minor * sum_minor + usual_minor) // (2 * usual_minor) if usual_minor else 0
+        prices.append(upto_minor - before_minor)
+        before_minor = upto_minor
+    return prices
+
+
+def says_the_same(lines: Iterable[InvoiceLine], others: Iterable[InvoiceLine]) -> bool:
+    """Whether the same is charged for the same seats."""
+    return _by_seat(lines) == _by_seat(others)
+
+
+def _by_seat(lines: Iterable[InvoiceLine]) -> dict[tuple[int, str], int]:
+    found: dict[tuple[int, str], int] = {}
+    for line in lines:
+        for seat in line.seats:
+            found[seat, line.category] = found.get((seat, line.category), 0) + line.price_minor
+    return found

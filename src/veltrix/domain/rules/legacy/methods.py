@@ -1,0 +1,107 @@
+"""The methods of the shared data classes that compute money or read a limit, as versions 1 to 10 had them."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec import UNSET
+
+from veltrix.domain.event import BankTransfer, Category, Discount, DiscountKind, Event, EventSpec, EventStatus
+from veltrix.domain.registration import (
+    SEATED,
+    Invoice,
+    Money,
+    MoneySource,
+    Payment,
+    PaymentMethod,
+    PaymentState,
+    Registration,
+)
+from veltrix.domain.rules.legacy import limits
+
+_HOUR_MS: Final = 3_600_000
+
+
+def total_minor(registration: Registration) -> int:
+    seated = registration.status in SEATED
+    return sum(
+        seat.kept_minor if seat.kept_minor is not UNSET else seat.price_minor
+        for seat in registration.seats
+        if seat.kept_minor is not UNSET or (seated and seat.has_place)
+    )
+
+
+def kept_minor(registration: Registration) -> int:
+    return sum(seat.kept_minor for seat in registration.seats if seat.kept_minor is not UNSET)
+
+
+def payment_state(registration: Registration) -> PaymentState | None:
+    if registration.payment is UNSET:
+        return None
+    price_minor, paid_minor = total_minor(registration), registration.payment.paid_minor
+    if paid_minor != price_minor:
+        return PaymentState.DUE if paid_minor < price_minor else PaymentState.REFUND_OWED
+    return PaymentState.PAID if price_minor else None
+
+
+def is_practice(registration: Registration) -> bool:
+    return registration.payment is not UNSET and registration.payment.practice is True
+
+
+def passed_on(payment: Payment, paid_minor: int, money: tuple[Money, ...]) -> Payment:
+    return Payment(
+        payment.method,
+        paid_minor,
+        money or UNSET,
+        promised=payment.promised,
+        practice=payment.practice,
+        lead_ms=payment.lead_ms,
+    )
+
+
+def returns_by_transfer(payment: Payment, source: MoneySource) -> bool:
+    ordered_so = payment.method is PaymentMethod.TRANSFER and source is not MoneySource.PROVIDER
+    return source is MoneySource.TRANSFER or ordered_so
+
+
+def invoice_total_minor(invoice: Invoice) -> int:
+    return sum(line.price_minor * len(line.seats) for line in invoice.lines)
+
+
+def may_cost(category: Category) -> bool:
+    return bool(category.price_minor) or category.minimum_minor is not None
+
+
+def applied(discount: Discount, price_minor: int) -> int:
+    if discount.kind is DiscountKind.PERCENT:
+        return price_minor - (price_minor * discount.value + 5_000) // 10_000
+    if discount.kind is DiscountKind.AMOUNT:
+        return max(0, price_minor - discount.value)
+    return min(price_minor, discount.value)
+
+
+def offered(transfer: BankTransfer, now_ms: int, starts_ms: int) -> bool:
+    return not transfer.ends_days or now_ms < starts_ms - transfer.ends_days * limits.DAY_MS
+
+
+def due_ms(transfer: BankTransfer, since_ms: int, starts_ms: int) -> int:
+    until_ms = since_ms + transfer.days * limits.PAYMENT_DAY_S * 1000
+    return min(until_ms, starts_ms) if since_ms < starts_ms else until_ms
+
+
+def returning_ends_ms(spec: EventSpec) -> int | None:
+    return None if spec.returning_until is None else spec.starts_ms() - spec.returning_until * _HOUR_MS
+
+
+def may_return(spec: EventSpec, now_ms: int) -> bool:
+    ends_ms = returning_ends_ms(spec)
+    return spec.returning and (ends_ms is None or now_ms < ends_ms)
+
+
+def remind_ms(event: Event) -> int | None:
+    if event.status not in (EventStatus.OPEN, EventStatus.CLOSED):
+        return None
+    reminders = limits.REMINDERS_DEFAULT_H if event.spec.reminders is None else event.spec.reminders
+    done_ms = -1 if event.reminded_ms is None else event.reminded_ms
+    times_ms = (event.spec.starts_ms() - hours * _HOUR_MS for hours in reminders)
+    return min((at_ms for at_ms in times_ms if at_ms > done_ms), default=None)

@@ -1,0 +1,276 @@
+"""Decides who gets free seats: what fits, who must wait, and who is promoted from the waitlist."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Final
+
+from msgspec import UNSET
+
+from veltrix.domain.event import EventStatus, WaitlistMode
+from veltrix.domain.facts import Fact, FactKind, Skipped
+from veltrix.domain.registration import (
+    AddOn,
+    AddOnStatus,
+    PaymentMethod,
+    Registration,
+    RegistrationStatus,
+    Seat,
+)
+from veltrix.domain.rules.legacy import limits, methods
+from veltrix.domain.state import EventState
+from veltrix.domain.waitlist import Need, split_key
+
+HOLDS_END_WITH_EVENT: Final = 3
+"""From this rules version on, holds end with their event at the latest, and nobody is promoted after its
+end."""
+
+TICKETING: Final = 4
+"""From this rules version on, people wait only for the pools that are short, and there are add-ons, payments
+and codes for single categories."""
+
+
+def fits(event: EventState, need: Need) -> bool:
+    """Whether there are enough free seats for the whole party."""
+    pools = event.pools
+    for pool, count in need:
+        has = pools[pool]
+        if has.capacity - has.taken < count:  # also if the capacity was lowered below the taken seats
+            return False
+    return True
+
+
+def could_ever_fit(event: EventState, need: Need) -> bool:
+    """Whether the party would fit into the empty event."""
+    return all(event.pools[pool].capacity >= count for pool, count in need)
+
+
+def must_queue(event: EventState, need: Need) -> bool:
+    """Whether a newcomer with this need must go behind the waitlist, by the event's waitlist mode."""
+    waitlist = event.event.spec.waitlist
+    if not event.waiting.parties:
+        return False
+    if waitlist is not None and waitlist.mode is WaitlistMode.STRICT:
+        return event.waiting.waits_for(need)
+    return any_waiting_fits(event)
+
+
+def must_queue_where_short(event: EventState, need: Need, free: Mapping[str, int] | None = None) -> bool:
+    """Whether a newcomer must go behind somebody who waits for one of the same pools.
+
+    In a strict event that is so if one of the common pools is short for the other one. In any event it is so
+    if the other one is due a seat, which happens when more are due than one decision may promote. `free` has
+    the free seats of each pool, if they are not the event's.
+    """
+    if not event.waiting.parties or not event.waiting.waits_for(need):
+        return False
+    if free is None:
+        free = event.free_seats()
+    waitlist = event.event.spec.waitlist
+    strict = waitlist is not None and waitlist.mode is WaitlistMode.STRICT
+    pools = {pool for pool, _ in need}
+    heads = {other: line[0] for other, line in event.waiting.lines()}
+    alike = [other for other in heads if any(pool in pools for pool, _ in other)]
+    if strict and any(_short(other, pools, free) for other in alike):
+        return True
+    return any(
+        has_room(free, other) and not (strict and _ahead(heads, other, heads[other][0], free))
+        for other in alike
+    )
+
+
+def has_room(free: Mapping[str, int], need: Need) -> bool:
+    """Whether so many free seats are enough for the whole party."""
+    return all(free[pool] >= count for pool, count in need)
+
+
+def _short(need: Need, pools: set[str], free: Mapping[str, int]) -> bool:
+    """Whether one of these pools has too few seats for this need."""
+    return any(free[pool] < count for pool, count in need if pool in pools)
+
+
+def any_waiting_fits(event: EventState) -> bool:
+    """Whether any party on the waitlist fits now."""
+    return any(fits(event, need) for need, _ in event.waiting.lines())
+
+
+def may_promote(event: EventState, log_time_ms: int, rules_version: int) -> bool:
+    """Whether the event's status lets the waitlist get free seats."""
+    status, waitlist = event.event.status, event.event.spec.waitlist
+    if rules_version >= HOLDS_END_WITH_EVENT and log_time_ms >= event.event.spec.ends_ms():
+        return False  # its last holds end with it, but nobody needs those seats any more
+    if status is EventStatus.OPEN:
+        return True
+    return status is EventStatus.CLOSED and waitlist is not None and waitlist.promote_after_close
+
+
+def hold_end_ms(event: EventState, until_ms: int, rules_version: int) -> int:
+    """When a hold until `until_ms` really ends: with the event at the latest."""
+    if rules_version < HOLDS_END_WITH_EVENT:
+        return until_ms
+    return min(until_ms, event.event.spec.ends_ms())
+
+
+def seated(
+    event: EventState, registration: Registration, log_time_ms: int, rules_version: int
+) -> Registration:
+    """The registration with its seats: held if the event uses holds, otherwise confirmed."""
+    after = registration.following(log_time_ms)
+    after.status = RegistrationStatus.CONFIRMED
+    ttl_s = hold_s(event, after, promoted=True)
+    if ttl_s is None:
+        after.hold_deadline_ms = None
+    else:
+        after.status = RegistrationStatus.HELD
+        after.hold_number += 1
+        after.hold_deadline_ms = hold_end_ms(event, log_time_ms + ttl_s * 1000, rules_version)
+    return after
+
+
+def hold_s(
+    event: EventState, registration: Registration, more_minor: int = 0, *, promoted: bool = False
+) -> int | None:
+    """How long the places of a seated registration are held, if they cost `more_minor` more than now; None if
+    they are its own at once.
+
+    Events with payment terms hold what is paid by bank transfer or online, until it is paid. People who are
+    `promoted` from the waitlist have more time to pay online, because they are not there.
+    """
+    spec = event.event.spec
+    if spec.payment is None:
+        return None if spec.holds is None else spec.holds.ttl_s
+    payment, terms = registration.payment, spec.payment
+    if payment is UNSET or payment.method is PaymentMethod.AT_DOOR:
+        return None
+    if payment.method is PaymentMethod.TRANSFER and terms.transfer is not None:
+        ttl_s = terms.transfer.days * limits.PAYMENT_DAY_S
+    elif payment.method is PaymentMethod.ONLINE and terms.online is not None:
+        ttl_s = limits.PAYMENT_MINUTE_S * (
+            terms.online.waitlist_minutes if promoted else terms.online.minutes
+        )
+    else:
+        return None
+    is_paid = methods.total_minor(registration) + more_minor <= payment.paid_minor
+    return None if is_paid else ttl_s
+
+
+def addon_with_place(
+    event: EventState,
+    registration: Registration,
+    seat: Seat,
+    more_minor: int,
+    now_ms: int,
+    rules_version: int,
+    *,
+    promoted: bool = False,
+) -> Seat:
+    """An add-on with its place, for which the registration owes `more_minor` more than now. It is held until
+    that is paid, where the event says so."""
+    assert seat.addon is not UNSET, "tickets get their seats together"
+    addon = AddOn(seat.addon.ticket, seat.addon.arrival, AddOnStatus.GIVEN)
+    if event.event.spec.payment is not None and more_minor > 0:
+        ttl_s = hold_s(event, registration, more_minor, promoted=promoted)
+        if ttl_s is not None:
+            until_ms = hold_end_ms(event, now_ms + ttl_s * 1000, rules_version)
+            addon = replace(addon, status=AddOnStatus.HELD, until_ms=until_ms)
+    return replace(seat, addon=addon)
+
+
+def _with_addon(
+    event: EventState, registration: Registration, number: int, log_time_ms: int, rules_version: int
+) -> Registration:
+    """The registration with the place of an add-on that waited."""
+    after = registration.following(log_time_ms)
+    after.set_seats(
+        tuple(
+            addon_with_place(
+                event, registration, seat, seat.price_minor, log_time_ms, rules_version, promoted=True
+            )
+            if seat.number == number
+            else seat
+            for seat in registration.seats
+        )
+    )
+    return after
+
+
+def promotions(
+    event: EventState, log_time_ms: int, most: int, rules_version: int, *, offering: bool
+) -> list[Fact]:
+    """Give seats to up to `most` parties and add-ons on the waitlist, in order of arrival. A party gets all
+    its seats or none. There may be more to give once these facts are applied.
+
+    Offering: seats became free, and are offered to everyone. Otherwise, in a strict event, a party gets seats
+    only if no earlier party waits for the same pools (since `TICKETING`: because they are short): a newcomer
+    must not gain by queuing what was not available at once. A skipped party is named in the fact of the
+    promotion that takes seats of a pool it waits for, together with the pool that has too few.
+    """
+    if not event.waiting.parties or not may_promote(event, log_time_ms, rules_version):
+        return []
+    fitting = [need for need, _ in event.waiting.lines() if fits(event, need)]
+    if not fitting:
+        return []
+    waitlist = event.event.spec.waitlist
+    in_line = not offering and waitlist is not None and waitlist.mode is WaitlistMode.STRICT
+    free = event.free_seats()
+    lines = {need: iter(line) for need, line in event.waiting.lines()}
+    heads = {need: next(line) for need, line in lines.items()}
+    short = free if rules_version >= TICKETING else None
+    facts: list[Fact] = []
+    latest: dict[str, Registration] = {}
+    while len(facts) < most:
+        fitting = [need for need in fitting if need in heads and has_room(free, need)]
+        offered = [
+            (heads[need], need)
+            for need in fitting
+            if not (in_line and _ahead(heads, need, heads[need][0], short))
+        ]
+        if not offered:
+            break
+        (arrival, chosen), need = min(offered)
+        skipped = _skipped(_ahead(heads, need, arrival, short), free)
+        for pool, count in need:
+            free[pool] -= count
+        following = next(lines[need], None)
+        if following is None:
+            del heads[need]
+        else:
+            heads[need] = following
+        registration, addon = split_key(chosen)
+        waiting = latest.get(registration) or event.registrations[registration]
+        assert waiting is not None, "every waiting registration is loaded"
+        kind = FactKind.REGISTRATION_PROMOTED
+        if addon is None:
+            after = seated(event, waiting, log_time_ms, rules_version)
+        else:
+            kind = FactKind.ADDON_PROMOTED
+            after = latest[registration] = _with_addon(event, waiting, addon, log_time_ms, rules_version)
+        facts.append(Fact(kind, event.event.id, event.event.organizer, after, seat=addon, skipped=skipped))
+        if addon is None and after.waits():
+            break  # its add-ons join the line first, at their places
+    return facts
+
+
+def _ahead(
+    heads: dict[Need, tuple[int, str]], need: Need, arrival: int, short: Mapping[str, int] | None
+) -> list[tuple[int, str, Need]]:
+    """Earlier parties that wait for one of the same pools: the first one of each need.
+
+    `short` has the free seats of each pool: only parties count for which a common pool has too few.
+    """
+    pools = {pool for pool, _ in need}
+    return [
+        (*head, other)
+        for other, head in heads.items()
+        if head[0] < arrival
+        and (any(pool in pools for pool, _ in other) if short is None else _short(other, pools, short))
+    ]
+
+
+def _skipped(ahead: list[tuple[int, str, Need]], free: dict[str, int]) -> tuple[Skipped, ...]:
+    passed: list[Skipped] = []
+    for _, registration, need in sorted(ahead)[: limits.SKIPPED_SHOWN]:
+        pool, count = next((pool, count) for pool, count in need if free[pool] < count)
+        passed.append(Skipped(split_key(registration)[0], pool, count, free[pool]))
+    return tuple(passed)

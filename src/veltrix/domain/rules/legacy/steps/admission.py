@@ -1,0 +1,159 @@
+"""Checks whether a person may register, before seats are considered. The first reason to refuse counts."""
+
+from __future__ import annotations
+
+from msgspec import UNSET
+
+from veltrix.domain.commands import Register
+from veltrix.domain.event import AccessCode, Category, EventStatus
+from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.registration import Seat
+from veltrix.domain.rules.context import Context, refused
+from veltrix.domain.rules.legacy.codes import find_code, times_used
+
+
+def closed_to(context: Context) -> Decided | None:
+    """Why the event accepts no registrations now. Windows do not apply to organizers."""
+    event = context.event.event
+    status = event.status
+    if status is not EventStatus.OPEN:
+        if status is EventStatus.CANCELLED:
+            return refused(Refusal.EVENT_CANCELLED, "the event is cancelled")
+        if status is EventStatus.ENDED:
+            return refused(Refusal.EVENT_ENDED, "the event has ended")
+        return refused(Refusal.NOT_OPEN, f"the event is {status}")
+    windows = event.spec.windows
+    if not context.by_registrant or not windows:
+        return None
+    if any(window.contains(context.now_ms) for window in windows):
+        return None
+    if any(window.opens_ms is not None and window.opens_ms > context.now_ms for window in windows):
+        return refused(Refusal.WINDOW_NOT_OPEN_YET, "registration has not opened yet")
+    return refused(Refusal.WINDOW_OVER, "registration is over")
+
+
+def access_refused(context: Context, body: Register) -> Decided | None:
+    """Why the access code is refused. Organizers need none."""
+    spec = context.event.event.spec
+    if not spec.access_codes or not context.by_registrant:
+        return None
+    if body.access_code is None:
+        return refused(Refusal.ACCESS_CODE_REQUIRED, "registration needs an access code")
+    code = spec.access_code(body.access_code)
+    if code is None:
+        return refused(Refusal.ACCESS_CODE_INVALID, "the access code is unknown")
+    if not code.opens(body.categories):
+        return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not for these categories")
+    if code.uses is not None and context.event.code_uses.get(code.hash, 0) >= code.uses:
+        return refused(Refusal.ACCESS_CODE_USED_UP, f"the access code was used {code.uses} times")
+    return None
+
+
+def code_refused(context: Context, body: Register) -> Decided | None:
+    """Why the access code is refused, or is missing, where codes lock only their categories.
+
+    A ticket with its add-ons is one use.
+    """
+    event, spec = context.event, context.event.event.spec
+    if not (spec.access_codes or spec.code_batches or event.locked):
+        return None
+    if not spec.codes_by_category:
+        return access_refused(context, body)
+    locked = event.locked if context.by_registrant else frozenset()
+    if body.access_code is None and not locked:
+        return None
+    tickets = [{key} for key in body.categories]
+    for addon in () if body.addons is UNSET else body.addons:
+        if 0 <= addon.seat < len(tickets):
+            tickets[addon.seat].add(addon.category)
+    needing = tickets if "" in locked else [wanted & locked for wanted in tickets if wanted & locked]
+    if body.access_code is None:
+        return refused(Refusal.ACCESS_CODE_REQUIRED, "registration needs an access code") if needing else None
+    code = find_code(spec, body.access_code)
+    if code is None:
+        return refused(Refusal.ACCESS_CODE_INVALID, "the access code is unknown")
+    if code.valid is not None and not code.valid.contains(context.now_ms):
+        return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not valid now")
+    if not all(code.unlocks(wanted) for wanted in needing):
+        return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not for these categories")
+    if code.uses is None or not any(code.opens((key,)) for wanted in tickets for key in wanted):
+        return None
+    left = max(0, code.uses - times_used(event.code_uses, code.hash))
+    if left < max(1, len(needing)):
+        return refused(Refusal.ACCESS_CODE_USED_UP, f"the access code is left for {left} tickets")
+    return None
+
+
+def ticket_code(context: Context, ticket: Seat) -> AccessCode | None:
+    """The access code that a ticket used, if it is still valid."""
+    code = None if ticket.code is UNSET else find_code(context.event.event.spec, ticket.code)
+    if code is None or (code.valid is not None and not code.valid.contains(context.now_ms)):
+        return None
+    return code
+
+
+def offer_refused(context: Context, key: str, code: AccessCode | None) -> Decided | None:
+    """Why a seat of this category cannot be had by somebody who is registered already, with this code."""
+    category = context.event.event.spec.category(key)
+    if category is None:
+        return refused(Refusal.UNKNOWN_CATEGORY, f"there is no category {key!r}")
+    if not context.by_registrant:
+        return None
+    if not on_sale(context, category):
+        return refused(Refusal.CATEGORY_NOT_ON_SALE, f"category {key!r} is not on sale now")
+    if key in context.event.locked and (code is None or not code.unlocks((key,))):
+        return refused(
+            Refusal.CATEGORY_NOT_ON_SALE, f"category {key!r} is only for people with a code for it"
+        )
+    return None
+
+
+def form_refused(context: Context, version: int) -> Decided | None:
+    """Why answers to this form version are not accepted."""
+    form = context.event.event.spec.form
+    if not form.min_version <= version <= form.version:
+        return refused(
+            Refusal.FORM_VERSION_OUTDATED,
+            f"answers are to form version {version}; {form.min_version} to {form.version} are accepted",
+        )
+    return None
+
+
+def party_refused(context: Context, body: Register) -> Decided | None:
+    """Why these seats cannot be registered together, even if all are free."""
+    spec = context.event.event.spec
+    off_sale: str | None = None
+    for key in body.categories:
+        category = spec.category(key)
+        if category is None:
+            return refused(Refusal.UNKNOWN_CATEGORY, f"there is no category {key!r}")
+        if context.by_registrant and not on_sale(context, category):
+            off_sale = key
+    if off_sale is not None:
+        return refused(Refusal.CATEGORY_NOT_ON_SALE, f"category {off_sale!r} is not on sale now")
+    if not 1 <= len(body.categories) <= spec.seats_per_registration:
+        return refused(
+            Refusal.PARTY_TOO_LARGE,
+            f"{len(body.categories)} seats; 1 to {spec.seats_per_registration} are allowed",
+        )
+    return None
+
+
+def person_refused(context: Context, person: str, seats: int) -> Decided | None:
+    """Why this person cannot get so many more seats."""
+    spec = context.event.event.spec
+    if not spec.limits_people:
+        return None
+    has = context.event.person(person)
+    if spec.one_per_email and has.registrations:
+        return refused(Refusal.ALREADY_REGISTERED, "this e-mail address has a registration")
+    if spec.seats_per_person is not None and has.seats + seats > spec.seats_per_person:
+        return refused(
+            Refusal.SEATS_PER_PERSON, f"{has.seats} seats are held; {spec.seats_per_person} are allowed"
+        )
+    return None
+
+
+def on_sale(context: Context, category: Category) -> bool:
+    """Whether the category's own window is open."""
+    return category.window is None or category.window.contains(context.now_ms)

@@ -1,0 +1,119 @@
+"""The steps of rules version 7 that mostly organizers ask for: they correct somebody's address, as its holder
+can too, add a ticket to a registration, and delete the answers of guests."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from msgspec import UNSET
+
+from veltrix.domain.commands import AddTicket, RemoveAttendee, Transfer
+from veltrix.domain.facts import ADDRESS_CORRECTED, ERASURE, TICKET_ADDED, FactKind
+from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.registration import ACTIVE, SEATED, Registration, Seat
+from veltrix.domain.rules.context import Context, accepted, refused
+from veltrix.domain.rules.legacy import limits
+from veltrix.domain.rules.legacy.codes import price_with
+from veltrix.domain.rules.legacy.seating import fits, must_queue_where_short
+from veltrix.domain.rules.legacy.steps import passing_on, until_3
+from veltrix.domain.rules.legacy.steps.admission import person_refused
+from veltrix.domain.rules.legacy.steps.common import after_change, find_registration
+from veltrix.domain.rules.legacy.steps.invoices import pass_on_invoice
+
+
+def transfer(context: Context, body: Transfer) -> Decided:
+    """Pass on as before, or correct the contact's address: the same person goes on under another one.
+
+    The link and the tickets that were mailed to the wrong address stop working. Tickets that were used stay
+    as they are, and so do those of guests and of friends who will enter their own data.
+    """
+    if not body.corrects:
+        decided = _with_givers_money(passing_on.transfer(context, body), body.person)
+        pass_on_invoice(decided)
+        return decided
+    found = find_registration(context, body.registration)
+    if isinstance(found, Decided):
+        return found
+    if found.status not in ACTIVE:
+        return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
+    if context.envelope.seat is not None:
+        return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not change the contact")
+    if body.person != found.person:
+        over_limit = person_refused(context, body.person, len(found.tickets()))
+        if over_limit is not None:
+            return over_limit
+    return with_address(context, body, found)
+
+
+def with_address(context: Context, body: Transfer, found: Registration) -> Decided:
+    """Give a registration the corrected address, and the contact a new link and new tickets."""
+    after = after_change(context, found, person=body.person, box=body.box, holder=found.holder + 1)
+    friends = body.friends or ()
+    after.seats = tuple(
+        replace(seat, holder=seat.holder + 1)
+        if seat.box is None and seat.checked_in_ms is None and seat.number not in friends
+        else seat
+        for seat in found.seats
+    )
+    fact = context.fact(FactKind.REGISTRATION_CHANGED, after)
+    fact.reason, fact.previous = ADDRESS_CORRECTED, found
+    return accepted(fact)
+
+
+def _with_givers_money(decided: Decided, person: str) -> Decided:
+    """A transfer whose money is known to be that of the former holder."""
+    for fact in decided.facts:
+        after, before = fact.registration, fact.previous
+        given = before is not None and fact.seat is None and before.person != person
+        if (
+            after is None
+            or after.payment is UNSET
+            or not (given or fact.kind is FactKind.REGISTRATION_RECEIVED)
+        ):
+            continue
+        money = tuple(replace(each, of_giver=True) for each in after.payment.money or ())
+        after.payment = replace(after.payment, money=money or UNSET)
+    return decided
+
+
+def remove_data(context: Context, body: RemoveAttendee) -> Decided:
+    """Encrypt a registration's data with another key as before, or that of one seat's own holder."""
+    if body.seat is UNSET:
+        return until_3.remove_attendee(context, body)
+    found = find_registration(context, body.registration)
+    if isinstance(found, Decided):
+        return found
+    seats = tuple(replace(seat, box=body.box) if seat.number == body.seat else seat for seat in found.seats)
+    fact = context.fact(
+        FactKind.REGISTRATION_CHANGED, after_change(context, found, seats=seats), seat=body.seat
+    )
+    fact.reason = ERASURE
+    return accepted(fact)
+
+
+def add_ticket(context: Context, body: AddTicket) -> Decided:
+    """Add a ticket to a registration, at its price. It needs a free place that nobody waits for, unless the
+    whole registration waits."""
+    found = find_registration(context, body.registration)
+    if isinstance(found, Decided):
+        return found
+    if found.status not in ACTIVE:
+        return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
+    if context.by_registrant:
+        return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer adds tickets")
+    category = context.event.event.spec.category(body.category)
+    if category is None or category.addon_to is not None:
+        return refused(Refusal.UNKNOWN_CATEGORY, f"there is no ticket {body.category!r}")
+    if len(found.tickets()) >= limits.SEATS_PER_REGISTRATION_MAX:
+        return refused(Refusal.SEATS_PER_PERSON, f"it has {limits.SEATS_PER_REGISTRATION_MAX} tickets")
+    need = context.event.need_of((body.category,))
+    if found.status in SEATED and (
+        not fits(context.event, need) or must_queue_where_short(context.event, need)
+    ):
+        return refused(Refusal.FULL, f"there is no room in category {body.category!r}")
+    seat = Seat(context.event.next_seat, body.category, price_with(None, category), category.currency)
+    after = after_change(context, found)
+    after.set_seats((*found.seats, seat))
+    fact = context.fact(FactKind.REGISTRATION_CHANGED, after)
+    fact.reason = TICKET_ADDED
+    return accepted(fact)

@@ -1,0 +1,166 @@
+"""The steps of rules version 7 for cards: tickets for several visits to dates of a series.
+
+A card's event counts its visits, because only one process may decide about the last one. Whoever uses one
+takes it here first, and then a place at the date. If there is none, the visit is given back.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final
+
+from msgspec import UNSET
+
+from veltrix.domain.commands import Cancel, CorrectCard, Move, ReturnVisit, UseCard, Withdraw
+from veltrix.domain.facts import CARD_CORRECTED, CARD_USED, WITHDRAWN, Fact, FactKind
+from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.registration import ACTIVE, Card, CardUse, PaymentState, Registration, RegistrationStatus
+from veltrix.domain.rules.context import Context, accepted, refused
+from veltrix.domain.rules.legacy import limits, methods
+from veltrix.domain.rules.legacy.passes import (
+    cards_of,
+    is_late,
+    may_withdraw,
+    set_withdrawn,
+    state_of,
+    valid_until_ms,
+    visits_left,
+    with_visits_kept,
+)
+from veltrix.domain.rules.legacy.refunds import set_promised
+from veltrix.domain.rules.legacy.steps import bookings, since_4
+from veltrix.domain.rules.legacy.steps.common import after_change, find_any_registration, find_registration
+
+CARDS: Final = 7
+"""The rules version from which on there are cards."""
+
+
+def use_card(context: Context, body: UseCard) -> Decided:
+    """Take a visit from a card, if one is left and it is still valid at that date."""
+    if context.by_registrant:
+        return refused(Refusal.ORGANIZER_MUST_CHANGE, "a visit is used by booking a date")
+    found = find_registration(context, body.registration)
+    if isinstance(found, Decided):
+        return found
+    spec, state = context.event.event.spec, state_of(found)
+    if any(each.id == body.visit for each in state.uses):
+        return accepted()
+    if found.status not in ACTIVE:
+        return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
+    if methods.is_practice(found):
+        return refused(Refusal.PRACTICE_TICKET, "no money was paid for the card")
+    if found.status is not RegistrationStatus.CONFIRMED:
+        return refused(Refusal.NOT_CONFIRMED, f"the registration is {found.status}")
+    if methods.payment_state(found) is PaymentState.DUE:  # at the door
+        return refused(Refusal.CARD_USED_UP, "the card is not paid yet")
+    if not visits_left(spec, found):
+        return refused(Refusal.CARD_USED_UP, "no visit is left")
+    until_ms = valid_until_ms(spec, found)
+    if max(context.now_ms, body.starts_ms) >= until_ms:
+        return refused(Refusal.CARD_USED_UP, f"the card is valid until {until_ms}")
+    use = CardUse(body.visit, body.date, body.starts_ms)
+    return _with_card(context, found, replace(state, uses=(*state.uses, use)))
+
+
+def return_visit(context: Context, body: ReturnVisit) -> Decided:
+    """Give a visit back. If somebody has withdrawn from the card meanwhile, its price comes back, too."""
+    if context.by_registrant:
+        return refused(Refusal.ORGANIZER_MUST_CHANGE, "a visit comes back with the ticket of its date")
+    found = find_any_registration(context, body.registration)
+    if isinstance(found, Decided):
+        return found
+    state = state_of(found)
+    left = tuple(each for each in state.uses if each.id != body.visit)
+    if len(left) == len(state.uses):
+        return accepted()
+    return _with_card(context, found, replace(state, uses=left))
+
+
+def correct_card(context: Context, body: CorrectCard) -> Decided:
+    """Add visits to a card or take some away, or let it be valid for another time."""
+    found = find_registration(context, body.registration)
+    if isinstance(found, Decided):
+        return found
+    if found.status not in ACTIVE:
+        return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
+    if context.by_registrant:
+        return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer corrects cards")
+    if not cards_of(context.event.event.spec, found) or abs(body.more) > limits.CARD_VISITS_MAX:
+        return refused(Refusal.UNKNOWN_CATEGORY, "it has no card, or not so many visits")
+    until_ms = UNSET if body.until_ms is None else body.until_ms
+    state = state_of(found)
+    after = Card(state.uses, body.more, until_ms)
+    return accepted() if after == state else _with_card(context, found, after, CARD_CORRECTED)
+
+
+def withdraw(context: Context, body: Withdraw) -> Decided:
+    """Cancel what somebody withdraws from in time. What was paid comes back, but for visits to dates that
+    have begun. The others are given up, too."""
+    found = find_registration(context, body.registration)
+    if isinstance(found, Decided):
+        return found
+    if found.status is RegistrationStatus.CANCELLED:
+        return accepted()
+    if found.status not in ACTIVE:
+        return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
+    spec = context.event.event.spec
+    if context.envelope.seat is not None or not may_withdraw(spec, found, context.now_ms):
+        return refused(Refusal.ORGANIZER_MUST_CHANGE, "the time to withdraw from the contract is over")
+    after = after_change(context, found, status=RegistrationStatus.CANCELLED, hold_deadline_ms=None)
+    set_withdrawn(spec, after, context.now_ms, body.admitted or ())
+    fact = context.fact(FactKind.REGISTRATION_CANCELLED, after)
+    fact.reason = WITHDRAWN
+    return accepted(fact)
+
+
+def cancel(context: Context, body: Cancel) -> Decided:
+    """Cancel as before. Nobody gives a card back but by withdrawing, because its visits count. Whoever gives
+    back a date too late has used a visit for it."""
+    found = context.event.registrations.get(body.registration)
+    decided = bookings.cancel(context, body)
+    if found is None or not decided.facts or not context.by_registrant:
+        return decided
+    spec = context.event.event.spec
+    if found.status is RegistrationStatus.CONFIRMED and cards_of(spec, found):
+        return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer takes back cards")
+    if found.visit is not UNSET and found.status is RegistrationStatus.CONFIRMED:
+        spent = is_late(spec, found, context.now_ms)
+        for fact in decided.facts:
+            if fact.registration is not None and spent:
+                fact.registration.visit = replace(found.visit, spent=True)
+    return decided
+
+
+def cancel_8(context: Context, body: Cancel) -> Decided:
+    """Cancel as before. If the organizer does, what was promised goes back. Nothing was for a card."""
+    found, spec = context.event.registrations.get(body.registration), context.event.event.spec
+    decided = cancel(context, body)
+    if found is None or context.by_registrant or cards_of(spec, found):
+        return decided
+    for after in (fact.registration for fact in decided.facts if fact.registration is not None):
+        stay = {seat.number for seat in after.active_seats()} if after.status in ACTIVE else set()
+        set_promised(
+            spec, found, after, {seat.number for seat in found.active_seats()} - stay, context.now_ms
+        )
+    return decided
+
+
+def move(context: Context, body: Move) -> Decided:
+    """Move as before. A card pays for the ticket that it is for."""
+    found = context.event.registrations.get(body.registration)
+    decided = since_4.move(context, body)
+    if decided.facts and context.by_registrant and found is not None:
+        moved = found.visit is not UNSET or bool(cards_of(context.event.event.spec, found))
+        if moved:
+            return refused(Refusal.ORGANIZER_MUST_CHANGE, "a card is for one kind of ticket")
+    return decided
+
+
+def _with_card(context: Context, found: Registration, card: Card, reason: str = CARD_USED) -> Decided:
+    """Change what became of a registration's cards."""
+    after = after_change(context, found, card=card)
+    if found.status is RegistrationStatus.CANCELLED and any(seat.kept_minor for seat in found.seats):
+        after.seats = with_visits_kept(context.event.event.spec, after)
+    fact: Fact = context.fact(FactKind.REGISTRATION_CHANGED, after)
+    fact.reason = reason
+    return accepted(fact)

@@ -1,0 +1,67 @@
+"""What the steps of all rules versions share: finding a registration and its seats, and its next version."""
+
+from __future__ import annotations
+
+from veltrix.domain.commands import Actor, CheckIn
+from veltrix.domain.event import EventStatus
+from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.registration import Registration, RegistrationStatus, Seat
+from veltrix.domain.rules.context import Context, refused
+from veltrix.domain.rules.legacy import methods
+
+
+def find_registration(context: Context, registration: str) -> Registration | Decided:
+    """The registration, or the reason why it cannot be changed at all. Registrants need a valid link."""
+    if context.envelope.actor is not Actor.SYSTEM and context.event.event.status is EventStatus.CANCELLED:
+        return refused(Refusal.EVENT_CANCELLED, "the event is cancelled")
+    return find_any_registration(context, registration)
+
+
+def find_any_registration(context: Context, registration: str) -> Registration | Decided:
+    """The same, also of an event that is cancelled."""
+    found = context.event.registrations.get(registration)
+    deleted = found is not None and found.status is RegistrationStatus.DELETED
+    if found is None or found.event != context.event.event.id or deleted:
+        return refused(Refusal.UNKNOWN_REGISTRATION, f"there is no registration {registration}")
+    proved, holder = context.envelope.holder, found.holder
+    if context.envelope.seat is not None:  # the link of a single ticket
+        seat = active_seat(found, context.envelope.seat)
+        holder = 0 if seat is None else seat.holder
+    if (context.by_registrant or proved is not None) and proved != holder:
+        return refused(Refusal.LINK_REPLACED, "the registration was transferred; this link no longer counts")
+    expected = context.envelope.version
+    if expected is not None and expected != found.version:
+        return refused(Refusal.VERSION_CONFLICT, f"it is of version {found.version}, not {expected}")
+    return found
+
+
+def active_seat(registration: Registration, number: int) -> Seat | None:
+    """The seat with this number, unless it was cancelled."""
+    return next((seat for seat in registration.seats if seat.active and seat.number == number), None)
+
+
+def scanned_seat(context: Context, body: CheckIn) -> tuple[Registration, Seat] | Decided:
+    """The confirmed seat that a scan is about, with its registration; or why it cannot be checked in."""
+    event = context.event
+    if event.event.status is EventStatus.CANCELLED:
+        return refused(Refusal.EVENT_CANCELLED, "the event is cancelled")
+    owner = event.seat_owners.get(body.seat)
+    found = event.registrations.get(owner) if owner else None
+    seat = active_seat(found, body.seat) if found else None
+    if found is None or seat is None:
+        return refused(Refusal.UNKNOWN_SEAT, f"there is no active seat {body.seat}")
+    if seat.holder != body.holder:
+        return refused(Refusal.TICKET_REPLACED, "the seat has a newer ticket")
+    if methods.is_practice(found):
+        return refused(Refusal.PRACTICE_TICKET, "no money was paid for the ticket")
+    if found.status is not RegistrationStatus.CONFIRMED:
+        return refused(Refusal.NOT_CONFIRMED, f"the registration is {found.status}")
+    return found, seat
+
+
+def after_change(context: Context, before: Registration, **changes: object) -> Registration:
+    """The next version of a registration, with these fields changed."""
+    after = before.following(context.now_ms)
+    for name, value in changes.items():
+        setattr(after, name, value)
+    return after

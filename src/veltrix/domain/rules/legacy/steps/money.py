@@ -1,0 +1,91 @@
+"""Keeps with a registration's money where it came from, so that it can be given back the same way."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable
+from dataclasses import replace
+from typing import Final
+
+from msgspec import UNSET
+
+from veltrix.domain.registration import Money, Payment
+from veltrix.domain.rules.legacy import limits
+from veltrix.domain.rules.legacy.payers import first_of, sum_minor, without_parts
+
+DATED_MONEY: Final = 7
+"""The rules version from which on it is known when money came, and what was given back."""
+
+
+def with_money(payment: Payment, arrived: Money) -> Payment:
+    """The payment with money that arrived. Several amounts of one bank transfer are one entry. If the
+    money is dated, only its reference tells that."""
+    money = list(payment.money or ())
+    for index, each in enumerate(money):
+        same = (each.source, each.reference) == (arrived.source, arrived.reference)
+        if same and (arrived.reference or arrived.at_ms is UNSET):
+            money[index] = replace(each, amount_minor=each.amount_minor + arrived.amount_minor)
+            break
+    else:
+        money.append(arrived)
+    return replace(payment, paid_minor=payment.paid_minor + arrived.amount_minor, money=tuple(money))
+
+
+def without_money(
+    payment: Payment, amount_minor: int, reference: str = "", first: Iterable[Money] = ()
+) -> tuple[Payment, list[Money]]:
+    """The payment less this amount, and where that came from.
+
+    It is taken from the parts in `first`, then from the payment with this reference, then from the newest,
+    and last from money whose source is not known.
+    """
+    payment, parts = without_parts(payment, first_of(first, amount_minor))
+    if parts:
+        payment, rest = without_money(payment, amount_minor - sum_minor(parts), reference)
+        return payment, _joined([*parts, *rest])
+    money = list(payment.money or ())
+    order = sorted(range(len(money)), key=lambda at: (money[at].reference != (reference or None), -at))
+    taken: list[Money] = []
+    left_minor = amount_minor
+    for index in order:
+        part_minor = min(left_minor, money[index].amount_minor)
+        if part_minor:
+            taken.append(replace(money[index], amount_minor=part_minor))
+            money[index] = replace(money[index], amount_minor=money[index].amount_minor - part_minor)
+            left_minor -= part_minor
+    kept = tuple(each for each in money if each.amount_minor)
+    return replace(payment, paid_minor=payment.paid_minor - amount_minor, money=kept or UNSET), taken
+
+
+def _joined(parts: Iterable[Money]) -> list[Money]:
+    """These parts, with one entry for each payment."""
+    sums = Counter[Money]()
+    for each in parts:
+        sums[replace(each, amount_minor=0)] += each.amount_minor
+    return [replace(each, amount_minor=minor) for each, minor in sums.items()]
+
+
+def without_returned(payment: Payment, amount_minor: int, reference: str) -> Payment:
+    """The payment after a refund of money with this reference had failed: it was not given back after all."""
+    returned = list(payment.returned or ())
+    for index in range(len(returned) - 1, -1, -1):
+        if returned[index].reference == reference:
+            part_minor = min(amount_minor, returned[index].amount_minor)
+            left_minor = returned[index].amount_minor - part_minor
+            taken = first_of(returned[index].taken or (), left_minor)
+            returned[index] = replace(returned[index], amount_minor=left_minor, taken=taken)
+            amount_minor -= part_minor
+    return replace(payment, returned=tuple(each for each in returned if each.amount_minor) or UNSET)
+
+
+def with_returned(payment: Payment, given_back: Money) -> Payment:
+    """The payment with what was given back. After very many refunds the last ones are one entry."""
+    returned = list(payment.returned or ())
+    if len(returned) >= limits.MONEY_SOURCES_MAX:
+        last = returned.pop()
+        given_back = replace(
+            given_back,
+            amount_minor=given_back.amount_minor + last.amount_minor,
+            taken=(*(last.taken or ()), *(given_back.taken or ())),
+        )
+    return replace(payment, returned=(*returned, given_back))

@@ -1,0 +1,357 @@
+"""The steps of rules version 4 for holds and payments.
+
+What is paid by bank transfer is held until it is paid: first the tickets, then the add-ons that came later.
+Only organizers record payments.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable
+from dataclasses import replace
+from typing import Final
+
+from msgspec import UNSET, UnsetType
+
+from veltrix.domain.commands import (
+    ConfirmHold,
+    CorrectHold,
+    ExpireHold,
+    ExtendHold,
+    RecordPayment,
+    Register,
+    ReleaseHold,
+)
+from veltrix.domain.event import EventStatus
+from veltrix.domain.facts import CLOCK, LATE_PAYMENT, Fact, FactKind
+from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.registration import (
+    AddOnStatus,
+    Payment,
+    PaymentMethod,
+    Registration,
+    RegistrationStatus,
+    Seat,
+)
+from veltrix.domain.rules.context import Context, accepted, refused
+from veltrix.domain.rules.legacy import limits, methods
+from veltrix.domain.rules.legacy.codes import find_code, ordered_minor, times_used
+from veltrix.domain.rules.legacy.refunds import promised_now
+from veltrix.domain.rules.legacy.seating import fits, has_room, hold_end_ms, must_queue_where_short
+from veltrix.domain.rules.legacy.steps import until_3 as before
+from veltrix.domain.rules.legacy.steps.addons import addon_conflict, is_addon_to
+from veltrix.domain.rules.legacy.steps.admission import person_refused
+from veltrix.domain.rules.legacy.steps.common import after_change, find_registration
+
+LATE_MONEY: Final = 8
+"""The rules version from which on organizers decide about money that came after the time to pay."""
+
+
+def payment_refused(context: Context, body: Register) -> Decided | None:
+    """Why the registration cannot be paid as asked."""
+    spec = context.event.event.spec
+    if body.payment is UNSET and body.visit is UNSET:
+        late = context.by_registrant and _transfers_ended(context) and any(ordered_minor(spec, body))
+        return refused(Refusal.PAYMENT_REFUSED, "it is too late for a transfer") if late else None
+    offered = body.payment is UNSET or body.payment in _offered(context)
+    return None if offered else refused(Refusal.PAYMENT_REFUSED, f"{body.payment} is not offered")
+
+
+def _transfers_ended(context: Context) -> bool:
+    """Whether the event offered only transfers, and the time for them is over."""
+    terms = context.event.event.spec.payment
+    return terms is not None and terms.transfer is not None and not _offered(context)
+
+
+def _offered(context: Context) -> list[PaymentMethod]:
+    """The ways to pay now. The first one applies to whoever does not choose."""
+    spec = context.event.event.spec
+    terms, offered = spec.payment, []
+    if terms is None:
+        return []
+    if terms.online is not None:
+        offered.append(PaymentMethod.ONLINE)
+    if terms.transfer is not None and methods.offered(terms.transfer, context.now_ms, spec.starts_ms()):
+        offered.append(PaymentMethod.TRANSFER)
+    return [*offered, PaymentMethod.AT_DOOR] if terms.at_door else offered
+
+
+def payment_of(context: Context, body: Register) -> Payment | UnsetType:
+    """How the registration is paid: as asked, or else the first way that the event offers. After the time for
+    transfers only organizers register people who owe one."""
+    spec = context.event.event.spec
+    if spec.payment is None:
+        return UNSET
+    method = body.payment
+    if method is UNSET:
+        late = [PaymentMethod.TRANSFER] if _transfers_ended(context) else []
+        method = next(iter((*_offered(context), *late)), UNSET)
+    promised = promised_now(spec, body.lead_ms or 0) or UNSET
+    return UNSET if method is UNSET else Payment(method, promised=promised, lead_ms=body.lead_ms)
+
+
+def confirm_hold(context: Context, body: ConfirmHold) -> Decided:
+    """Confirm a hold, or the held add-ons of a confirmed registration. What is paid by bank transfer is
+    confirmed by the organizer."""
+    found = find_registration(context, body.registration)
+    if isinstance(found, Decided):
+        return found
+    if found.hold_deadline_ms is None:
+        if found.status is RegistrationStatus.CONFIRMED and found.hold_number:
+            return accepted()
+        return refused(Refusal.NOT_HELD, f"the registration is {found.status}")
+    if context.by_registrant and _organizer_confirms(context, found):
+        return refused(Refusal.ORGANIZER_MUST_CONFIRM, "only the organizer confirms holds of this event")
+    if context.envelope.seat is not None:
+        return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not change the registration")
+    after = after_change(context, found, status=RegistrationStatus.CONFIRMED)
+    after.external_ref = body.external_ref or found.external_ref
+    after.set_seats(tuple(seat if seat.held_until_ms is None else given_addon(seat) for seat in found.seats))
+    return accepted(context.fact(FactKind.REGISTRATION_CONFIRMED, after))
+
+
+def release_hold(context: Context, body: ReleaseHold) -> Decided:
+    """Release a hold before it expires. A ticket's link does not give access to the other tickets."""
+    decided = before.release_hold(context, body)
+    if decided.refusal is None and context.envelope.seat is not None:
+        return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not change the registration")
+    return decided
+
+
+def _organizer_confirms(context: Context, found: Registration) -> bool:
+    spec = context.event.event.spec
+    return (
+        spec.payment is not None
+        or found.payment is not UNSET  # the event had payment terms when they registered
+        or (spec.holds is not None and not spec.holds.registrant_may_confirm)
+    )
+
+
+def extend_hold(context: Context, body: ExtendHold) -> Decided:
+    """Extend an active hold: of the registration, and of its add-ons. No deadline becomes earlier, unless the
+    event ends before it."""
+    found = find_registration(context, body.registration)
+    if isinstance(found, Decided):
+        return found
+    if found.hold_deadline_ms is None:
+        return refused(Refusal.NOT_HELD, f"the registration is {found.status}")
+    until_ms = context.now_ms + min(body.ttl_s, limits.HOLD_TTL_MAX_S) * 1000
+
+    def extended(deadline_ms: int) -> int:
+        return hold_end_ms(context.event, max(deadline_ms, until_ms), context.state.rules_version)
+
+    after = _with_ends(context, found, extended)
+    return accepted(context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after))
+
+
+def correct_hold(context: Context, body: CorrectHold) -> Decided:
+    """Move the deadlines of a hold that was made in what is the future again, also those of its add-ons."""
+    found = context.event.registrations.get(body.registration)
+    if (
+        found is None
+        or found.hold_deadline_ms is None
+        or found.hold_number != body.hold_number
+        or found.changed_ms <= context.now_ms
+    ):
+        return accepted()
+    after = _with_ends(
+        context, found, lambda until_ms: before.corrected_end_ms(context, found, until_ms, body.ahead_ms)
+    )
+    fact = context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after)
+    fact.reason = CLOCK
+    return accepted(fact)
+
+
+def _with_ends(context: Context, found: Registration, new_end_ms: Callable[[int], int]) -> Registration:
+    """The registration, with another end of its hold and of each held add-on."""
+    after = after_change(context, found)
+    if found.status is RegistrationStatus.HELD and found.hold_deadline_ms is not None:
+        after.hold_number += 1
+        after.hold_deadline_ms = new_end_ms(found.hold_deadline_ms)
+    seats = list(found.seats)
+    for index, seat in enumerate(seats):
+        if seat.addon and seat.held_until_ms is not None:
+            seats[index] = replace(seat, addon=replace(seat.addon, until_ms=new_end_ms(seat.held_until_ms)))
+    after.set_seats(tuple(seats))
+    return after
+
+
+def expire_hold(context: Context, body: ExpireHold) -> Decided:
+    """End a hold once its time is over: of the registration, or only of its add-ons if it is confirmed."""
+    found = context.event.registrations.get(body.registration)
+    if (
+        found is None
+        or found.status is not RegistrationStatus.CONFIRMED
+        or found.hold_number != body.hold_number
+        or found.hold_deadline_ms is None
+    ):
+        return before.expire_hold(context, body)
+
+    def left_ms(until_ms: int) -> int:
+        return hold_end_ms(context.event, until_ms, context.state.rules_version) - context.now_ms
+
+    first_ms = left_ms(found.hold_deadline_ms)
+    if first_ms > 0:
+        return refused(Refusal.HOLD_NOT_DUE, f"the hold stands for {first_ms} ms more")
+    after = after_change(context, found)
+    after.set_seats(
+        tuple(
+            seat if seat.held_until_ms is None or left_ms(seat.held_until_ms) > 0 else expired_addon(seat)
+            for seat in found.seats
+        )
+    )
+    return accepted(context.fact(FactKind.ADDON_EXPIRED, after))
+
+
+def record_payment(context: Context, body: RecordPayment) -> Decided:
+    """Record money. It confirms what it pays for: first the tickets, then held add-ons in their order.
+
+    If it arrives after the hold has ended, people get the places that are still free and that nobody waits
+    for. For the others, a refund is owed.
+    """
+    found = context.event.registrations.get(body.registration)  # also of a cancelled event, for refunds
+    if found is None or found.event != context.event.event.id:
+        return refused(Refusal.UNKNOWN_REGISTRATION, f"there is no registration {body.registration}")
+    if context.by_registrant:
+        return refused(Refusal.ORGANIZER_MUST_CONFIRM, "only the organizer records payments")
+    payment = found.payment if found.payment is not UNSET else Payment(PaymentMethod.TRANSFER)
+    paid_minor = payment.paid_minor + body.amount_minor
+    if not 0 <= paid_minor <= limits.PRICE_MAX_MINOR * limits.SEATS_PER_REGISTRATION_MAX:
+        return refused(Refusal.PAYMENT_REFUSED, f"{payment.paid_minor} is paid; {body.amount_minor} is not")
+    after = after_change(context, found, payment=replace(payment, paid_minor=paid_minor))
+    after.external_ref = body.reference or found.external_ref
+    return accepted(after_payment(context, after, body.amount_minor, body.person))
+
+
+def after_payment(context: Context, after: Registration, amount_minor: int, person: str) -> Fact:
+    """The fact that follows from this registration's new balance, after so much was paid."""
+    kind, reason, free = FactKind.REGISTRATION_PAYMENT_RECORDED, None, context.event.free_seats()
+    if is_paid(after):
+        kind, after.status = FactKind.REGISTRATION_CONFIRMED, RegistrationStatus.CONFIRMED
+    elif amount_minor > 0 and can_return(context, after, person):
+        kind, after.status, reason = (
+            FactKind.REGISTRATION_CONFIRMED,
+            RegistrationStatus.CONFIRMED,
+            LATE_PAYMENT,
+        )
+        after.seats = tuple(
+            expired_addon(seat) if seat.active and seat.addon else seat for seat in after.seats
+        )
+        if context.state.rules_version >= LATE_MONEY:  # it is for the tickets after all
+            after.seats = tuple(
+                replace(seat, kept_minor=UNSET) if seat.active else seat for seat in after.seats
+            )
+        for pool, count in context.event.need_of(_categories(after.tickets())):
+            free[pool] -= count
+    if after.status is RegistrationStatus.CONFIRMED:
+        after.set_seats(_with_paid_addons(context, after, free if amount_minor > 0 else None))
+    fact = context.fact(kind, after)
+    fact.reason = reason
+    return fact
+
+
+def after_repricing(context: Context, fact: Fact) -> Decided:
+    """This fact about other seats or prices. What the money is enough for now is no longer held: add-ons at
+    once, a whole registration by a second fact."""
+    after = fact.registration
+    assert after is not None
+    after.set_seats(_with_paid_addons(context, after))
+    if not is_paid(after):
+        return accepted(fact)
+    confirmed = after_change(context, after, status=RegistrationStatus.CONFIRMED)
+    confirmed.set_seats(_with_paid_addons(context, confirmed))
+    return accepted(fact, context.fact(FactKind.REGISTRATION_CONFIRMED, confirmed))
+
+
+def is_paid(held: Registration) -> bool:
+    """Whether enough was paid to confirm a held registration: for all its places but held add-ons."""
+    if held.status is not RegistrationStatus.HELD or held.payment is UNSET:
+        return False
+    return held.payment.paid_minor >= owed_first(held)
+
+
+def owed_first(found: Registration) -> int:
+    """What all its places cost but the add-ons that are held, and what is kept of those given back."""
+    price_minor = sum(
+        seat.price_minor for seat in found.seats if seat.has_place and seat.held_until_ms is None
+    )
+    return price_minor + methods.kept_minor(found)
+
+
+def can_return(context: Context, found: Registration, person: str) -> bool:
+    """Whether an expired registration can have its tickets again: they are paid and free, and nobody waits
+    for them."""
+    event, tickets = context.event, found.tickets()
+    if found.status is not RegistrationStatus.EXPIRED or found.payment is UNSET or person != found.person:
+        return False
+    if found.visit is not UNSET:  # its card has the visit again
+        return False
+    if event.event.status not in (EventStatus.OPEN, EventStatus.CLOSED):
+        return False
+    if context.now_ms >= event.event.spec.ends_ms() or person_refused(context, person, len(tickets)):
+        return False
+    if found.payment.paid_minor < sum(seat.price_minor for seat in tickets):
+        return False
+    uses = Counter(seat.code for seat in tickets if seat.code is not UNSET)
+    if found.access_code is not None:
+        uses[found.access_code] += 1
+    for name, count in uses.items():
+        code = find_code(event.event.spec, name)
+        most = None if code is None else code.uses
+        if most is not None and times_used(event.code_uses, name) + count > most:
+            return False
+    need = event.need_of(_categories(tickets))
+    return fits(event, need) and not must_queue_where_short(event, need)
+
+
+def _with_paid_addons(
+    context: Context, found: Registration, free: dict[str, int] | None = None
+) -> tuple[Seat, ...]:
+    """The seats of a registration. If it is confirmed, it has the add-ons that its money is enough for, in
+    their order: those that are held, and with `free` seats also those whose hold has ended."""
+    if found.payment is UNSET or found.status is not RegistrationStatus.CONFIRMED:
+        return found.seats
+    left_minor = found.payment.paid_minor - owed_first(found)
+    seats = list(found.seats)
+    for index, seat in enumerate(seats):
+        if seat.addon is UNSET or seat.price_minor > left_minor:
+            continue
+        if seat.held_until_ms is None:
+            if free is None or not _can_return_addon(context, seats, seat, free):
+                continue
+            for pool, count in context.event.need_of((seat.category,)):
+                free[pool] -= count
+        seats[index] = given_addon(seat)
+        left_minor -= seat.price_minor
+    return tuple(seats)
+
+
+def _can_return_addon(context: Context, seats: list[Seat], seat: Seat, free: dict[str, int]) -> bool:
+    """Whether an add-on that was not paid in time can have its place again."""
+    if seat.addon is UNSET or seat.addon.status is not AddOnStatus.EXPIRED:
+        return False
+    number, need = seat.addon.ticket, context.event.need_of((seat.category,))
+    ticket = next(each for each in seats if each.number == number)
+    others = [each.category for each in seats if each.active and is_addon_to(each, number)]
+    return (
+        ticket.active
+        and addon_conflict(context, ticket.category, others, seat.category) is None
+        and has_room(free, need)
+        and not must_queue_where_short(context.event, need, free)
+    )
+
+
+def _categories(seats: list[Seat]) -> tuple[str, ...]:
+    return tuple(seat.category for seat in seats)
+
+
+def given_addon(seat: Seat) -> Seat:
+    """The add-on with its place, no longer held."""
+    assert seat.addon is not UNSET
+    return replace(seat, active=True, addon=replace(seat.addon, status=AddOnStatus.GIVEN, until_ms=UNSET))
+
+
+def expired_addon(seat: Seat) -> Seat:
+    """The add-on without its place, because it was not paid in time."""
+    assert seat.addon is not UNSET
+    return replace(seat, active=False, addon=replace(seat.addon, status=AddOnStatus.EXPIRED, until_ms=UNSET))

@@ -1,0 +1,45 @@
+"""Prices that people choose themselves, for tickets that allow it."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from msgspec import UNSET
+
+from veltrix.domain.commands import Register
+from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.registration import Seat
+from veltrix.domain.rules.context import Context, refused
+from veltrix.domain.rules.legacy import limits
+
+CHOSEN_PRICES: Final = 7
+"""The rules version from which on people can choose what they pay."""
+
+
+def price_refused(context: Context, body: Register) -> Decided | None:
+    """Why a price that somebody chose is not accepted. Organizers are not bound by the minimum."""
+    for key, price_minor in zip(body.categories, _chosen(context, body), strict=False):
+        category = context.event.event.spec.category(key)
+        if price_minor is None or category is None:
+            continue
+        if category.minimum_minor is None:
+            return refused(Refusal.PRICE_REFUSED, f"category {key!r} has a fixed price")
+        least_minor = category.minimum_minor if context.by_registrant else 0
+        if not least_minor <= price_minor <= limits.PRICE_MAX_MINOR:
+            return refused(Refusal.PRICE_REFUSED, f"category {key!r} costs at least {least_minor}")
+    return None
+
+
+def set_chosen_prices(context: Context, body: Register, tickets: Sequence[Seat]) -> None:
+    """Give new tickets the prices that people chose for them."""
+    for seat, price_minor in zip(tickets, _chosen(context, body), strict=False):
+        if price_minor is not None:
+            seat.price_minor = price_minor
+
+
+def _chosen(context: Context, body: Register) -> tuple[int | None, ...]:
+    """The chosen prices; none under the rules that do not know them."""
+    if body.prices is UNSET or context.state.rules_version < CHOSEN_PRICES:
+        return ()
+    return body.prices

@@ -1,0 +1,398 @@
+"""The steps of rules version 6 for payments.
+
+Money has a source. What arrives for a ticket that was passed on pays for it. A hold does not end while a
+payment for it waits for the organizer's decision, nor when almost everything is paid.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterator
+from dataclasses import replace
+from functools import partial
+from typing import Final
+
+from msgspec import UNSET
+
+from veltrix.domain.commands import ExpireHold, QuestionPayment, RecordPayment
+from veltrix.domain.event import EventStatus
+from veltrix.domain.facts import NEARLY_PAID, PASSED_ON, PAYMENT_QUESTION, Fact, FactKind
+from veltrix.domain.identifiers import received_id
+from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.registration import (
+    SEATED,
+    Money,
+    MoneySource,
+    Payment,
+    PaymentMethod,
+    Registration,
+    RegistrationStatus,
+    Seat,
+)
+from veltrix.domain.rules.context import Context, accepted, refused
+from veltrix.domain.rules.legacy import limits, methods
+from veltrix.domain.rules.legacy.payers import PAYERS_KNOWN, follows_seats, going_back, sum_minor, with_payer
+from veltrix.domain.rules.legacy.refunds import PROMISES_KEPT, percent_back, refund_minor
+from veltrix.domain.rules.legacy.seating import hold_end_ms
+from veltrix.domain.rules.legacy.steps import payments as before
+from veltrix.domain.rules.legacy.steps.common import after_change
+from veltrix.domain.rules.legacy.steps.money import DATED_MONEY, with_money, with_returned, without_money
+from veltrix.domain.rules.legacy.steps.payments import after_payment, can_return, owed_first
+from veltrix.domain.state import EventState
+
+SENT_BACK: Final = 8
+"""The rules version from which on a refund by transfer is known as that, however the money had come."""
+
+ONLY_AS_ASKED: Final = 8
+"""The rules version from which on an online payment pays only for tickets that its amount was made for."""
+
+
+def record_payment(context: Context, body: RecordPayment) -> Decided:
+    """Record money, with its source. It confirms what it pays for, as before.
+
+    What arrives beyond what the registration owes pays for tickets that were passed on from it. With
+    `accept_less`, its places cost no more than what was paid.
+    """
+    found = context.event.registrations.get(body.registration)  # also of a cancelled event, for refunds
+    if found is None or found.event != context.event.event.id:
+        return refused(Refusal.UNKNOWN_REGISTRATION, f"there is no registration {body.registration}")
+    if context.by_registrant:
+        return refused(Refusal.ORGANIZER_MUST_CONFIRM, "only the organizer records payments")
+    payment = payment_of(found)
+    if wrong := _wrong_amount(context, payment, body):
+        return refused(Refusal.PAYMENT_REFUSED, wrong)
+    not_for = _not_for(context, found, body)
+    others_minor = _for_passed_on(context, found, body.amount_minor, not_for)
+    own_minor = body.amount_minor - others_minor
+    if own_minor < 0:
+        payment, taken = without_money(payment, -own_minor, body.reference, _owed(found, body))
+        if context.state.rules_version >= DATED_MONEY:
+            source = taken[0].source if taken else MoneySource.BY_HAND
+            if body.source and (source is MoneySource.PROVIDER or not taken):
+                source = body.source  # a provider's money may go back by hand
+            elif body.source is MoneySource.TRANSFER and context.state.rules_version >= SENT_BACK:
+                source = body.source
+            given_back = Money(source, -own_minor, body.reference, context.now_ms, taken=tuple(taken))
+            payment = with_returned(payment, given_back)
+    elif own_minor:
+        payment = _with_amount(context, payment, body, own_minor)
+    after = after_change(context, found, payment=_answered(payment, body.question or ""))
+    after.seats = _paid_seats(context, found, body, own_minor)
+    after.external_ref = body.reference or found.external_ref
+    went_back = not body.mistaken or context.state.rules_version < PROMISES_KEPT
+    lets_off = bool(body.accept_less)
+    if own_minor < 0 and went_back and context.state.rules_version >= DATED_MONEY:
+        promised = _undone(context, found)
+        after.seats = _less_kept(after, promised)
+        if promised is not None and context.state.rules_version >= PROMISES_KEPT:
+            lets_off = False  # less is kept of the price already
+    if lets_off:
+        after.set_seats(_let_off(after))
+    if own_minor or not others_minor:
+        fact = after_payment(context, after, own_minor, body.person)
+    else:
+        fact = context.fact(FactKind.REGISTRATION_PAYMENT_RECORDED, after)
+        fact.reason = PASSED_ON
+    _reconsider_hold(context, after)
+    decided = accepted(fact)
+    if others_minor:
+        decided.then = partial(_pay_for_passed_on, context, body, others_minor, not_for)
+    return decided
+
+
+def _wrong_amount(context: Context, payment: Payment, body: RecordPayment) -> str:
+    """Why this amount cannot be recorded; empty if it can. A provider returns only its own payment, which a
+    ticket may have taken along a moment ago."""
+    most_minor = limits.PRICE_MAX_MINOR * limits.SEATS_PER_REGISTRATION_MAX
+    if not 0 <= payment.paid_minor + body.amount_minor <= most_minor:
+        return f"{payment.paid_minor} is paid; {body.amount_minor} is not"
+    if len(payment.money or ()) >= limits.MONEY_SOURCES_MAX and body.amount_minor > 0:
+        return f"{limits.MONEY_SOURCES_MAX} payments are recorded already"
+    if body.source is MoneySource.PROVIDER and context.state.rules_version >= PAYERS_KNOWN:
+        left_minor = sum_minor(each for each in payment.money or () if each.reference == body.reference)
+        if left_minor + body.amount_minor < 0:
+            return f"{left_minor} is left of {body.reference}; {-body.amount_minor} is not"
+    return ""
+
+
+def payment_of(found: Registration) -> Payment:
+    """What was paid for a registration. Whoever had nothing to pay when they registered pays by transfer."""
+    return found.payment if found.payment is not UNSET else Payment(PaymentMethod.TRANSFER)
+
+
+def _with_amount(context: Context, payment: Payment, body: RecordPayment, amount_minor: int) -> Payment:
+    if body.source is UNSET:  # from a process of an earlier release
+        return replace(payment, paid_minor=payment.paid_minor + amount_minor)
+    dated = context.state.rules_version >= DATED_MONEY
+    at_ms = context.now_ms if dated else UNSET
+    return with_money(payment, Money(body.source, amount_minor, body.reference, at_ms))
+
+
+def _paid_seats(
+    context: Context, found: Registration, body: RecordPayment, amount_minor: int
+) -> tuple[Seat, ...]:
+    """The seats after so much of this money has arrived. That of a failed refund pays for nothing new."""
+    is_new = amount_minor > 0 and not body.refund_failed and found.status is not RegistrationStatus.CANCELLED
+    if not is_new or body.source is UNSET or context.state.rules_version < PAYERS_KNOWN:
+        return found.seats
+    return with_payer(found, Money(body.source, amount_minor, body.reference))
+
+
+def _owed(found: Registration, body: RecordPayment) -> list[Money]:
+    """What a refund that names no payment is taken from first: the money that is to go back, and of that last
+    what may still go back by itself."""
+    named = body.reference and any(each.reference == body.reference for each in payment_of(found).money or ())
+    if named or body.mistaken or body.moved or not follows_seats(found):
+        return []
+    return sorted(going_back(found), key=lambda each: each.source is MoneySource.PROVIDER)
+
+
+def _undone(context: Context, found: Registration) -> int | None:
+    """How much of the price, in percent, was promised to somebody whose event is cancelled; None if it is
+    not."""
+    if context.event.event.status is not EventStatus.CANCELLED:
+        return None
+    binds = context.state.rules_version >= PROMISES_KEPT
+    return (percent_back(context.event.event.spec, found, context.now_ms) or 0) if binds else 0
+
+
+def _less_kept(found: Registration, promised: int | None) -> tuple[Seat, ...]:
+    """The seats after a refund. What went back of places that were given back, or of a cancelled event, is
+    not owed again. What was `promised` for a cancelled event is."""
+    missing_minor = methods.total_minor(found) - payment_of(found).paid_minor
+    seats = list(found.seats)
+    for index, seat in enumerate(seats):
+        kept_minor = most_minor = seat.kept_minor or 0
+        if seat.kept_minor is UNSET and promised is not None and found.status in SEATED and seat.has_place:
+            kept_minor = seat.price_minor
+            most_minor = kept_minor - refund_minor(kept_minor, promised, seat.currency)
+        if kept_minor and missing_minor > 0:
+            less_minor = min(kept_minor, missing_minor)
+            seats[index] = replace(seat, kept_minor=min(kept_minor - less_minor, most_minor))
+            missing_minor -= less_minor
+    return tuple(seats)
+
+
+def _let_off(found: Registration) -> tuple[Seat, ...]:
+    """The seats at prices that are paid. What is missing is taken off the last ones."""
+    seats = list(found.seats)
+    if found.status not in SEATED and found.status is not RegistrationStatus.EXPIRED:
+        return found.seats
+    price_minor = sum(seat.price_minor for seat in seats if seat.has_place) + methods.kept_minor(found)
+    missing_minor = max(0, price_minor - payment_of(found).paid_minor)
+    for index in range(len(seats) - 1, -1, -1):
+        if seats[index].has_place:
+            less_minor = min(missing_minor, seats[index].price_minor)
+            seats[index] = replace(seats[index], price_minor=seats[index].price_minor - less_minor)
+            missing_minor -= less_minor
+    return tuple(seats)
+
+
+def passed_on_from(
+    event: EventState, giver: Registration, depth: int = 0, not_for: Container[int] = ()
+) -> Iterator[tuple[str, Registration | None]]:
+    """The registrations that tickets of this one became when they were passed on, and what those became. None
+    for one that is not loaded. Seats with a number in `not_for` are left out."""
+    for seat in giver.seats if depth < limits.PASSED_ON_FOLLOWED else ():
+        if seat.passed_on is True and not seat.active and seat.addon is UNSET and seat.number not in not_for:
+            identity = received_id(giver.id, seat.number)
+            taker = event.registrations.get(identity)
+            yield identity, taker
+            if taker is not None:
+                yield from passed_on_from(event, taker, depth + 1)
+
+
+def passed_on_seats(giver: Registration) -> tuple[int, ...]:
+    """The numbers of the seats that others have now."""
+    return tuple(seat.number for seat in giver.seats if seat.passed_on is True)
+
+
+def _not_for(context: Context, giver: Registration, body: RecordPayment) -> tuple[int, ...]:
+    """The seats that were passed on, and that this money does not pay for. What a transfer is for is not
+    known. A provider's money is for what was on its page, and the rest of it goes back."""
+    if body.source is not MoneySource.PROVIDER or context.state.rules_version < ONLY_AS_ASKED:
+        return ()
+    opened = payment_of(giver).opened
+    if opened is UNSET or opened.id != body.question:
+        return passed_on_seats(giver)
+    return opened.not_for or ()
+
+
+def _owes(context: Context, found: Registration) -> int:
+    """What money could still be used for: places that it has, waits for, or can have again."""
+    paid_minor = payment_of(found).paid_minor
+    if found.status in SEATED:
+        return max(0, methods.total_minor(found) - paid_minor)
+    if found.status not in (RegistrationStatus.WAITLISTED, RegistrationStatus.EXPIRED):
+        return 0
+    price_minor = sum(seat.price_minor for seat in found.active_seats())
+    if found.status is RegistrationStatus.EXPIRED:
+        paid = after_change(context, found, payment=replace(payment_of(found), paid_minor=price_minor))
+        if not can_return(context, paid, found.person):
+            return 0
+    return max(0, price_minor - paid_minor)
+
+
+def _for_passed_on(context: Context, giver: Registration, amount_minor: int, not_for: Container[int]) -> int:
+    """How much of what arrived is for tickets that were passed on."""
+    if amount_minor <= 0:
+        return 0
+    takers = passed_on_from(context.event, giver, not_for=not_for)
+    missing_minor = sum(_owes(context, taker) for _, taker in takers if taker)
+    return max(0, min(amount_minor - _owes(context, giver), missing_minor)) if missing_minor else 0
+
+
+def _pay_for_passed_on(
+    context: Context, body: RecordPayment, left_minor: int, not_for: Container[int]
+) -> Decided:
+    """Use money for the first ticket that was passed on and is not paid. One decision does this until all of
+    it is used. What nobody can use any more stays with its sender."""
+    giver = context.event.registrations[body.registration]
+    assert giver is not None, "its payment was just recorded"
+    for _, taker in passed_on_from(context.event, giver, not_for=not_for):
+        if taker is None:
+            continue
+        amount_minor = min(left_minor, _owes(context, taker))
+        if amount_minor and len(payment_of(taker).money or ()) < limits.MONEY_SOURCES_MAX:
+            payment = _with_amount(context, payment_of(taker), body, amount_minor)
+            after = after_change(context, taker, payment=payment)
+            after.seats = _paid_seats(context, taker, body, amount_minor)
+            decided = accepted(after_payment(context, after, amount_minor, taker.person))
+            if left_minor > amount_minor:
+                decided.then = partial(_pay_for_passed_on, context, body, left_minor - amount_minor, not_for)
+            return decided
+    after = after_change(context, giver, payment=_with_amount(context, payment_of(giver), body, left_minor))
+    return accepted(context.fact(FactKind.REGISTRATION_PAYMENT_RECORDED, after))
+
+
+def question_payment(context: Context, body: QuestionPayment) -> Decided:
+    """Note a payment that may be for this registration, or that it is decided. Does nothing if that is known,
+    or if nothing is held."""
+    found = context.event.registrations.get(body.registration)
+    if found is None or found.event != context.event.event.id:
+        return refused(Refusal.UNKNOWN_REGISTRATION, f"there is no registration {body.registration}")
+    if context.by_registrant:
+        return refused(Refusal.ORGANIZER_MUST_CONFIRM, "only the organizer decides about payments")
+    payment = payment_of(found)
+    open_questions = payment.questions or ()
+    if body.answered:
+        if body.question not in open_questions:
+            return accepted()
+        after = after_change(context, found, payment=_answered(payment, body.question))
+        if _reconsider_hold(context, after):
+            return accepted(context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after))
+    else:
+        full = len(open_questions) >= limits.PAYMENT_QUESTIONS_PER_REGISTRATION_MAX
+        if found.hold_deadline_ms is None or body.question in open_questions or full:
+            return accepted()
+        after = after_change(
+            context, found, payment=replace(payment, questions=(*open_questions, body.question))
+        )
+    fact = context.fact(FactKind.REGISTRATION_CHANGED, after)
+    fact.reason = PAYMENT_QUESTION
+    return accepted(fact)
+
+
+def _answered(payment: Payment, question: str) -> Payment:
+    """The payment without this question."""
+    if question not in (payment.questions or ()):
+        return payment
+    left = tuple(each for each in payment.questions or () if each != question)
+    return replace(payment, questions=left or UNSET)
+
+
+def _reconsider_hold(context: Context, after: Registration) -> bool:
+    """End a hold that went on although its time was over, if nothing speaks for it any more. People then get
+    some days. True if they have a new deadline."""
+    payment = after.payment
+    if payment is UNSET or not payment.overdue:
+        return False
+    if after.hold_deadline_ms is not None and _stands_until_ms(context, after) > context.now_ms:
+        return False
+    after.payment = replace(payment, overdue=UNSET)
+    if after.hold_deadline_ms is None:
+        return False
+    until_ms = context.now_ms + limits.HOLD_AFTER_QUESTION_DAYS * limits.PAYMENT_DAY_S * 1000
+    until_ms = hold_end_ms(context.event, until_ms, context.state.rules_version)
+    if after.status is RegistrationStatus.HELD:
+        after.hold_number += 1
+        after.hold_deadline_ms = until_ms
+    after.set_seats(tuple(_held_until(seat, until_ms) for seat in after.seats))
+    return True
+
+
+def _held_until(seat: Seat, until_ms: int) -> Seat:
+    """The seat, if it is a held add-on only until this time."""
+    if seat.addon is UNSET or seat.held_until_ms is None or seat.held_until_ms <= until_ms:
+        return seat
+    return replace(seat, addon=replace(seat.addon, until_ms=until_ms))
+
+
+def expire_hold(context: Context, body: ExpireHold) -> Decided:
+    """End a hold once its time is over, unless something speaks for it: then it goes on."""
+    decided = before.expire_hold(context, body)
+    found = context.event.registrations.get(body.registration)
+    if not decided.facts or found is None or found.payment is UNSET:
+        return decided
+    if found.status is RegistrationStatus.CONFIRMED:
+        return _expire_addons(context, found, decided.facts[0])
+    until_ms = _stands_until_ms(context, found)
+    if until_ms <= context.now_ms:
+        return decided
+    after = after_change(context, found, payment=replace(found.payment, overdue=True))
+    after.hold_number += 1
+    after.hold_deadline_ms = until_ms
+    return accepted(_held_longer(context, after))
+
+
+def _held_longer(context: Context, after: Registration) -> Fact:
+    fact = context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after)
+    fact.reason = PAYMENT_QUESTION if payment_of(after).questions else NEARLY_PAID
+    return fact
+
+
+def _stands_until_ms(context: Context, found: Registration) -> int:
+    """Until when a hold goes on although its time is over; 0 if it does not.
+
+    That is the event's end while a payment waits for a decision, and its start if almost everything is paid.
+    """
+    spec = context.event.event.spec
+    if payment_of(found).questions:
+        return spec.ends_ms()
+    if found.status is RegistrationStatus.HELD:
+        return spec.starts_ms() if _is_nearly(payment_of(found).paid_minor, owed_first(found)) else 0
+    return spec.starts_ms() if any(_nearly_paid_addons(found).values()) else 0
+
+
+def _is_nearly(paid_minor: int, price_minor: int) -> bool:
+    return paid_minor > 0 and paid_minor * 100 >= price_minor * limits.NEARLY_PAID_PERCENT
+
+
+def _nearly_paid_addons(found: Registration) -> dict[int, bool]:
+    """Whether each held add-on of a confirmed registration is almost paid, by its number."""
+    left_minor = payment_of(found).paid_minor - owed_first(found)
+    nearly: dict[int, bool] = {}
+    for seat in found.seats:
+        if seat.held_until_ms is not None:
+            nearly[seat.number] = _is_nearly(left_minor, seat.price_minor)
+            left_minor -= min(left_minor, seat.price_minor) if nearly[seat.number] else 0
+    return nearly
+
+
+def _expire_addons(context: Context, found: Registration, expired: Fact) -> Decided:
+    """The same for single add-ons: each that is almost paid stays, and all while a payment is in question."""
+    assert expired.registration is not None, "it is about this one"
+    asked, nearly, spec = payment_of(found).questions, _nearly_paid_addons(found), context.event.event.spec
+    until_ms = spec.ends_ms() if asked else spec.starts_ms()
+    seats, stays = list(expired.registration.seats), 0
+    for index, (seat, gone) in enumerate(zip(found.seats, expired.registration.seats, strict=True)):
+        if seat.active and not gone.active and (asked or nearly[seat.number]) and until_ms > context.now_ms:
+            assert seat.addon is not UNSET, "only add-ons expire"
+            seats[index] = replace(seat, addon=replace(seat.addon, until_ms=until_ms))
+            stays += 1
+    if not stays:
+        return accepted(expired)
+    after = after_change(context, found, payment=replace(payment_of(found), overdue=True))
+    after.set_seats(tuple(seats))
+    if all(had.active == has.active for had, has in zip(found.seats, seats, strict=True)):
+        return accepted(_held_longer(context, after))
+    return accepted(context.fact(FactKind.ADDON_EXPIRED, after))

@@ -1,0 +1,532 @@
+"""The steps for registrations since rules version 4: add-ons, guests, and codes for single categories.
+
+People wait only for the pools that are short. Holds and payments are in `payments.py`, steps that did not
+change in `until_3.py`. Each step checks its refusals in the order of precedence.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Container
+from dataclasses import replace
+from typing import Final
+
+from msgspec import UNSET
+
+from veltrix.domain.commands import (
+    Cancel,
+    ChangeAnswers,
+    CheckIn,
+    ChooseAddOn,
+    Command,
+    ConfirmHold,
+    CorrectHold,
+    ExpireHold,
+    ExtendHold,
+    Move,
+    RecordPayment,
+    Register,
+    ReleaseHold,
+    Transfer,
+)
+from veltrix.domain.event import AccessCode, EventStatus
+from veltrix.domain.facts import Fact, FactKind
+from veltrix.domain.identifiers import received_id
+from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.registration import (
+    ACTIVE,
+    SEATED,
+    AddOn,
+    AddOnStatus,
+    Registration,
+    RegistrationStatus,
+    Seat,
+)
+from veltrix.domain.rules.context import Context, accepted, refused
+from veltrix.domain.rules.legacy import methods
+from veltrix.domain.rules.legacy.codes import find_code, price_with, times_used
+from veltrix.domain.rules.legacy.passes import set_visit
+from veltrix.domain.rules.legacy.payers import paid_for
+from veltrix.domain.rules.legacy.refunds import may_return, set_kept
+from veltrix.domain.rules.legacy.seating import (
+    addon_with_place,
+    could_ever_fit,
+    fits,
+    hold_end_ms,
+    hold_s,
+    must_queue_where_short,
+)
+from veltrix.domain.rules.legacy.steps import until_3 as before
+from veltrix.domain.rules.legacy.steps.addons import (
+    addon_conflict,
+    addon_seats,
+    addon_status,
+    choice_refused,
+    chosen_addons,
+    is_addon_to,
+    move_conflict,
+)
+from veltrix.domain.rules.legacy.steps.admission import (
+    closed_to,
+    code_refused,
+    form_refused,
+    offer_refused,
+    person_refused,
+    ticket_code,
+)
+from veltrix.domain.rules.legacy.steps.common import active_seat, after_change, find_registration
+from veltrix.domain.rules.legacy.steps.invoices import INVOICES
+from veltrix.domain.rules.legacy.steps.money import without_money
+from veltrix.domain.rules.legacy.steps.payments import (
+    after_repricing,
+    confirm_hold,
+    correct_hold,
+    expire_hold,
+    extend_hold,
+    is_paid,
+    owed_first,
+    payment_of,
+    payment_refused,
+    record_payment,
+    release_hold,
+)
+from veltrix.domain.rules.legacy.steps.prices import price_refused, set_chosen_prices
+
+CONFIRMED_ONLY: Final = frozenset({RegistrationStatus.CONFIRMED})
+_UNPAID_LAST: Final = 7
+"""The rules version from which on held add-ons keep no money when a ticket is passed on."""
+
+
+def register(context: Context, body: Register) -> Decided:
+    """Give seats at once, or a place on the waitlist; otherwise refuse with the first reason.
+
+    Tickets are all or nothing. Add-ons are then decided one by one, and never delay a ticket.
+    """
+    refusal = (
+        closed_to(context)
+        or code_refused(context, body)
+        or form_refused(context, body.form_version)
+        or choice_refused(context, body)
+        or price_refused(context, body)
+        or payment_refused(context, body)
+        or person_refused(context, body.person, len(body.categories))
+    )
+    if refusal is None:
+        event = context.event
+        need = event.need_of(body.categories)
+        if fits(event, need) and not must_queue_where_short(event, need):
+            return accepted(_seat_newcomer(context, body))
+        waitlist = event.event.spec.waitlist
+        if waitlist is None or not could_ever_fit(event, need):
+            refusal = refused(Refusal.FULL, "there is no room, and no waitlist that could help")
+        elif event.waiting.parties - event.waiting.addons >= waitlist.size:
+            refusal = refused(Refusal.WAITLIST_FULL, f"{waitlist.size} registrations wait already")
+        else:
+            newcomer = _newcomer(context, body, RegistrationStatus.WAITLISTED)
+            return accepted(context.fact(FactKind.REGISTRATION_WAITLISTED, newcomer))
+    return newcomer_refused(context, body, refusal)
+
+
+def newcomer_refused(context: Context, body: Register, refusal: Decided) -> Decided:
+    """This refusal, with the registration that was refused."""
+    newcomer = before.new_registration(context, body, RegistrationStatus.REFUSED)
+    fact = context.fact(FactKind.REGISTRATION_REFUSED, newcomer)
+    fact.reason = refusal.refusal
+    return Decided([fact], refusal.refusal, refusal.detail)
+
+
+def _seat_newcomer(context: Context, body: Register) -> Fact:
+    newcomer = _newcomer(context, body, RegistrationStatus.CONFIRMED)
+    ttl_s = hold_s(context.event, newcomer)
+    if ttl_s is None:
+        return context.fact(FactKind.REGISTRATION_CONFIRMED, newcomer)
+    newcomer.status = RegistrationStatus.HELD
+    newcomer.hold_number = 1
+    until_ms = context.now_ms + ttl_s * 1000
+    newcomer.hold_deadline_ms = hold_end_ms(context.event, until_ms, context.state.rules_version)
+    return context.fact(FactKind.REGISTRATION_HELD, newcomer)
+
+
+def _newcomer(context: Context, body: Register, status: RegistrationStatus) -> Registration:
+    """A new registration with its add-ons, which get places only if the tickets do."""
+    made = before.new_registration(context, body, status)
+    set_chosen_prices(context, body, made.seats)
+    if body.visit is not UNSET:  # only since version 7
+        set_visit(body.visit, made)
+    if context.state.rules_version >= INVOICES:
+        made.invoice_wish = body.invoice
+    if context.event.event.spec.payment is not None:
+        made.payment = payment_of(context, body)
+    if body.guests is not UNSET:
+        for seat, guest in zip(made.seats, body.guests, strict=False):
+            if guest is not None:
+                seat.box, seat.person = guest.box, guest.person
+    if body.addons is not UNSET:
+        free = None
+        if status in SEATED:
+            free = context.event.free_seats()
+            for pool, count in context.event.need_of(body.categories):
+                free[pool] -= count
+        made.seats += tuple(chosen_addons(context, made.seats, body, free))
+    if body.access_code is not None and context.event.event.spec.codes_by_category:
+        made.access_code = None  # it counts for each ticket instead
+        code = find_code(context.event.event.spec, body.access_code)
+        if code is not None:
+            _use_code(context, code, made)
+    return made
+
+
+def _use_code(context: Context, code: AccessCode, made: Registration) -> None:
+    """Use a code for as many tickets as it has uses left. Those that need it come first."""
+    attendees = [[ticket, *addon_seats(made, ticket.number)] for ticket in made.tickets()]
+    covered = [seats for seats in attendees if any(code.opens((seat.category,)) for seat in seats)]
+    if code.uses is not None:
+        locked = context.event.locked
+        covered.sort(key=lambda seats: all(seat.category not in locked for seat in seats))
+        covered = covered[: code.uses - times_used(context.event.code_uses, code.hash)]
+    for seats in covered:
+        seats[0].code = code.hash
+        for seat in seats:
+            if code.opens((seat.category,)):
+                seat.code = code.hash
+                if code.discount is not None:
+                    seat.price_minor = methods.applied(code.discount, seat.price_minor)
+
+
+def choose_addon(context: Context, body: ChooseAddOn) -> Decided:
+    """Add an add-on to a ticket: with a place, or in line for one."""
+    closed = closed_to(context) if context.by_registrant else None
+    found = closed or find_registration(context, body.registration)
+    if isinstance(found, Decided):
+        return found
+    if found.status not in ACTIVE:
+        return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
+    if context.envelope.seat is not None:
+        return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the contact chooses what costs more")
+    ticket = _ticket(context, found, body.seat)
+    if ticket is None:
+        return refused(Refusal.UNKNOWN_SEAT, f"the registration has no ticket {body.seat}")
+    event, code = context.event, ticket_code(context, ticket)
+    refusal = offer_refused(context, body.category, code)
+    if refusal is not None:
+        return refusal
+    theirs = [seat.category for seat in addon_seats(found, ticket.number)]
+    conflict = addon_conflict(context, ticket.category, theirs, body.category)
+    if conflict is not None:
+        return refused(Refusal.ADDON_NOT_ALLOWED, conflict)
+    free = event.free_seats() if found.status in SEATED else None
+    status = addon_status(context, event.need_of((body.category,)), free)
+    if status is AddOnStatus.FULL:
+        return refused(Refusal.FULL, f"there is no room in category {body.category!r}")
+    seat = _new_addon(context, found, ticket, body.category, code)
+    seat.addon = AddOn(ticket.number, context.arrival, status)
+    if status is AddOnStatus.GIVEN:
+        seat = addon_with_place(
+            event, found, seat, seat.price_minor, context.now_ms, context.state.rules_version
+        )
+    after = after_change(context, found)
+    after.set_seats((*(each for each in found.seats if each.number != seat.number), seat))
+    return accepted(context.fact(FactKind.ADDON_CHOSEN, after, seat=seat.number))
+
+
+def _new_addon(
+    context: Context, found: Registration, ticket: Seat, key: str, code: AccessCode | None
+) -> Seat:
+    """The seat of a new add-on. A ticket that had this add-on before gets the same seat again, so that a
+    registration cannot grow without end. A seat of which something was kept stays as it is."""
+    category = context.event.event.spec.category(key)
+    assert category is not None, "an unknown category is refused"
+    numbers = [
+        seat.number
+        for seat in found.seats
+        if is_addon_to(seat, ticket.number) and seat.category == key and not seat.kept_minor
+    ]
+    number = numbers[0] if numbers else context.event.next_seat
+    seat = Seat(number, key, price_with(code, category), category.currency)
+    if code is not None and code.opens((key,)):
+        seat.code = code.hash
+    return seat
+
+
+def cancel(context: Context, body: Cancel) -> Decided:
+    """Cancel the registration, a ticket with its add-ons, or one add-on. Cancelling the last ticket cancels
+    the registration. Attendees get back what was promised."""
+    found = find_registration(context, body.registration)
+    if isinstance(found, Decided):
+        return found
+    if found.status is RegistrationStatus.CANCELLED and body.seat is None:
+        return accepted()
+    if found.status not in ACTIVE:
+        return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
+    if body.seat is None:
+        if context.envelope.seat is not None:
+            return refused(Refusal.UNKNOWN_SEAT, "a ticket's link cancels only that ticket; name its seat")
+        going = found.active_seats()
+    else:
+        seat = active_seat(found, body.seat)
+        if seat is None or not _may_change(context, seat):
+            return refused(Refusal.UNKNOWN_SEAT, f"the registration has no active seat {body.seat}")
+        going = [seat, *addon_seats(found, seat.number)]
+    spec = context.event.event.spec  # its times and steps are set since version 7
+    if context.by_registrant and not may_return(spec, found, context.now_ms) and _are_theirs(found, going):
+        return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer cancels tickets of this event")
+    if context.by_registrant and any(seat.checked_in_ms is not None for seat in going):
+        return refused(Refusal.SEAT_CHECKED_IN, "a seat that was checked in cannot be given back")
+    numbers = {seat.number for seat in going}
+    if all(seat.number in numbers for seat in found.tickets()):
+        after = after_change(context, found, status=RegistrationStatus.CANCELLED, hold_deadline_ms=None)
+        if context.by_registrant:
+            set_kept(spec, found, after, numbers, context.now_ms)
+        return accepted(context.fact(FactKind.REGISTRATION_CANCELLED, after))
+    after = after_change(context, found)
+    after.seats = tuple(
+        replace(seat, active=False) if seat.number in numbers else seat for seat in found.seats
+    )
+    if context.by_registrant:
+        set_kept(spec, found, after, numbers, context.now_ms)
+    return after_repricing(context, context.fact(FactKind.REGISTRATION_SEAT_CANCELLED, after, seat=body.seat))
+
+
+def _are_theirs(found: Registration, seats: list[Seat]) -> bool:
+    """Whether one of these places is confirmed. People may always leave a waitlist, and give up a hold."""
+    return found.status is RegistrationStatus.CONFIRMED and any(
+        seat.has_place and seat.held_until_ms is None for seat in seats
+    )
+
+
+def move(context: Context, body: Move) -> Decided:
+    """Move a ticket or an add-on to another category, at its price, if that has a free seat that nobody waits
+    for. A ticket keeps its add-ons, so they must fit the new category."""
+    found = find_registration(context, body.registration)
+    if isinstance(found, Decided):
+        return found
+    if found.status not in ACTIVE:
+        return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
+    if context.envelope.seat is not None:
+        return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the contact chooses what costs more")
+    seat = active_seat(found, body.seat)
+    if seat is None:
+        return refused(Refusal.UNKNOWN_SEAT, f"the registration has no active seat {body.seat}")
+    if context.by_registrant and seat.checked_in_ms is not None:
+        return refused(Refusal.SEAT_CHECKED_IN, "a seat that was checked in cannot be moved")
+    ticket = seat if seat.addon is UNSET else active_seat(found, seat.addon.ticket)
+    assert ticket is not None, "add-ons are cancelled with their ticket"
+    code = ticket_code(context, ticket)
+    refusal = offer_refused(context, body.category, code)
+    if refusal is not None:
+        return refusal
+    if body.category == seat.category:
+        return accepted()
+    conflict = move_conflict(context, found, seat, body.category)
+    if conflict is not None:
+        return refused(Refusal.ADDON_NOT_ALLOWED, conflict)
+    moved = _moved(context, found, seat, body.category, code)
+    if isinstance(moved, Decided):
+        return moved
+    after = after_change(context, found)
+    after.seats = tuple(moved if each is seat else each for each in found.seats)
+    return after_repricing(context, context.fact(FactKind.REGISTRATION_MOVED, after, seat=body.seat))
+
+
+def _moved(
+    context: Context, found: Registration, seat: Seat, key: str, code: AccessCode | None
+) -> Seat | Decided:
+    """The seat in its new category, or why it cannot have a place there."""
+    event, spec = context.event, context.event.event.spec
+    source, target = spec.category(seat.category), spec.category(key)
+    assert source is not None
+    assert target is not None
+    moved = replace(seat, category=key, price_minor=price_with(code, target), currency=target.currency)
+    if seat.addon is not UNSET:
+        moved.code = code.hash if code is not None and code.opens((key,)) else UNSET
+    if not seat.has_place or found.status not in SEATED:
+        if seat.addon is not UNSET:  # it waits for another thing from now on
+            moved.addon = replace(seat.addon, arrival=context.arrival)
+        return moved
+    more_minor = moved.price_minor - seat.price_minor
+    if (
+        context.by_registrant
+        and seat.addon is UNSET
+        and found.status is RegistrationStatus.CONFIRMED
+        and spec.payment is not None
+        and more_minor > 0
+        and hold_s(event, found, more_minor) is not None
+    ):
+        return refused(
+            Refusal.PAYMENT_REFUSED, "only the organizer moves a confirmed ticket that then costs more"
+        )
+    need = tuple((pool, 1) for pool in sorted(target.pools) if pool not in source.pools)
+    if not fits(event, need) or must_queue_where_short(event, need):
+        return refused(Refusal.FULL, f"there is no room in category {key!r}")
+    if seat.addon is UNSET or seat.held_until_ms is not None:
+        return moved
+    return addon_with_place(event, found, moved, more_minor, context.now_ms, context.state.rules_version)
+
+
+def transfer(
+    context: Context, body: Transfer, splits_while: Container[RegistrationStatus] = CONFIRMED_ONLY
+) -> Decided:
+    """Give a registration or one ticket to another person.
+
+    A single ticket becomes a registration of its own, with its add-ons. The giver can no longer read or
+    change it. In other states than `splits_while`, the party stays together and only the attendee changes.
+    """
+    found = find_registration(context, body.registration)
+    if isinstance(found, Decided):
+        return found
+    if found.status not in ACTIVE:
+        return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
+    if context.by_registrant and not context.event.event.spec.passing_on:
+        return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer transfers tickets of this event")
+    going = found.tickets()
+    if body.seat is not None:
+        going = [seat for seat in going if seat.number == body.seat and _may_change(context, seat)]
+    elif context.envelope.seat is not None:
+        return refused(Refusal.UNKNOWN_SEAT, "a ticket's link passes on only that ticket; name its seat")
+    if not going:
+        return refused(Refusal.UNKNOWN_SEAT, f"the registration has no ticket {body.seat}")
+    if any(seat.checked_in_ms is not None for seat in going):
+        return refused(Refusal.SEAT_CHECKED_IN, "a seat that was checked in cannot change hands")
+    to_another = body.person != found.person
+    splits = to_another and body.seat is not None and found.status in splits_while
+    if to_another and (splits or body.seat is None):
+        over_limit = person_refused(context, body.person, len(going))
+        if over_limit is not None:
+            return over_limit
+    if splits:
+        return _split(context, body, found, going[0])
+    after = after_change(context, found)
+    if body.seat is None:
+        after.person, after.box, after.holder = body.person, body.box, found.holder + 1
+        own = {seat.number for seat in going if seat.box is None}  # guests keep their tickets
+        after.seats = tuple(
+            replace(seat, holder=seat.holder + 1) if seat.number in own else seat for seat in found.seats
+        )
+    else:
+        holder = going[0].holder + 1
+        given = replace(going[0], holder=holder, box=body.box, person=body.person, claimed=UNSET)
+        after.seats = tuple(given if seat is going[0] else seat for seat in found.seats)
+    fact = context.fact(FactKind.REGISTRATION_TRANSFERRED, after, seat=body.seat)
+    fact.person, fact.previous = body.person, found
+    return accepted(fact)
+
+
+def _as_received(seat: Seat, number: int, ticket: int) -> Seat:
+    """A ticket or its add-on in the registration of its new holder, where they have other numbers."""
+    addon = UNSET if seat.addon is UNSET else replace(seat.addon, ticket=ticket)
+    return replace(seat, number=number, holder=1, renewed=UNSET, box=None, person=UNSET, addon=addon)
+
+
+def _split(context: Context, body: Transfer, found: Registration, ticket: Seat) -> Decided:
+    """Make a registration of its own from a ticket and its add-ons. What was paid for them goes along."""
+    going = [ticket, *addon_seats(found, ticket.number)]
+    numbers = {seat.number: number for number, seat in enumerate(going, context.event.next_seat)}
+    taken = tuple(_as_received(seat, numbers[seat.number], numbers[ticket.number]) for seat in going)
+    old = after_change(context, found)
+    old.set_seats(
+        tuple(
+            replace(seat, active=False, passed_on=True) if seat.number in numbers else seat
+            for seat in found.seats
+        )
+    )
+    new = Registration(
+        received_id(found.id, ticket.number),
+        found.event,
+        context.arrival,
+        found.status,
+        body.person,
+        body.box,
+        (),
+        context.now_ms,
+        context.now_ms,
+        source=found.source,
+    )
+    new.set_seats(taken)
+    if found.payment is not UNSET:
+        # What is only held has not been paid yet, so it keeps no money.
+        unpaid_last = context.state.rules_version >= _UNPAID_LAST
+        kept_minor = owed_first(old) if unpaid_last else methods.total_minor(old)
+        moved_minor = max(0, min(methods.total_minor(new), found.payment.paid_minor - kept_minor))
+        theirs = (part for seat in going for part in paid_for(seat))
+        old.payment, moved = without_money(found.payment, moved_minor, first=theirs)
+        new.payment = methods.passed_on(found.payment, moved_minor, tuple(moved))
+    if found.status is RegistrationStatus.HELD:
+        new.hold_number, new.hold_deadline_ms = 1, found.hold_deadline_ms
+        if is_paid(new):
+            new.status, new.hold_number, new.hold_deadline_ms = RegistrationStatus.CONFIRMED, 0, None
+    if not old.tickets():
+        old.status, old.hold_deadline_ms = RegistrationStatus.CANCELLED, None
+    given = context.fact(FactKind.REGISTRATION_TRANSFERRED, old, seat=body.seat)
+    given.person, given.previous = body.person, found
+    received = context.fact(FactKind.REGISTRATION_RECEIVED, new)
+    if old.status is not RegistrationStatus.HELD:
+        return accepted(given, received)
+    return accepted(given, received, *after_repricing(context, given).facts[1:])  # the rest may be paid now
+
+
+def change_answers(context: Context, body: ChangeAnswers) -> Decided:
+    """Replace answers or names; the person stays the same. A ticket's link changes only its attendee."""
+    number = context.envelope.seat
+    if number is None:
+        return before.change_answers(context, body)
+    found = find_registration(context, body.registration)
+    if isinstance(found, Decided):
+        return found
+    if found.status not in ACTIVE:
+        return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
+    outdated = form_refused(context, body.form_version)
+    if outdated is not None:
+        return outdated
+    seats = tuple(replace(seat, box=body.box) if seat.number == number else seat for seat in found.seats)
+    after = after_change(context, found, seats=seats)
+    return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, seat=number))
+
+
+def check_in(context: Context, body: CheckIn) -> Decided:
+    """Check in a ticket once, or undo it. An add-on has no code of its own."""
+    return ticket_refused(context, body) or before.check_in(context, body)
+
+
+def ticket_refused(context: Context, body: CheckIn) -> Decided | None:
+    """Why the scanned seat is no ticket, if so: it was passed on, or is an add-on."""
+    event = context.event
+    owner = event.seat_owners.get(body.seat)
+    found = event.registrations.get(owner) if owner else None
+    seat = next((each for each in found.seats if each.number == body.seat), None) if found else None
+    if event.event.status is EventStatus.CANCELLED or seat is None:
+        return None
+    if seat.passed_on is not UNSET:
+        return refused(Refusal.TICKET_REPLACED, "the ticket was passed on, and its new holder has another")
+    if seat.addon is not UNSET:
+        return refused(Refusal.UNKNOWN_SEAT, f"seat {body.seat} is an add-on; scan the ticket")
+    return None
+
+
+def _ticket(context: Context, found: Registration, number: int) -> Seat | None:
+    """The ticket with this number, if the sender may change it."""
+    seat = active_seat(found, number)
+    return seat if seat is not None and seat.addon is UNSET and _may_change(context, seat) else None
+
+
+def _may_change(context: Context, seat: Seat) -> bool:
+    """Whether the sender's link gives access to this seat."""
+    only = context.envelope.seat
+    return only is None or seat.number == only or is_addon_to(seat, only)
+
+
+STEPS_4: dict[type[Command], Callable[[Context, Command], Decided]] = {
+    **before.STEPS_3,
+    Register: register,  # type: ignore[dict-item] # each step takes the command it is filed under
+    ChooseAddOn: choose_addon,  # type: ignore[dict-item]
+    Cancel: cancel,  # type: ignore[dict-item]
+    Move: move,  # type: ignore[dict-item]
+    Transfer: transfer,  # type: ignore[dict-item]
+    ChangeAnswers: change_answers,  # type: ignore[dict-item]
+    CheckIn: check_in,  # type: ignore[dict-item]
+    CorrectHold: correct_hold,  # type: ignore[dict-item]
+    ConfirmHold: confirm_hold,  # type: ignore[dict-item]
+    ReleaseHold: release_hold,  # type: ignore[dict-item]
+    ExtendHold: extend_hold,  # type: ignore[dict-item]
+    ExpireHold: expire_hold,  # type: ignore[dict-item]
+    RecordPayment: record_payment,  # type: ignore[dict-item]
+}
+"""Rules version 4."""

@@ -1,0 +1,25 @@
+"""Rules version 6: money has a source, unclear payments keep a hold, and a ticket that was passed on belongs
+to its new holder, also while it is not paid."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from veltrix.domain.commands import Cancel, Command, ExpireHold, QuestionPayment, RecordPayment, Transfer
+from veltrix.domain.outcomes import Decided
+from veltrix.domain.rules.context import Context
+from veltrix.domain.rules.legacy.steps import passing_on, settling
+from veltrix.domain.rules.legacy.steps.door import STEPS_5
+
+MONEY_SOURCES: Final = 6
+"""The rules version from which on money has a source, and payments can be in question."""
+
+STEPS_6: dict[type[Command], Callable[[Context, Command], Decided]] = {
+    **STEPS_5,
+    Transfer: passing_on.transfer,  # type: ignore[dict-item] # each step takes the command it is filed under
+    Cancel: passing_on.cancel,  # type: ignore[dict-item]
+    RecordPayment: settling.record_payment,  # type: ignore[dict-item]
+    QuestionPayment: settling.question_payment,  # type: ignore[dict-item]
+    ExpireHold: settling.expire_hold,  # type: ignore[dict-item]
+}

@@ -1,0 +1,75 @@
+"""Rules version 7: people can choose the price of some tickets (`prices.py`), and pay online, also to
+practise (`practice.py`). Money has a date (`money.py`), and organizers correct addresses and add tickets
+(`by_organizer.py`). Events that are not needed any more are put away (`archiving.py`). People get invoices
+(`invoices.py`). Friends enter their own names (`guests.py`). Several dates are booked together
+(`bookings.py`), or with a card (`cards.py`)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from veltrix.domain.commands import (
+    AddTicket,
+    Cancel,
+    ChangeAnswers,
+    ChangeEvent,
+    ClosePayment,
+    Command,
+    ConfirmHold,
+    CorrectCard,
+    DeleteEvent,
+    EndPractice,
+    ExpireHold,
+    IssueInvoice,
+    Move,
+    OpenPayment,
+    RecordPayment,
+    Register,
+    RemoveAttendee,
+    ReturnMoney,
+    ReturnVisit,
+    Transfer,
+    UseCard,
+    Withdraw,
+)
+from veltrix.domain.outcomes import Decided
+from veltrix.domain.rules.context import Context
+from veltrix.domain.rules.legacy.steps import (
+    archiving,
+    bookings,
+    by_organizer,
+    cards,
+    guests,
+    invoices,
+    online,
+    practice,
+)
+from veltrix.domain.rules.legacy.steps.version_6 import STEPS_6
+
+VERSION_7: Final = 7
+
+STEPS_7: dict[type[Command], Callable[[Context, Command], Decided]] = {
+    **STEPS_6,
+    OpenPayment: online.open_payment,  # type: ignore[dict-item] # each step takes the command it is filed under
+    Register: bookings.register,  # type: ignore[dict-item]
+    ConfirmHold: bookings.confirm_hold,  # type: ignore[dict-item]
+    ClosePayment: online.close_payment,  # type: ignore[dict-item]
+    RecordPayment: online.record_payment,  # type: ignore[dict-item]
+    ExpireHold: online.expire_hold,  # type: ignore[dict-item]
+    Transfer: by_organizer.transfer,  # type: ignore[dict-item]
+    RemoveAttendee: by_organizer.remove_data,  # type: ignore[dict-item]
+    ChangeAnswers: guests.change_answers,  # type: ignore[dict-item]
+    AddTicket: by_organizer.add_ticket,  # type: ignore[dict-item]
+    ChangeEvent: archiving.change_event,  # type: ignore[dict-item]
+    DeleteEvent: archiving.delete_event,  # type: ignore[dict-item]
+    ReturnMoney: online.return_money,  # type: ignore[dict-item]
+    IssueInvoice: invoices.issue_invoice,  # type: ignore[dict-item]
+    EndPractice: practice.end_practice,  # type: ignore[dict-item]
+    UseCard: cards.use_card,  # type: ignore[dict-item]
+    ReturnVisit: cards.return_visit,  # type: ignore[dict-item]
+    CorrectCard: cards.correct_card,  # type: ignore[dict-item]
+    Withdraw: cards.withdraw,  # type: ignore[dict-item]
+    Cancel: cards.cancel,  # type: ignore[dict-item]
+    Move: cards.move,  # type: ignore[dict-item]
+}

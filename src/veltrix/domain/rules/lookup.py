@@ -1,0 +1,100 @@
+"""Finds the registration and the seats that a command is about, and checks that its sender has access."""
+
+from __future__ import annotations
+
+from msgspec import UNSET
+
+from veltrix.domain.commands import Actor
+from veltrix.domain.event import EventStatus
+from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.registration import ACTIVE, Payment, PaymentMethod, Registration, RegistrationStatus, Seat
+from veltrix.domain.rules.context import Context, refused
+
+
+def find_any_registration(context: Context, registration_id: str) -> Registration | Decided:
+    """The registration, even of a cancelled event, or a refusal. Registrants need a valid link."""
+    registration = context.event.registrations.get(registration_id)
+    if (
+        registration is None
+        or registration.event != context.event.event.id
+        or registration.status is RegistrationStatus.DELETED
+    ):
+        return unknown_registration(registration_id)
+    envelope, holder = context.envelope, registration.holder
+    if envelope.seat is not None:  # the link of a single ticket
+        seat = active_seat(registration, envelope.seat)
+        holder = 0 if seat is None else seat.holder
+    if (context.by_registrant or envelope.holder is not None) and envelope.holder != holder:
+        return refused(Refusal.LINK_REPLACED, "the registration was transferred; this link no longer counts")
+    if envelope.version is not None and envelope.version != registration.version:
+        detail = f"it is of version {registration.version}, not {envelope.version}"
+        return refused(Refusal.VERSION_CONFLICT, detail)
+    return registration
+
+
+def find_registration(context: Context, registration_id: str) -> Registration | Decided:
+    """Like `find_any_registration`, but only the system may act on a cancelled event."""
+    if context.envelope.actor is not Actor.SYSTEM and context.event.event.status is EventStatus.CANCELLED:
+        return refused(Refusal.EVENT_CANCELLED, "the event is cancelled")
+    return find_any_registration(context, registration_id)
+
+
+def find_active_registration(context: Context, registration_id: str) -> Registration | Decided:
+    """Like `find_registration`, but it must be held, confirmed or waitlisted."""
+    registration = find_registration(context, registration_id)
+    if isinstance(registration, Decided) or registration.status in ACTIVE:
+        return registration
+    return not_active(registration)
+
+
+def find_for_bookkeeping(context: Context, registration_id: str, detail: str) -> Registration | Decided:
+    """The registration in any status, even of a cancelled event. Registrants are refused with `detail`."""
+    registration = context.event.registrations.get(registration_id)
+    if registration is None or registration.event != context.event.event.id:
+        return unknown_registration(registration_id)
+    return refused(Refusal.ORGANIZER_MUST_CONFIRM, detail) if context.by_registrant else registration
+
+
+def unknown_registration(registration_id: str) -> Decided:
+    return refused(Refusal.UNKNOWN_REGISTRATION, f"there is no registration {registration_id}")
+
+
+def not_active(registration: Registration) -> Decided:
+    return refused(Refusal.NOT_ACTIVE, f"the registration is {registration.status}")
+
+
+def active_seat(registration: Registration, number: int) -> Seat | None:
+    return next((seat for seat in registration.seats if seat.active and seat.number == number), None)
+
+
+def addon_seats(registration: Registration, ticket: int) -> list[Seat]:
+    """The active add-ons of the ticket with this number."""
+    return [seat for seat in registration.seats if seat.active and is_addon_to(seat, ticket)]
+
+
+def is_addon_to(seat: Seat, ticket: int) -> bool:
+    return seat.addon is not UNSET and seat.addon.ticket == ticket
+
+
+def link_covers(context: Context, seat: Seat) -> bool:
+    """Whether the sender may change the seat. A ticket's link covers only that ticket and its add-ons."""
+    ticket = context.envelope.seat
+    return ticket is None or seat.number == ticket or is_addon_to(seat, ticket)
+
+
+def seats_with(registration: Registration, changed: Seat) -> tuple[Seat, ...]:
+    """The registration's seats, with `changed` instead of the seat of the same number."""
+    return tuple(changed if seat.number == changed.number else seat for seat in registration.seats)
+
+
+def payment_of(registration: Registration) -> Payment:
+    """The registration's payment. One that had nothing to pay at first pays by bank transfer."""
+    return Payment(PaymentMethod.TRANSFER) if registration.payment is UNSET else registration.payment
+
+
+def next_version(context: Context, registration: Registration, **changes: object) -> Registration:
+    """A copy of the registration with the next version and these changes. The caller may change more."""
+    after = registration.following(context.now_ms)
+    for name, value in changes.items():
+        setattr(after, name, value)
+    return after

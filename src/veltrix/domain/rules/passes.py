@@ -1,0 +1,115 @@
+"""Rules for passes (`Card` in stored data): tickets for several visits to the occurrences of a series.
+
+The event that sells a pass counts its visits, because only one process may decide about the last one. A visit
+is taken here first, and then a seat at the occurrence. If there is no seat, the visit is returned.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from msgspec import UNSET
+
+from veltrix.domain import limits
+from veltrix.domain.commands import CorrectCard, ReturnVisit, UseCard, Withdraw
+from veltrix.domain.facts import CARD_CORRECTED, CARD_USED, WITHDRAWN, FactKind
+from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.passes import (
+    cards_of,
+    may_withdraw,
+    set_withdrawn,
+    state_of,
+    valid_until_ms,
+    visits_left,
+    with_used_visits_charged,
+)
+from veltrix.domain.registration import ACTIVE, Card, CardUse, PaymentState, Registration, RegistrationStatus
+from veltrix.domain.rules.context import Context, accepted, refused
+from veltrix.domain.rules.lookup import (
+    find_active_registration,
+    find_any_registration,
+    find_registration,
+    next_version,
+    not_active,
+)
+
+
+def use_visit(context: Context, body: UseCard) -> Decided:
+    """Take a visit from a pass, if one is left and the pass is still valid when the occurrence starts."""
+    if context.by_registrant:
+        return refused(Refusal.ORGANIZER_MUST_CHANGE, "a visit is used by booking a date")
+    registration = find_registration(context, body.registration)
+    if isinstance(registration, Decided):
+        return registration
+    spec, state = context.event.event.spec, state_of(registration)
+    if any(use.id == body.visit for use in state.uses):
+        return accepted()
+    if registration.status not in ACTIVE:
+        return not_active(registration)
+    if registration.is_practice:
+        return refused(Refusal.PRACTICE_TICKET, "no money was paid for the card")
+    if registration.status is not RegistrationStatus.CONFIRMED:
+        return refused(Refusal.NOT_CONFIRMED, f"the registration is {registration.status}")
+    if registration.payment_state() is PaymentState.DUE:  # it is paid at the door
+        return refused(Refusal.CARD_USED_UP, "the card is not paid yet")
+    if not visits_left(spec, registration):
+        return refused(Refusal.CARD_USED_UP, "no visit is left")
+    until_ms = valid_until_ms(spec, registration)
+    if max(context.now_ms, body.starts_ms) >= until_ms:
+        return refused(Refusal.CARD_USED_UP, f"the card is valid until {until_ms}")
+    uses = (*state.uses, CardUse(body.visit, body.date, body.starts_ms))
+    return _change_pass(context, registration, replace(state, uses=uses), CARD_USED)
+
+
+def return_visit(context: Context, body: ReturnVisit) -> Decided:
+    """Return a visit to its pass. If the buyer has withdrawn meanwhile, its price is refunded."""
+    if context.by_registrant:
+        return refused(Refusal.ORGANIZER_MUST_CHANGE, "a visit comes back with the ticket of its date")
+    registration = find_any_registration(context, body.registration)
+    if isinstance(registration, Decided):
+        return registration
+    state = state_of(registration)
+    uses = tuple(use for use in state.uses if use.id != body.visit)
+    if len(uses) == len(state.uses):
+        return accepted()
+    return _change_pass(context, registration, replace(state, uses=uses), CARD_USED)
+
+
+def correct_pass(context: Context, body: CorrectCard) -> Decided:
+    """Add or remove visits, or change until when the pass is valid."""
+    registration = find_active_registration(context, body.registration)
+    if isinstance(registration, Decided):
+        return registration
+    if context.by_registrant:
+        return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer corrects cards")
+    if not cards_of(context.event.event.spec, registration) or abs(body.more) > limits.CARD_VISITS_MAX:
+        return refused(Refusal.UNKNOWN_CATEGORY, "it has no card, or not so many visits")
+    state = state_of(registration)
+    corrected = Card(state.uses, body.more, UNSET if body.until_ms is None else body.until_ms)
+    return (
+        accepted() if corrected == state else _change_pass(context, registration, corrected, CARD_CORRECTED)
+    )
+
+
+def withdraw(context: Context, body: Withdraw) -> Decided:
+    """Cancel a pass within the legal withdrawal period. Only visits that have begun are charged."""
+    registration = find_registration(context, body.registration)
+    if isinstance(registration, Decided):
+        return registration
+    if registration.status is RegistrationStatus.CANCELLED:
+        return accepted()
+    if registration.status not in ACTIVE:
+        return not_active(registration)
+    spec = context.event.event.spec
+    if context.envelope.seat is not None or not may_withdraw(spec, registration, context.now_ms):
+        return refused(Refusal.ORGANIZER_MUST_CHANGE, "the time to withdraw from the contract is over")
+    after = next_version(context, registration, status=RegistrationStatus.CANCELLED, hold_deadline_ms=None)
+    set_withdrawn(spec, after, context.now_ms, body.admitted or ())
+    return accepted(context.fact(FactKind.REGISTRATION_CANCELLED, after, reason=WITHDRAWN))
+
+
+def _change_pass(context: Context, registration: Registration, state: Card, reason: str) -> Decided:
+    after = next_version(context, registration, card=state)
+    if after.status is RegistrationStatus.CANCELLED and any(seat.kept_minor for seat in after.seats):
+        after.seats = with_used_visits_charged(context.event.event.spec, after)
+    return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, reason=reason))

@@ -1,0 +1,187 @@
+"""The rule for a new registration: it gets seats, joins the waitlist, or is refused."""
+
+from __future__ import annotations
+
+from msgspec import UNSET, UnsetType
+
+from veltrix.domain import limits
+from veltrix.domain.codes import find_code, times_used
+from veltrix.domain.commands import Register
+from veltrix.domain.event import AccessCode
+from veltrix.domain.facts import FactKind
+from veltrix.domain.identifiers import REGISTRATION, entity_id
+from veltrix.domain.money.refunds import promised_now
+from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.registration import Payment, PaymentMethod, Registration, RegistrationStatus, Seat
+from veltrix.domain.rules.addons import combination_refusal, ordered_addons
+from veltrix.domain.rules.admission import (
+    bank_transfers_ended,
+    closed_refusal,
+    code_refusal,
+    form_refusal,
+    offered_methods,
+    party_refusal,
+    payment_method_refusal,
+    person_limit_refusal,
+    price_refusal,
+)
+from veltrix.domain.rules.context import Context, accepted, refused
+from veltrix.domain.rules.lookup import addon_seats
+from veltrix.domain.seating import can_seat, could_ever_fit, hold_end_ms, hold_s
+
+
+def register(context: Context, body: Register) -> Decided:
+    """Seat or waitlist all tickets together. Add-ons are decided one by one, and never delay a ticket.
+
+    An occurrence of a booking is always held at first, until the others have seats too.
+    """
+    refusal = (
+        closed_refusal(context)
+        or code_refusal(context, body)
+        or form_refusal(context, body.form_version)
+        or party_refusal(context, body)
+        or combination_refusal(context, body)
+        or price_refusal(context, body)
+        or payment_method_refusal(context, body)
+        or person_limit_refusal(context, body.person, len(body.categories))
+    )
+    if refusal is not None:
+        return _record_refusal(context, body, refusal)
+    event = context.event
+    if not can_seat(event, event.need_of(body.categories)):
+        if refusal := _waitlist_refusal(context, body):
+            return _record_refusal(context, body, refusal)
+        registration = _with_seats(context, body, RegistrationStatus.WAITLISTED)
+        return accepted(context.fact(FactKind.REGISTRATION_WAITLISTED, registration))
+    registration = _with_seats(context, body, RegistrationStatus.CONFIRMED)
+    if _is_for_series(body) and (refusal := _bank_transfer_refusal(context, body, registration)):
+        return _record_refusal(context, body, refusal)
+    ttl_s = hold_s(event, registration)
+    if ttl_s is None and body.booking is not UNSET:
+        ttl_s = limits.BOOKING_HOLD_S
+    if ttl_s is None:
+        return accepted(context.fact(FactKind.REGISTRATION_CONFIRMED, registration))
+    registration.status, registration.hold_number = RegistrationStatus.HELD, 1
+    registration.hold_deadline_ms = hold_end_ms(event, context.now_ms + ttl_s * 1000)
+    return accepted(context.fact(FactKind.REGISTRATION_HELD, registration))
+
+
+def _is_for_series(body: Register) -> bool:
+    """Whether the registration is part of a booking, or is paid with a pass."""
+    return body.booking is not UNSET or body.visit is not UNSET
+
+
+def _waitlist_refusal(context: Context, body: Register) -> Decided | None:
+    event, waitlist = context.event, context.event.event.spec.waitlist
+    if waitlist is None or not could_ever_fit(event, event.need_of(body.categories)):
+        return refused(Refusal.FULL, "there is no room, and no waitlist that could help")
+    if event.waiting.parties - event.waiting.addons >= waitlist.size:
+        return refused(Refusal.WAITLIST_FULL, f"{waitlist.size} registrations wait already")
+    return refused(Refusal.FULL, "there is no room") if _is_for_series(body) else None
+
+
+def _bank_transfer_refusal(context: Context, body: Register, registration: Registration) -> Decided | None:
+    """Of a series, registrants can pay only a whole course by bank transfer."""
+    payment = registration.payment
+    if not context.by_registrant or body.course is True or payment is UNSET:
+        return None
+    if payment.method is PaymentMethod.TRANSFER and registration.total_minor() > 0:
+        return refused(Refusal.PAYMENT_REFUSED, "several dates are paid online or at the door")
+    return None
+
+
+def _record_refusal(context: Context, body: Register, refusal: Decided) -> Decided:
+    """The refusal, with a fact that holds the refused registration."""
+    registration = _new_registration(context, body, RegistrationStatus.REFUSED, ())
+    fact = context.fact(FactKind.REGISTRATION_REFUSED, registration, reason=refusal.refusal)
+    return Decided([fact], refusal.refusal, refusal.detail)
+
+
+def _new_registration(
+    context: Context, body: Register, status: RegistrationStatus, seats: tuple[Seat, ...]
+) -> Registration:
+    now_ms = context.now_ms
+    registration = Registration(  # positional arguments are faster, and this is the hot path
+        entity_id(REGISTRATION, now_ms, context.state.partition, context.envelope.id),
+        context.event.event.id,
+        context.arrival,
+        status,
+        body.person,
+        body.box,
+        seats,
+        now_ms,
+        now_ms,
+    )
+    registration.source = body.source
+    registration.access_code = body.access_code
+    registration.booking = body.booking
+    return registration
+
+
+def _with_seats(context: Context, body: Register, status: RegistrationStatus) -> Registration:
+    """A new registration with its tickets, add-ons, prices and payment terms."""
+    spec = context.event.event.spec
+    registration = _new_registration(context, body, status, _tickets(context, body))
+    registration.visit = body.visit
+    registration.invoice_wish = body.invoice
+    if spec.payment is not None:
+        registration.payment = _new_payment(context, body)
+    if body.addons is not UNSET:
+        registration.seats += tuple(ordered_addons(context, registration, body))
+    if body.access_code is not None and spec.codes_by_category:
+        registration.access_code = None  # it counts for each ticket instead
+        code = find_code(spec, body.access_code)
+        if code is not None:
+            _apply_code(context, code, registration)
+    return registration
+
+
+def _tickets(context: Context, body: Register) -> tuple[Seat, ...]:
+    tickets: list[Seat] = []
+    for number, key in enumerate(body.categories, context.event.next_seat):
+        category = context.event.event.spec.category(key)
+        assert category is not None, "an unknown category is refused"
+        tickets.append(Seat(number, key, category.price_minor, category.currency))
+    if body.visit is not UNSET:  # the pass has paid for them
+        for ticket in tickets:
+            ticket.price_minor = 0
+    elif body.prices is not UNSET:
+        for ticket, price_minor in zip(tickets, body.prices, strict=False):
+            if price_minor is not None:
+                ticket.price_minor = price_minor
+    if body.guests is not UNSET:
+        for ticket, guest in zip(tickets, body.guests, strict=False):
+            if guest is not None:
+                ticket.box, ticket.person = guest.box, guest.person
+    return tuple(tickets)
+
+
+def _new_payment(context: Context, body: Register) -> Payment | UnsetType:
+    """The chosen or the default payment method, with the refund terms that apply now."""
+    if body.payment is not UNSET:
+        method = body.payment
+    elif methods := offered_methods(context):
+        method = methods[0]
+    elif bank_transfers_ended(context):  # organizers can still register people who owe one
+        method = PaymentMethod.TRANSFER
+    else:
+        return UNSET
+    promised = promised_now(context.event.event.spec, body.lead_ms or 0)
+    return Payment(method, promised=promised or UNSET, lead_ms=body.lead_ms)
+
+
+def _apply_code(context: Context, code: AccessCode, registration: Registration) -> None:
+    """Apply a code to as many tickets as it has uses left. Tickets that cannot do without it come first."""
+    attendees = [[ticket, *addon_seats(registration, ticket.number)] for ticket in registration.tickets()]
+    covered = [seats for seats in attendees if any(code.opens((seat.category,)) for seat in seats)]
+    if code.uses is not None:
+        locked = context.event.locked
+        covered.sort(key=lambda seats: all(seat.category not in locked for seat in seats))
+        covered = covered[: code.uses - times_used(context.event.code_uses, code.hash)]
+    for seats in covered:
+        seats[0].code = code.hash
+        for seat in seats:
+            if code.opens((seat.category,)):
+                seat.code = code.hash
+                if code.discount is not None:
+                    seat.price_minor = code.discount.applied(seat.price_minor)

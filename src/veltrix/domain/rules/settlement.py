@@ -1,0 +1,154 @@
+"""What a registration's balance means for its seats. There is no bookkeeping here.
+
+Money confirms a hold first, and then held add-ons in their order. Money that arrives after a hold has expired
+gets the seats back if they are still free. The functions change `after`, a new version of the registration.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import replace
+from typing import NamedTuple
+
+from msgspec import UNSET
+
+from veltrix.domain.codes import find_code, times_used
+from veltrix.domain.event import EventStatus
+from veltrix.domain.facts import LATE_PAYMENT, Fact, FactKind
+from veltrix.domain.registration import AddOnStatus, Registration, RegistrationStatus, Seat
+from veltrix.domain.rules.addons import addon_conflict
+from veltrix.domain.rules.admission import person_limit_refusal
+from veltrix.domain.rules.context import Context
+from veltrix.domain.rules.lookup import is_addon_to, next_version, payment_of
+from veltrix.domain.seating import can_seat, has_room, must_queue, take_seats
+from veltrix.domain.waitlist import Need
+
+
+class Settlement(NamedTuple):
+    """The kind and the reason of the fact that a payment leads to."""
+
+    kind: FactKind
+    reason: str | None = None
+
+
+def settle_payment(context: Context, after: Registration, amount_minor: int, person: str) -> Settlement:
+    """Give `after` the seats that its balance pays for. The balance already includes `amount_minor`."""
+    settlement, free = Settlement(FactKind.REGISTRATION_PAYMENT_RECORDED), context.event.free_seats()
+    if is_paid_hold(after):
+        after.status = RegistrationStatus.CONFIRMED
+        settlement = Settlement(FactKind.REGISTRATION_CONFIRMED)
+    elif amount_minor > 0 and can_reinstate(context, after, person, payment_of(after).paid_minor):
+        _reinstate(after)
+        take_seats(free, _need_of_tickets(context, after))
+        settlement = Settlement(FactKind.REGISTRATION_CONFIRMED, LATE_PAYMENT)
+    grant_paid_addons(context, after, free if amount_minor > 0 else None)
+    return settlement
+
+
+def confirm_if_paid(context: Context, after: Registration, reason: str | None = None) -> list[Fact]:
+    """The additional fact that confirms a hold, if a change of its seats or prices has left it paid."""
+    if not is_paid_hold(after):
+        return []
+    confirmed = next_version(context, after, status=RegistrationStatus.CONFIRMED)
+    grant_paid_addons(context, confirmed)
+    return [context.fact(FactKind.REGISTRATION_CONFIRMED, confirmed, reason=reason)]
+
+
+def is_paid_hold(registration: Registration) -> bool:
+    """Whether the registration is held, and enough is paid to confirm it."""
+    if registration.status is not RegistrationStatus.HELD or registration.payment is UNSET:
+        return False
+    return registration.payment.paid_minor >= firm_total_minor(registration)
+
+
+def firm_total_minor(registration: Registration) -> int:
+    """What must be paid before held add-ons: the price of all other seats, and cancellation fees."""
+    price_minor = sum(
+        seat.price_minor for seat in registration.seats if seat.has_place and seat.held_until_ms is None
+    )
+    return price_minor + registration.kept_minor()
+
+
+def can_reinstate(context: Context, registration: Registration, person: str, paid_minor: int) -> bool:
+    """Whether an expired registration gets its tickets back if `paid_minor` is paid in all."""
+    event, tickets = context.event.event, registration.tickets()
+    return (
+        registration.status is RegistrationStatus.EXPIRED
+        and person == registration.person
+        and registration.visit is UNSET  # otherwise its pass has got the visit back
+        and event.status in (EventStatus.OPEN, EventStatus.CLOSED)
+        and context.now_ms < event.spec.ends_ms()
+        and person_limit_refusal(context, person, len(tickets)) is None
+        and paid_minor >= sum(ticket.price_minor for ticket in tickets)
+        and _codes_have_uses_left(context, registration)
+        and can_seat(context.event, _need_of_tickets(context, registration))
+    )
+
+
+def _codes_have_uses_left(context: Context, registration: Registration) -> bool:
+    uses = Counter(ticket.code for ticket in registration.tickets() if ticket.code is not UNSET)
+    if registration.access_code is not None:
+        uses[registration.access_code] += 1
+    for name, count in uses.items():
+        code = find_code(context.event.event.spec, name)
+        limit = None if code is None else code.uses
+        if limit is not None and times_used(context.event.code_uses, name) + count > limit:
+            return False
+    return True
+
+
+def _need_of_tickets(context: Context, registration: Registration) -> Need:
+    return context.event.need_of(tuple(ticket.category for ticket in registration.tickets()))
+
+
+def _reinstate(after: Registration) -> None:
+    """Confirm the tickets of an expired registration, without fees. Its add-ons need free seats again."""
+    after.status = RegistrationStatus.CONFIRMED
+    seats = (expired_addon(seat) if seat.active and seat.addon else seat for seat in after.seats)
+    after.seats = tuple(replace(seat, kept_minor=UNSET) if seat.active else seat for seat in seats)
+
+
+def grant_paid_addons(context: Context, after: Registration, free: dict[str, int] | None = None) -> None:
+    """Grant a confirmed registration the held add-ons that its balance covers, and update its deadline.
+
+    With `free`, the free seats of each pool, expired add-ons are granted too.
+    """
+    if after.status is not RegistrationStatus.CONFIRMED:
+        return
+    seats = list(after.seats)
+    if after.payment is not UNSET:
+        spare_minor = after.payment.paid_minor - firm_total_minor(after)
+        for index, seat in enumerate(seats):
+            if seat.addon is UNSET or seat.price_minor > spare_minor:
+                continue
+            if seat.held_until_ms is None:
+                if free is None or not _can_reinstate_addon(context, seats, seat, free):
+                    continue
+                take_seats(free, context.event.need_of((seat.category,)))
+            seats[index] = granted_addon(seat)
+            spare_minor -= seat.price_minor
+    after.set_seats(tuple(seats))
+
+
+def _can_reinstate_addon(context: Context, seats: list[Seat], addon: Seat, free: dict[str, int]) -> bool:
+    if addon.addon is UNSET or addon.addon.status is not AddOnStatus.EXPIRED:
+        return False
+    number, need = addon.addon.ticket, context.event.need_of((addon.category,))
+    ticket = next(seat for seat in seats if seat.number == number)
+    other_addons = [seat.category for seat in seats if seat.active and is_addon_to(seat, number)]
+    return (
+        ticket.active
+        and addon_conflict(context, ticket.category, other_addons, addon.category) is None
+        and has_room(free, need)
+        and not must_queue(context.event, need, free)
+    )
+
+
+def granted_addon(seat: Seat) -> Seat:
+    assert seat.addon is not UNSET
+    return replace(seat, active=True, addon=replace(seat.addon, status=AddOnStatus.GIVEN, until_ms=UNSET))
+
+
+def expired_addon(seat: Seat) -> Seat:
+    assert seat.addon is not UNSET
+    return replace(seat, active=False, addon=replace(seat.addon, status=AddOnStatus.EXPIRED, until_ms=UNSET))

@@ -1,0 +1,66 @@
+"""The current rules: which function decides which command."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from veltrix.domain import commands, limits, seating
+from veltrix.domain.rules import (
+    addons,
+    cancelling,
+    changing,
+    check_in,
+    checkouts,
+    erasure,
+    events,
+    holds,
+    invoices,
+    passes,
+    payments,
+    practice,
+    refunds,
+    registering,
+    transfers,
+)
+from veltrix.domain.rules.rule_set import RuleSet, Steps
+
+_STEPS: Final[Steps] = {
+    commands.CreateEvent: events.create_event,
+    commands.ChangeEvent: events.change_event,
+    commands.OpenEvent: events.open_event,
+    commands.CloseEvent: events.close_event,
+    commands.CancelEvent: events.cancel_event,
+    commands.EndEvent: events.end_event,
+    commands.DeleteEvent: events.delete_event,
+    commands.Remind: events.remind,
+    commands.ContinuePromotions: events.continue_promotions,
+    commands.Register: registering.register,
+    commands.ChooseAddOn: addons.choose_addon,
+    commands.Cancel: cancelling.cancel,
+    commands.Move: changing.move,
+    commands.AddTicket: changing.add_ticket,
+    commands.ChangeAnswers: changing.change_answers,
+    commands.Transfer: transfers.transfer,
+    commands.ConfirmHold: holds.confirm_hold,
+    commands.ExtendHold: holds.extend_hold,
+    commands.ReleaseHold: holds.release_hold,
+    commands.ExpireHold: holds.expire_hold,
+    commands.CorrectHold: holds.correct_hold,
+    commands.CheckIn: check_in.check_in,
+    commands.RecordPayment: payments.record_payment,
+    commands.QuestionPayment: payments.question_payment,
+    commands.OpenPayment: checkouts.open_payment,
+    commands.ClosePayment: checkouts.close_payment,
+    commands.ReturnMoney: refunds.return_money,
+    commands.IssueInvoice: invoices.issue_invoice,
+    commands.UseCard: passes.use_visit,
+    commands.ReturnVisit: passes.return_visit,
+    commands.CorrectCard: passes.correct_pass,
+    commands.Withdraw: passes.withdraw,
+    commands.EndPractice: practice.end_practice,
+    commands.ErasePerson: erasure.erase_person,
+    commands.RemoveAttendee: erasure.remove_attendee,
+    commands.AttributeKey: erasure.attribute_key,
+}
+
+CURRENT_RULES: Final = RuleSet(_STEPS, seating.promotions, invoices.update_invoice, limits)

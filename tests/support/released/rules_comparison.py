@@ -1,0 +1,58 @@
+"""Decides a log under an earlier rules version and under the current one, and compares the results."""
+
+from __future__ import annotations
+
+from tests.support.released.rules_replay import Result, decide, differences, path_of, read_recording
+from tests.support.released.rules_sources import Log
+from veltrix.domain.decider import NEWEST_RULES
+from veltrix.domain.state import PartitionState
+from veltrix.processing.batch import Poisoned
+
+
+def recorded_logs(rules_version: int) -> list[Log]:
+    """Return the logs of a version's recording, without their results."""
+    return [
+        Log(
+            log.source,
+            log.partition,
+            tuple((step.append_ms, step.record.encode("latin-1")) for step in log.steps),
+        )
+        for log in read_recording(path_of(rules_version)).logs
+    ]
+
+
+def compare(log: Log, earlier_version: int, start: int = 0) -> int:
+    """Assert equal results from offset `start` on, and return how many records were compared.
+
+    The records before `start` are decided by the versions that the log adopts; later adoptions are left out.
+    The comparison ends at a record that both versions quarantine.
+    """
+    states = {version: PartitionState(log.partition) for version in (earlier_version, NEWEST_RULES)}
+    compared = 0
+    for offset, (append_ms, value) in enumerate(log.records):
+        if offset < start:
+            for state in states.values():
+                decide(state, append_ms, value)
+            continue
+        if b'"kind":"adopt_rules"' in value:
+            continue
+        earlier, current = (_result(state, version, append_ms, value) for version, state in states.items())
+        if earlier is None and current is None:
+            break
+        where = f"Log {log.source!r}, offset {offset}: {value[:1_500]!r}"
+        assert earlier is not None and current is not None, f"Only one version quarantines. {where}"
+        if earlier != current:
+            raise AssertionError(f"{list(differences(earlier, current))}\n{where}")
+        compared += 1
+    return compared
+
+
+def _result(state: PartitionState, version: int, append_ms: int, value: bytes) -> Result | None:
+    """Return the result under this version, without the version's number; None for a quarantine."""
+    state.rules_version = version
+    try:
+        result = decide(state, append_ms, value)
+    except Poisoned:
+        return None
+    del result.decision["rules_version"]
+    return result
