@@ -22,6 +22,8 @@ from veltrix.web.operations import ORGANIZER, BodySchema, Operation
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest, StreamingResponse
 
+ANY_EVENT: Final = "any"
+"""In place of the event of a file that may have people of all events. Every erasure deletes it."""
 _PART_BYTES: Final = 512 * 1024
 
 
@@ -93,6 +95,10 @@ class TemporaryFiles:
 
     async def delete_for_event(self, organizer: str, event: str) -> None:
         """Delete all files of an event after an erasure, including those that are still being written."""
+        await self._delete(organizer, event)
+        await self._delete(organizer, ANY_EVENT)
+
+    async def _delete(self, organizer: str, event: str) -> None:
         counter, now_ms = await self._erasures.get(organizer, event), self._clock.now_ms()
         expires_ms = now_ms + 2 * limits.FILE_KEPT_DAYS * limits.DAY_MS
         number = 1 if counter is None else counter.value + 1

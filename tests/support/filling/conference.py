@@ -450,4 +450,8 @@ async def _jobs(platform: Platform, event: str) -> None:
     upload = await platform.api("acme", "POST", path, content=unclear, content_type="text/csv")
     platform.example("acme", event=event, upload=upload["id"])
     platform.ask("owner", f"/console/events/{event}/payments/files/{upload['id']}", has=["sum one"])
+    path = "/v1/bank-statements/uploads"
+    upload = await platform.api("acme", "POST", path, content=unclear, content_type="text/csv")
+    platform.example("acme", upload=upload["id"])
+    platform.ask("owner", f"/console/finances/files/{upload['id']}", has=["sum one"])
     platform.ask("owner", f"/console/events/{event}/export")

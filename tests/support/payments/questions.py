@@ -47,3 +47,40 @@ class Desk:
         """Status, what was paid and what is due."""
         found = (await self.house.organizer.get(f"/v1/registrations/{made['id']}")).json()["registration"]
         return found["status"], found["payment"]["paid_minor"], found["payment"]["due_minor"]
+
+
+def statement(*rows: str) -> str:
+    """A bank statement in euros with these rows of day, amount, name, account and text."""
+    return "Date,Amount,Name,IBAN,Purpose,Currency\n" + "".join(f"{row},EUR\n" for row in rows)
+
+
+@dataclass
+class Treasurer:
+    """Imports bank statements for all events, or with `event` for one."""
+
+    house: Any
+    event: str = ""
+
+    async def send(self, file: str | bytes, query: str = "") -> dict[str, Any]:
+        path = f"/v1/events/{self.event}/payments" if self.event else "/v1/bank-statements"
+        response = await self.house.organizer.post(path + query, content=file, headers=CSV)
+        assert response.status_code == 200, response.text
+        return response.json()
+
+    async def results(self, *rows: str) -> list[str]:
+        """For each row the reason of its question, or else its result."""
+        payments = (await self.send(statement(*rows)))["payments"]
+        return [payment.get("reason", payment["result"]) for payment in payments]
+
+    async def questions(self) -> list[dict[str, Any]]:
+        return (await self.house.organizer.get(self._questions)).json()["items"]
+
+    async def answer(self, question: dict[str, Any], action: str = "record", **body: Any) -> Any:
+        return await self.house.organizer.post(f"{self._questions}/{question['id']}/{action}", json=body)
+
+    async def paid(self, *registrations: dict[str, Any]) -> list[int]:
+        return [(await Desk(self.house, "").balance(registration))[1] for registration in registrations]
+
+    @property
+    def _questions(self) -> str:
+        return f"/v1/events/{self.event}/payment-questions" if self.event else "/v1/payment-questions"

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from email.parser import BytesParser
 from email.policy import HTTP
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
+
+import msgspec
 
 from veltrix.console.common.pages import Visitor
 from veltrix.web.problems import Problem
@@ -41,6 +43,14 @@ async def read_upload(visitor: Visitor) -> Upload:
     if not visitor.visit.sent_by_us(fields.get("csrf", "")):
         raise Problem("form_expired")
     return Upload(fields, name, content)
+
+
+async def post_file(visitor: Visitor, path: str, upload: Upload, query: dict[str, str] | None = None) -> Any:
+    """Send a form's file to the API, and return the JSON of the response. Raises `Problem`."""
+    headers = {"content-type": "application/octet-stream"}
+    response = await visitor.api.send("POST", path, upload.content, query=query, headers=headers)
+    assert isinstance(response, HttpResponse), "this operation does not stream"
+    return msgspec.json.decode(response.body)
 
 
 async def upload_image(visitor: Visitor, content: bytes, use: str) -> str:

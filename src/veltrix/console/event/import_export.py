@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-import msgspec
-
 from veltrix.console.common.events import event_of
 from veltrix.console.common.forms import new_key
 from veltrix.console.common.pages import ConsolePages, Visitor, console_page, signed_in
-from veltrix.console.common.uploads import Upload, read_upload
-from veltrix.console.money.statement_import import ASKED
+from veltrix.console.common.uploads import post_file, read_upload
+from veltrix.console.money.statement_import import import_statement
 from veltrix.organizers.bulk.job_operations import JobPage
+from veltrix.payments.bank.statement_report import BankReport
 from veltrix.ports.access import Scope
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse, Sendable
@@ -49,22 +48,13 @@ class FilePages:
         event = visitor.call.params["event"]
         if not sent.content:
             return await self._page(visitor, missing=True)
-        payments = sent.fields.get("kind") == "payments"
         try:
-            if payments:
-                query = {"dry_run": "true"} if sent.fields.get("action") == "check" else {}
-                answer = await visitor.api.send(
-                    "POST", f"/v1/events/{event}/payments", sent.content,
-                    query=query, headers={"content-type": "application/octet-stream"},
-                )  # fmt: skip
-                assert isinstance(answer, HttpResponse), "this operation answers at once"
-                return await self._page(visitor, report=msgspec.json.decode(answer.body))
-            upload = await _stored(visitor, f"/v1/events/{event}/uploads", sent)
-            return visitor.go(f"/console/events/{event}/lists/{upload}")
+            if sent.fields.get("kind") == "payments":
+                result = await import_statement(visitor, sent)
+                return await self._page(visitor, report=result) if isinstance(result, BankReport) else result
+            upload = await post_file(visitor, f"/v1/events/{event}/uploads", sent)
+            return visitor.go(f"/console/events/{event}/lists/{upload['id']}")
         except Problem as problem:
-            if payments and ASKED & {each.code for each in problem.errors}:
-                upload = await _stored(visitor, f"/v1/events/{event}/payments/uploads", sent)
-                return visitor.go(f"/console/events/{event}/payments/files/{upload}")
             return await self._page(visitor, problem)
 
     async def _page(self, visitor: Visitor, problem: Problem | None = None, **values: Any) -> HttpResponse:
@@ -74,12 +64,3 @@ class FilePages:
             "files.html", problem, event=event, key=new_key(visitor), jobs=jobs.items,
             faults=[] if problem is None else list(visitor.faults(problem).items()), **(nothing | values),
         )  # fmt: skip
-
-
-async def _stored(visitor: Visitor, path: str, sent: Upload) -> str:
-    """Store a file, to ask for its columns; its id."""
-    answer = await visitor.api.send(
-        "POST", path, sent.content, headers={"content-type": "application/octet-stream"}
-    )
-    assert isinstance(answer, HttpResponse), "this operation answers at once"
-    return str(msgspec.json.decode(answer.body)["id"])

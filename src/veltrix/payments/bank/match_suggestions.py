@@ -7,7 +7,7 @@ import re
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from msgspec import UNSET
 
@@ -15,39 +15,43 @@ from veltrix.domain.registration import SEATED, Registration, RegistrationStatus
 from veltrix.formatting.name_matching import phonetic_key
 from veltrix.payments.bank.unmatched_payments import Part
 
-_WANTS_PLACES = (RegistrationStatus.WAITLISTED, RegistrationStatus.EXPIRED)
+_WANTS_SEATS: Final = (RegistrationStatus.WAITLISTED, RegistrationStatus.EXPIRED)
+_INVOICE_DIGITS: Final = range(9, 3, -1)
+_NUMBER: Final = re.compile(r"[0-9]{4,}")
 
 
 class MatchSuggestion(NamedTuple):
-    """For whom a payment probably is, and whether that was found by `reference`, `name` or `amount`."""
+    """The registrations that a payment is probably for, found `by` reference, name or amount. `event` is that
+    of the first."""
 
     parts: tuple[Part, ...] = ()
     by: str = ""
+    event: str = ""
 
 
 @dataclass(frozen=True, slots=True)
 class Debtor:
-    """Somebody who owes money, and the words of their name as they sound."""
+    """A registration with an amount due, and the phonetic keys of the words in its holder's name."""
 
     registration: Registration
     owes_minor: int
     words: frozenset[str]
 
 
-def owes_minor(found: Registration) -> int:
-    """What money could still be used for: places that it has, waits for, or had until its time was over."""
-    paid_minor = 0 if found.payment is UNSET else found.payment.paid_minor
-    if found.status in SEATED:
-        return max(0, found.total_minor() - paid_minor)
-    if found.status not in _WANTS_PLACES:
+def owes_minor(registration: Registration) -> int:
+    """The amount that a payment could be used for: seats that it has, waits for, or had until it expired."""
+    paid_minor = 0 if registration.payment is UNSET else registration.payment.paid_minor
+    if registration.status in SEATED:
+        return max(0, registration.total_minor() - paid_minor)
+    if registration.status not in _WANTS_SEATS:
         return 0
-    return max(0, sum(seat.price_minor for seat in found.active_seats()) - paid_minor)
+    return max(0, sum(seat.price_minor for seat in registration.active_seats()) - paid_minor)
 
 
-def shared(amount_minor: int, owed: Iterable[tuple[str, int]]) -> tuple[Part, ...]:
-    """An amount for these registrations, each with what it owes. What is left over goes to the first."""
+def split_amount(amount_minor: int, due: Iterable[tuple[str, int]]) -> tuple[Part, ...]:
+    """Split an amount among registrations, each given with its amount due. The first gets the remainder."""
     parts, left_minor = [], amount_minor
-    for registration, due_minor in owed:
+    for registration, due_minor in due:
         part_minor = min(left_minor, due_minor)
         parts.append(Part(registration, part_minor))
         left_minor -= part_minor
@@ -57,70 +61,85 @@ def shared(amount_minor: int, owed: Iterable[tuple[str, int]]) -> tuple[Part, ..
 
 
 def still_suggested(by: str, parts: Sequence[Part], debts: Mapping[str, int]) -> list[Part]:
-    """A suggestion as long as it holds. A guess ends when the money is no longer owed: `debts` has that by
+    """A suggestion as long as it holds. A guess ends when the amount is no longer due: `debts` has that by
     registration."""
-    owed = [debts[each.registration] for each in parts if each.registration in debts]
-    if by == "amount" and owed != [each.amount_minor for each in parts]:
+    due = [debts[part.registration] for part in parts]
+    if by == "amount" and due != [part.amount_minor for part in parts]:
         return []
-    return list(parts) if by == "reference" or any(owed) else []
+    return list(parts) if by == "reference" or any(due) else []
 
 
 class DebtorIndex:
-    """Those of an event who owe money."""
+    """Registrations with an amount due, of any number of events with the same currency."""
 
     def __init__(self, debtors: Sequence[Debtor]) -> None:
         self._by_amount: dict[int, list[Debtor]] = defaultdict(list)
         self._by_word: dict[str, list[Debtor]] = defaultdict(list)
-        self._by_invoice: dict[str, dict[int, Debtor]] = defaultdict(dict)
-        for each in debtors:
-            for invoice in each.registration.invoices or ():
+        self._by_invoice: dict[tuple[str, int], list[Debtor]] = defaultdict(list)
+        for debtor in debtors:
+            for invoice in debtor.registration.invoices or ():
                 if not invoice.received:
-                    self._by_invoice[invoice.prefix][invoice.number] = each
-            self._by_amount[each.owes_minor].append(each)
-            if each.words:
-                self._by_word[max(each.words, key=len)].append(each)
+                    self._by_invoice[_plain(invoice.prefix), invoice.number].append(debtor)
+            self._by_amount[debtor.owes_minor].append(debtor)
+            if debtor.words:
+                self._by_word[max(debtor.words, key=len)].append(debtor)
+        self._prefix_lengths = sorted({len(prefix) for prefix, _ in self._by_invoice}, reverse=True)
+        self._pairs: dict[int, list[Debtor]] = {}
 
     def suggest(self, amount_minor: int, text: str) -> MatchSuggestion:
-        """For whom a payment with this text probably is: somebody whose invoice or name it has, or else the
-        only one, or the only two, who owe exactly that."""
+        """The debtors whose invoice number or name is in the text, or else the only one, or the only two,
+        with exactly this amount due."""
         if invoiced := self._invoiced(text):
-            return MatchSuggestion(shared(amount_minor, _owed(invoiced)), "name")
+            return _suggestion(amount_minor, invoiced, "name")
         words = set(phonetic_key(text).split())
-        named = [each for word in words for each in self._by_word.get(word, ()) if each.words <= words]
-        exact = [each for each in named if each.owes_minor == amount_minor]
-        if exact:
-            return MatchSuggestion((Part(exact[0].registration.id, amount_minor),), "name")
+        named = [debtor for word in words for debtor in self._by_word.get(word, ()) if debtor.words <= words]
         if named:
-            named.sort(key=lambda each: each.registration.arrival)
-            return MatchSuggestion(shared(amount_minor, _owed(named)), "name")
-        alone = self._by_amount.get(amount_minor, [])
-        if len(alone) == 1:
-            return MatchSuggestion((Part(alone[0].registration.id, amount_minor),), "amount")
-        pair = [] if alone else self._pair(amount_minor)
-        return MatchSuggestion(shared(amount_minor, _owed(pair)), "amount") if pair else MatchSuggestion()
+            named.sort(key=lambda debtor: debtor.registration.decided_ms)
+            exact = [debtor for debtor in named if debtor.owes_minor == amount_minor]
+            return _suggestion(amount_minor, exact or named, "name")
+        if amount_minor in self._by_amount:
+            alone = self._by_amount[amount_minor]
+            return _suggestion(amount_minor, alone if len(alone) == 1 else [], "amount")
+        if amount_minor not in self._pairs:
+            self._pairs[amount_minor] = self._pair(amount_minor)
+        return _suggestion(amount_minor, self._pairs[amount_minor], "amount")
 
     def _invoiced(self, text: str) -> list[Debtor]:
-        """Those whose invoices a text names. Banks and people drop or change the signs in a number."""
-        found = dict[str, Debtor]()
-        for prefix, debtors in self._by_invoice.items():
-            loosely = "".join(rf"{each}[\W_]?" for each in prefix if each.isalnum())
-            for number in re.findall(rf"{loosely}(\d{{4,9}})(?!\d)", text, re.IGNORECASE):
-                if (debtor := debtors.get(int(number))) is not None:
-                    found[debtor.registration.id] = debtor
-        return list(found.values())
+        """The debtors whose invoices a text names. Banks and people drop or change the signs in a number, and
+        its prefix may end with digits."""
+        debtors = dict[str, Debtor]()
+        for match in _NUMBER.finditer(text) if self._by_invoice else ():
+            before, digits = _plain(text[: match.start()]), match[0]
+            candidates = (
+                ((before + digits[:-count])[-length:] if length else "", int(digits[-count:]))
+                for count in _INVOICE_DIGITS
+                for length in self._prefix_lengths
+                if count == len(digits) or (count < len(digits) and length)
+            )
+            for debtor in next(filter(None, map(self._by_invoice.get, candidates)), ()):
+                debtors[debtor.registration.id] = debtor
+        return list(debtors.values())
 
     def _pair(self, amount_minor: int) -> list[Debtor]:
-        """The only two who owe this amount together."""
-        pairs: list[list[Debtor]] = []
+        """The only two debtors that owe this amount together."""
+        pair: list[Debtor] = []
         for first_minor, debtors in self._by_amount.items():
             other_minor = amount_minor - first_minor
-            if first_minor == other_minor:
-                if len(debtors) > 1:
-                    pairs.append(debtors)
+            if first_minor == other_minor and len(debtors) > 1:
+                pair += debtors[:3]
             elif first_minor < other_minor and other_minor in self._by_amount:
-                pairs.append([*debtors, *self._by_amount[other_minor]])
-        return pairs[0] if len(pairs) == 1 and len(pairs[0]) == 2 else []
+                pair += [*debtors[:2], *self._by_amount[other_minor][:2]]
+            if len(pair) > 2:
+                return []
+        return pair
 
 
-def _owed(debtors: Iterable[Debtor]) -> list[tuple[str, int]]:
-    return [(each.registration.id, each.owes_minor) for each in debtors]
+def _suggestion(amount_minor: int, debtors: Sequence[Debtor], by: str) -> MatchSuggestion:
+    if not debtors:
+        return MatchSuggestion()
+    due = [(debtor.registration.id, debtor.owes_minor) for debtor in debtors]
+    return MatchSuggestion(split_amount(amount_minor, due), by, debtors[0].registration.event)
+
+
+def _plain(text: str) -> str:
+    return "".join(filter(str.isalnum, text.casefold()))

@@ -27,7 +27,7 @@ from veltrix.domain.rules_versions import MONEY_SOURCES
 from veltrix.events.operations import load_own_event
 from veltrix.payments.bank.refund_files import FileState, RefundFile, RefundFileEntry, RefundFileStore
 from veltrix.payments.bank.sepa import SepaCreditTransfer, SepaDebtorAccount, credit_transfers
-from veltrix.payments.bank.statement_import import decided
+from veltrix.payments.bank.statement_recording import decided
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock

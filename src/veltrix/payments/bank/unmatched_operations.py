@@ -3,40 +3,42 @@ recorded automatically. The organizer lists them, and assigns them to registrati
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+from dataclasses import replace
 from typing import Annotated, Final
 
 import msgspec
-from msgspec import Meta
+from msgspec import UNSET, Meta
 
-from veltrix.commands.event_cache import CachedEvent, EventCache
+from veltrix.commands.booked_occurrences import BookingLookup
+from veltrix.commands.event_cache import EventCache
 from veltrix.commands.settings import LiveSettings
-from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
-from veltrix.domain.commands import RecordPayment
+from veltrix.domain.event import Event
 from veltrix.domain.identifiers import command_id
-from veltrix.domain.outcomes import Outcome
-from veltrix.domain.registration import MoneySource, Registration
-from veltrix.domain.rules_versions import MONEY_SOURCES
-from veltrix.events.operations import load_own_event
+from veltrix.domain.registration import Registration
 from veltrix.payments.bank.booking_payments import BookingTransferAllocator
 from veltrix.payments.bank.match_suggestions import still_suggested
-from veltrix.payments.bank.statement_import import bank_reference, decided, mark
+from veltrix.payments.bank.statement_history import SeenPaymentStore
+from veltrix.payments.bank.statement_recording import BankTransferRecorder, transfer_command
+from veltrix.payments.bank.statement_scope import EventScope, currency_of, event_scope
 from veltrix.payments.bank.unmatched_payments import (
+    PAYMENTS_LOCK,
+    PREFIX,
     BankPayerDetails,
     Part,
     UnmatchedPayment,
     UnmatchedPaymentStore,
+    events_of,
 )
-from veltrix.payments.operations import bank_day
 from veltrix.ports.access import Scope
-from veltrix.ports.queries import Queries
-from veltrix.ports.system import Clock
-from veltrix.ports.vault import Vault
+from veltrix.ports.registration import Ports
+from veltrix.records.locks import Locks
 from veltrix.records.store import Record
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.web.operations import ORGANIZER, BodySchema, Operation
-from veltrix.web.problems import FieldFault, MoneyParam, Problem, invalid_body
+from veltrix.web.problems import FieldFault, MoneyParam, OtherEvent, Problem, invalid_body
 from veltrix.web.requests import HttpRequest, HttpResponse, json_response
 
 _PARTS_MAX: Final = 20
@@ -53,7 +55,7 @@ class PartBody(msgspec.Struct, forbid_unknown_fields=True):
 class AnswerBody(msgspec.Struct, forbid_unknown_fields=True):
     """For whom a payment was. Without `parts`, it is recorded as suggested.
 
-    With `accept_less`, what is then still missing is let off; otherwise people are asked for it by mail.
+    With `accept_less`, the remaining amount due is waived; otherwise people are asked for it by mail.
     """
 
     parts: Annotated[list[PartBody], Meta(min_length=1, max_length=_PARTS_MAX)] | None = None
@@ -67,15 +69,16 @@ class SuggestedPart(msgspec.Struct):
     amount_minor: int
     name: str | None
     due_minor: int
+    event: OtherEvent
 
 
 class PaymentQuestion(msgspec.Struct, kw_only=True):
     """A payment that waits for your decision.
 
-    `reason`: `no_reference`, `several_references`, `recorded_before` (perhaps by hand), `too_much`,
-    `too_little` or `other_currency`. `suggestion` is for whom it probably is, found by `suggested_by`:
-    `reference`, `name` (also of an invoice) or `amount`. `text`, `payer` and `account` are null if somebody
-    was erased.
+    `reason`: `no_reference`, `several_references`, `recorded_before` (perhaps by hand, or from another file),
+    `too_much`, `too_little` or `other_currency`. `suggestion` is for whom it probably is, found by
+    `suggested_by`: `reference`, `name` (also of an invoice) or `amount`. `text`, `payer` and `account` are
+    null if a suggested person was erased. `event` is null if nothing suggests one.
     """
 
     id: str
@@ -89,12 +92,14 @@ class PaymentQuestion(msgspec.Struct, kw_only=True):
     suggested_by: str
     suggestion: list[SuggestedPart]
     created_at: str
+    event: OtherEvent | None
 
 
 class PaymentQuestionList(msgspec.Struct):
-    """The payments that wait for your decision, the newest first."""
+    """The payments that wait for your decision: the newest 1,000 of `total`, the newest first."""
 
     items: list[PaymentQuestion]
+    total: int
 
 
 class Settled(msgspec.Struct):
@@ -103,220 +108,307 @@ class Settled(msgspec.Struct):
     parts: list[Part]
 
 
-_answer = msgspec.json.Decoder(AnswerBody)
+_Question = Record[UnmatchedPayment]
+_decoder = msgspec.json.Decoder(AnswerBody)
+_LIST: Final = BodySchema(PaymentQuestionList, meaning="The payments in question")
+_ANSWER: Final = (BodySchema(AnswerBody, example={}),)
+_RECORDED: Final = BodySchema(Settled, meaning="The payment is recorded")
+_DISMISSED: Final = BodySchema(Settled, meaning="The payment is dismissed")
+_PROBLEMS: Final = ("unknown_event", "unknown_payment", "upgrade_in_progress")
 
 
 class UnmatchedPaymentOperations:
-    """Handlers of payments in question."""
+    """A payment has several questions if its file was sent to several events. One answer closes all those
+    that it settles."""
 
     def __init__(
         self,
-        queries: Queries,
-        vault: Vault,
-        clock: Clock,
+        ports: Ports,
         settings: LiveSettings,
         event_cache: EventCache,
-        submitter: CommandSubmitter,
+        locks: Locks,
+        bookings: BookingLookup,
+        allocator: BookingTransferAllocator,
+        history: SeenPaymentStore,
         questions: UnmatchedPaymentStore,
-        transfers: BookingTransferAllocator,
+        recorder: BankTransferRecorder,
     ) -> None:
-        self._queries = queries
-        self._vault = vault
-        self._clock = clock
+        self._ports = ports
         self._settings = settings
         self._event_cache = event_cache
-        self._submitter = submitter
-        self._shared = transfers
+        self._locks = locks
+        self._bookings = bookings
+        self._allocator = allocator
+        self._history = history
         self._questions = questions
+        self._recorder = recorder
 
+    @Operation(
+        "GET",
+        "/v1/payment-questions",
+        "listAllPaymentQuestions",
+        "List the payments that wait for your decision, of all events",
+        ORGANIZER,
+        "Those of bank statements that are not clear: without a reference, too much, a little too little, or"
+        " perhaps recorded before.",
+        scope=Scope.READ,
+        by_event=True,
+        answers={200: _LIST},
+    )
     @Operation(
         "GET",
         "/v1/events/{event}/payment-questions",
         "listPaymentQuestions",
-        "List the payments that wait for your decision",
+        "List the payments of one event that wait for your decision",
         ORGANIZER,
-        "Those of a bank's file that are not clear: without a reference, too much, or a little too little.",
         scope=Scope.READ,
-        answers={200: BodySchema(PaymentQuestionList, meaning="The payments in question")},
+        answers={200: _LIST},
         problems=("unknown_event",),
     )
-    async def open(self, request: HttpRequest) -> HttpResponse:
-        """All open questions of an event."""
+    async def list_questions(self, request: HttpRequest) -> HttpResponse:
         request.query()
-        entry = await load_own_event(self._event_cache, request)
-        found = await self._questions.all(entry.event.organizer, entry.event.id)
-        payers = await self._questions.payers(found)
-        ids = {part.registration for each in found for part in each.value.suggestion}
-        people = [await self._queries.registration(each) for each in sorted(ids)]
-        registrations = [each for each in people if each is not None]
-        opened = await decrypt_registrations(self._vault, registrations)
-        names = {
-            each.id: None if data.person is None else data.person.name
-            for each, data in zip(registrations, opened, strict=True)
-        }
-        debts = await self._debts(request, registrations)
-        return json_response(
-            PaymentQuestionList(
-                [_question_out(each, payer, names, debts) for each, payer in zip(found, payers, strict=True)]
-            )
+        scope = await event_scope(self._event_cache, request)
+        stored = await self._questions.list_open(scope.organizer, scope.event)
+        questions = _one_for_each_payment(
+            [record for record in stored if scope.includes(record.document.event)]
         )
+        shown = questions[: limits.PAYMENT_QUESTIONS_MAX]
+        items = [
+            await self._question_out(request, question, payer)
+            for question, payer in zip(shown, await self._questions.payers(shown), strict=True)
+        ]
+        return json_response(PaymentQuestionList(items, len(questions)))
 
+    @Operation(
+        "POST",
+        "/v1/payment-questions/{payment}/record",
+        "recordPaymentQuestion",
+        "Record a payment in question, for any event",
+        ORGANIZER,
+        "As suggested, or for the registrations that you name. The amounts must add up to the payment's.",
+        scope=Scope.WRITE,
+        by_event=True,
+        body=_ANSWER,
+        body_required=False,
+        answers={200: _RECORDED},
+        problems=_PROBLEMS,
+    )
     @Operation(
         "POST",
         "/v1/events/{event}/payment-questions/{payment}/record",
         "recordQuestionedPayment",
-        "Record a payment in question",
+        "Record a payment in question, for one event",
         ORGANIZER,
         "As suggested, or for the registrations that you name. The amounts must add up to the payment's.",
         scope=Scope.WRITE,
-        body=(BodySchema(AnswerBody, example={}),),
+        body=_ANSWER,
         body_required=False,
-        answers={200: BodySchema(Settled, meaning="The payment is recorded")},
-        problems=("unknown_event", "unknown_payment", "upgrade_in_progress"),
+        answers={200: _RECORDED},
+        problems=_PROBLEMS,
     )
     async def record(self, request: HttpRequest) -> HttpResponse:
-        """Record a payment as the organizer says."""
-        body = await request.json(_answer, self._settings.current.body_max_bytes, empty=b"{}")
-        entry = await load_own_event(self._event_cache, request)
-        await self._submitter.rules.require(entry.partition, MONEY_SOURCES)
-        question = await self._find(request, entry)
-        if question is None:
-            return json_response(Settled([]))
-        if not question.value.decided:
-            parts = await self._suggested(request, question.value)
-            if body.parts is not None:
-                parts = [Part(each.registration, each.amount_minor) for each in body.parts]
-            await self._check(entry, question.value, parts)
-            stored = await self._questions.decide(question, parts, accept_less=body.accept_less)
-            if stored is None:  # somebody else answered at the same time
-                raise Problem("unavailable").retry_after(1)
-            question = stored
-        await self._carry_out(request, entry, question)
-        return json_response(Settled(question.value.decided))
+        body = await request.json(_decoder, self._settings.current.body_max_bytes, empty=b"{}")
+        return await self._answer(request, body)
 
+    @Operation(
+        "POST",
+        "/v1/payment-questions/{payment}/dismiss",
+        "dismissPaymentQuestion",
+        "Dismiss a payment in question, for all events",
+        ORGANIZER,
+        "It is for no event, or was recorded before. It is not asked about again.",
+        scope=Scope.WRITE,
+        by_event=True,
+        answers={200: _DISMISSED},
+        problems=_PROBLEMS,
+    )
     @Operation(
         "POST",
         "/v1/events/{event}/payment-questions/{payment}/dismiss",
         "dismissQuestionedPayment",
-        "Dismiss a payment in question",
+        "Dismiss a payment in question, for one event",
         ORGANIZER,
-        "It has nothing to do with this event, or was recorded by hand. It is not asked about again.",
+        "It has nothing to do with this event, or was recorded before. It is not asked about here again.",
         scope=Scope.WRITE,
-        answers={200: BodySchema(Settled, meaning="The payment is dismissed")},
-        problems=("unknown_event", "unknown_payment", "upgrade_in_progress"),
+        answers={200: _DISMISSED},
+        problems=_PROBLEMS,
     )
     async def dismiss(self, request: HttpRequest) -> HttpResponse:
-        """Close a question without recording anything."""
-        entry = await load_own_event(self._event_cache, request)
-        await self._submitter.rules.require(entry.partition, MONEY_SOURCES)
-        question = await self._find(request, entry)
-        if question is not None:
-            await self._carry_out(request, entry, question)
-        return json_response(Settled([] if question is None else question.value.decided))
+        return await self._answer(request, None)
 
-    async def _find(self, request: HttpRequest, entry: CachedEvent) -> Record[UnmatchedPayment] | None:
-        """The open question in the path; None if it was answered before. Raises `Problem` unknown_payment."""
-        organizer, identity = entry.event.organizer, request.params["payment"]
-        found = await self._questions.get(organizer, entry.event.id, identity)
-        if found is None and not await self._questions.is_answered(organizer, identity):
-            raise Problem("unknown_payment")
-        return found
+    async def _answer(self, request: HttpRequest, body: AnswerBody | None) -> HttpResponse:
+        """Record a payment, or dismiss it without a body. An earlier answer that was interrupted is completed
+        instead."""
+        scope = await event_scope(self._event_cache, request)
+        async with self._locks.hold(scope.organizer, PAYMENTS_LOCK):
+            question = await self._find(scope, request.params["payment"])
+            if question is None:
+                return json_response(Settled([]))
+            if body is not None and not question.value.decided:
+                parts = await self._chosen_parts(scope, question.value, body)
+                question = await self._questions.decide(question, parts, accept_less=body.accept_less)
+                if question is None:
+                    raise Problem("unavailable").retry_after(1)
+            events = _settled_events(question, scope)
+            for other in await self._others_about_payment(question):
+                if not other.value.decided and (events is None or events_of(other) <= events):
+                    await self._close(request, other, events)
+            await self._record_parts(request, question)
+            await self._close(request, question, events)
+        return json_response(Settled(question.value.decided))
 
-    async def _suggested(self, request: HttpRequest, question: UnmatchedPayment) -> list[Part]:
-        """For whom the payment still seems to be."""
-        ids = [each.registration for each in question.suggestion]
-        people = [await self._queries.registration(each) for each in ids]
-        debts = await self._debts(request, [each for each in people if each is not None])
-        return still_suggested(question.by, question.suggestion, debts)
+    async def _find(self, scope: EventScope, question_id: str) -> _Question | None:
+        """An open question; None if it was answered before. Raises `Problem` unknown_payment."""
+        question = await self._questions.get(scope.organizer, question_id)
+        if question is not None and scope.key.sees(question.document.event):
+            if any(map(scope.includes, events_of(question))):
+                return question
+        elif question is None and await self._questions.is_answered(scope.organizer, question_id):
+            return None
+        raise Problem("unknown_payment")
 
-    async def _debts(self, request: HttpRequest, people: list[Registration]) -> dict[str, int]:
-        """What each of them owes."""
-        return {each.id: await self._shared.owes_minor(request.organizer_key, each) for each in people}
+    async def _others_about_payment(self, question: _Question) -> list[_Question]:
+        organizer, key = question.document.organizer, question.value.payment_key
+        seen = await self._history.get(organizer, key) if key else None
+        ids = [] if seen is None else [other for other in seen.questions if other != question.id]
+        return [other for question_id in ids if (other := await self._questions.get(organizer, question_id))]
 
-    async def _check(self, entry: CachedEvent, question: UnmatchedPayment, parts: list[Part]) -> None:
-        """Raise `Problem` if a payment cannot be recorded like this."""
-        if not parts:
-            raise invalid_body(FieldFault("/parts", "missing"))
-        sum_minor = sum(each.amount_minor for each in parts)
-        if sum_minor > question.amount_minor or (
-            sum_minor < question.amount_minor and not question.elsewhere
-        ):
-            raise invalid_body(
-                FieldFault(
-                    "/parts", "wrong_sum", {"most": MoneyParam(question.amount_minor, question.currency)}
-                )
-            )
-        seen: set[str] = set()
-        for index, part in enumerate(parts):
-            found = await self._queries.registration(part.registration)
-            if found is None or found.event != entry.event.id or found.id in seen:
+    async def _suggested(
+        self, scope: EventScope, question: UnmatchedPayment
+    ) -> list[tuple[Registration, int, int]]:
+        """What is still suggested, after rebookings and as far as the key sees it: each registration with its
+        part and its amount due."""
+        registrations, parts, debts = dict[str, Registration](), list[Part](), dict[str, int]()
+        for part in question.suggestion:
+            if registration := await self._current(scope, part.registration):
+                registrations[registration.id] = registration
+                parts.append(Part(registration.id, part.amount_minor))
+                debts[registration.id] = await self._allocator.owes_minor(scope.key, registration)
+        return [
+            (registrations[part.registration], part.amount_minor, debts[part.registration])
+            for part in still_suggested(question.by, parts, debts)
+        ]
+
+    async def _current(self, scope: EventScope, registration_id: str) -> Registration | None:
+        """A registration, or the one that replaced it by rebooking; None unless the key sees it."""
+        try:
+            registration = await self._bookings.current_registration(scope.organizer, registration_id)
+        except Problem:  # its event is gone
+            return None
+        event = None if registration is None else await self._event(registration.event)
+        is_visible = event is not None and event.organizer == scope.organizer and scope.key.sees(event.id)
+        return registration if is_visible else None
+
+    async def _event(self, event: str) -> Event | None:
+        try:
+            return (await self._event_cache.find(event)).event
+        except Problem:
+            return None
+
+    async def _chosen_parts(
+        self, scope: EventScope, question: UnmatchedPayment, body: AnswerBody
+    ) -> list[Part]:
+        """What is to be recorded for whom. Raises `Problem` if that is not possible."""
+        suggested = {
+            registration.id: part_minor
+            for registration, part_minor, _ in await self._suggested(scope, question)
+        }
+        chosen = list(suggested.items())
+        if body.parts is not None:
+            chosen = [(part.registration, part.amount_minor) for part in body.parts]
+        _check_sum(question, [amount_minor for _, amount_minor in chosen])
+        parts: dict[str, Part] = {}
+        for index, (registration_id, amount_minor) in enumerate(chosen):
+            named = await self._ports.queries.registration(registration_id)
+            in_scope = named is not None and (named.id in suggested or scope.includes(named.event))
+            current = await self._current(scope, registration_id) if in_scope else None
+            if current is None or current.id in parts:
                 raise invalid_body(FieldFault(f"/parts/{index}/registration", "no_registration"))
-            seen.add(found.id)
+            currency = currency_of((await self._recorder.require_rules(current.event)).event)
+            if currency != question.currency:
+                raise invalid_body(FieldFault(f"/parts/{index}/registration", "no_registration"))
+            parts[current.id] = Part(current.id, amount_minor)
+        return list(parts.values())
 
-    async def _carry_out(
-        self, request: HttpRequest, entry: CachedEvent, question: Record[UnmatchedPayment]
-    ) -> None:
-        """Record what was decided, and close the question. The next answer continues what was interrupted."""
-        event, value = entry.event, question.value
+    async def _record_parts(self, request: HttpRequest, question: _Question) -> None:
+        organizer, value = question.document.organizer, question.value
         (payer,) = await self._questions.payers([question])
         for part in value.decided:
-            found = await self._queries.registration(part.registration)
-            assert found is not None, "it was checked, and registrations stay"
-            command = RecordPayment(
-                found.id, found.person, part.amount_minor, bank_reference(question.id.removeprefix("pay_")),
-                MoneySource.TRANSFER, value.accept_less or msgspec.UNSET, question.id,
-                day=await bank_day(self._clock, self._submitter.rules, entry, found, value.day),
-            )  # fmt: skip
-            identity = command_id((event.organizer, "payment answer", event.id, found.id, question.id))
-            if not await self._shared.record(request.organizer_key, found, command, identity):
-                await self._submitter.announcer.announce(event.organizer, found, command)
-                settled = await decided(
-                    self._clock, self._submitter.gateway, request, entry, identity, command
-                )
-                if settled.decision.outcome is not Outcome.ACCEPTED:
-                    raise self._submitter.refused(request, settled)
-            if payer is not None:
-                await self._shared.learn_account(request.organizer_key, found, payer)
-        for part in value.suggestion:
-            await mark(
-                self._clock,
-                self._submitter.gateway,
-                request,
-                entry,
-                part.registration,
-                question.id,
-                answered=True,
+            registration = await self._ports.queries.registration(part.registration)
+            if registration is None:
+                raise Problem("unavailable").retry_after(1)
+            command = replace(
+                transfer_command(registration, part.amount_minor, question.id.removeprefix(PREFIX)),
+                accept_less=value.accept_less or UNSET,
+                question=question.id,
             )
-        await self._questions.close(question, self._clock.now_ms())
+            identity = command_id(
+                (organizer, "payment answer", registration.event, registration.id, question.id)
+            )
+            await self._recorder.record(request, registration, command, identity, value.day, payer)
+
+    async def _close(self, request: HttpRequest, question: _Question, events: frozenset[str] | None) -> None:
+        await self._recorder.mark(request, question.value.suggestion, question.id, answered=True)
+        await self._questions.close(question, events, self._ports.clock.now_ms())
+
+    async def _question_out(
+        self, request: HttpRequest, record: _Question, payer: BankPayerDetails | None
+    ) -> PaymentQuestion:
+        question, suggestion = record.value, list[SuggestedPart]()
+        for registration, part_minor, due_minor in await self._suggested(
+            EventScope(request.organizer_key, ""), question
+        ):
+            (data,) = await decrypt_registrations(self._ports.vault, [registration])
+            name = None if data.person is None else data.person.name
+            its_event = OtherEvent.of(
+                (await self._event_cache.find(registration.event)).event, request.language
+            )
+            suggestion.append(SuggestedPart(registration.id, part_minor, name, due_minor, its_event))
+        event = await self._event(record.document.event)
+        return PaymentQuestion(
+            id=record.id,
+            reason=question.reason.value,
+            amount_minor=question.amount_minor,
+            currency=question.currency,
+            day=question.day,
+            text=None if payer is None else payer.text,
+            payer=None if payer is None else payer.name,
+            account=None if payer is None else payer.account,
+            suggested_by=question.by if suggestion else "",
+            suggestion=suggestion,
+            created_at=format_timestamp(record.document.created_ms),
+            event=None if event is None else OtherEvent.of(event, request.language),
+        )
 
 
-def _question_out(
-    record: Record[UnmatchedPayment],
-    payer: BankPayerDetails | None,
-    names: dict[str, str | None],
-    debts: dict[str, int],
-) -> PaymentQuestion:
-    question = record.value
-    suggestion = still_suggested(question.by, question.suggestion, debts)
-    return PaymentQuestion(
-        id=record.id,
-        reason=question.reason.value,
-        amount_minor=question.amount_minor,
-        currency=question.currency,
-        day=question.day,
-        text=None if payer is None else payer.text,
-        payer=None if payer is None else payer.name,
-        account=None if payer is None else payer.account,
-        suggested_by=question.by if suggestion else "",
-        suggestion=[
-            SuggestedPart(
-                part.registration,
-                part.amount_minor,
-                names[part.registration],
-                debts[part.registration],
-            )
-            for part in suggestion
-            if part.registration in names
-        ],
-        created_at=format_timestamp(record.document.created_ms),
-    )
+def _one_for_each_payment(questions: list[_Question]) -> list[_Question]:
+    """Of the questions about one whole payment, keep one: with an interrupted answer, else with a
+    suggestion."""
+    best: dict[str, str] = {}
+    for question in sorted(
+        questions, key=lambda record: (not record.value.decided, not record.value.suggestion)
+    ):
+        is_whole = question.value.payment_key and not question.value.elsewhere
+        best.setdefault(question.value.payment_key if is_whole else question.id, question.id)
+    kept = set(best.values())
+    return [question for question in questions if question.id in kept]
+
+
+def _check_sum(question: UnmatchedPayment, amounts: Iterable[int]) -> None:
+    sum_minor = sum(amounts)
+    if not sum_minor:
+        raise invalid_body(FieldFault("/parts", "missing"))
+    if sum_minor > question.amount_minor or (sum_minor < question.amount_minor and not question.elsewhere):
+        most = MoneyParam(question.amount_minor, question.currency)
+        raise invalid_body(FieldFault("/parts", "wrong_sum", {"most": most}))
+
+
+def _settled_events(question: _Question, scope: EventScope) -> frozenset[str] | None:
+    """A payment that is recorded in full is settled for all events (None), and a dismissed one for the scope.
+    Of a payment for several events, only the part that the question is about is settled."""
+    value = question.value
+    if sum(part.amount_minor for part in value.decided) == value.amount_minor:
+        return None
+    if scope.event or value.elsewhere:
+        return events_of(question)
+    return events_of(question) | scope.key.events if scope.key.events else None

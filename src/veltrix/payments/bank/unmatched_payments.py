@@ -1,16 +1,17 @@
 """Stores unmatched payments: bank transfers that wait for the organizer's decision.
 
 The payer's details are encrypted with the keys of every person who may be the payer, so erasing any of them
-erases the details. Of a resolved payment only the id remains, to recognize it in a later bank statement.
+erases the details. Of an answered question only the id and the events that it is settled for remain.
+The API calls an unmatched payment a payment question.
 """
 
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import Final
+from typing import Final, TypeVar
 
 import msgspec
 
@@ -23,13 +24,16 @@ from veltrix.ports.system import Entropy
 from veltrix.ports.vault import Vault
 from veltrix.records.store import Record, RecordStore
 
+T = TypeVar("T")
 PREFIX: Final = "pay_"
+PAYMENTS_LOCK: Final = "bank payments"
+"""The organizer's lock for importing a statement or answering a question."""
 _OPEN: Final = "payment-question"
 _ANSWERED: Final = "payment-answer"
 
 
 class Reason(StrEnum):
-    """Why a payment was not simply recorded."""
+    """Why a payment was not recorded automatically. Earlier releases cannot read other values."""
 
     NO_REFERENCE = "no_reference"
     SEVERAL_REFERENCES = "several_references"
@@ -55,10 +59,12 @@ class BankPayerDetails(msgspec.Struct, frozen=True):
 
 
 class UnmatchedPayment(msgspec.Struct, omit_defaults=True):
-    """A payment in question. `suggestion` is for whom it probably is, found `by` reference, name or amount.
+    """A question about a payment. Its record belongs to one event, or to none if nothing suggests one.
 
-    `elsewhere`: it is for another event too, so only a part of it may be recorded here.
-    `keys` encrypt `payer`, in this order. `decided` has the organizer's answer while it is being recorded.
+    `suggestion` was found `by` reference, name or amount. `keys` encrypt `payer`, in this order. `decided`
+    has the organizer's answer while it is being recorded. `elsewhere`: the payment is for another event too,
+    so a part of it may be recorded. `events` are those whose references it is about. `payment_key` names its
+    `SeenPayment`; releases up to 0.7.0 wrote none.
     """
 
     reason: Reason
@@ -72,46 +78,70 @@ class UnmatchedPayment(msgspec.Struct, omit_defaults=True):
     decided: list[Part] = []
     accept_less: bool = False
     elsewhere: bool = False
+    events: list[str] = []
+    payment_key: str = ""
+
+
+class Answer(msgspec.Struct, frozen=True):
+    """The events for which a payment is settled; None for all. `legacy`: the question had no
+    `payment_key`, or a release up to 0.7.0 stored the answer, which then does not say what was decided."""
+
+    events: frozenset[str] | None
+    legacy: bool = False
 
 
 @dataclass(frozen=True, slots=True)
-class UnmatchedPaymentIds:
-    """The ids of an event's payments in question: those that are open, and those that were answered."""
+class QuestionIndex:
+    """All questions of an organizer, by id. `legacy_events` have questions of releases up to 0.7.0."""
 
-    open: frozenset[str]
-    answered: frozenset[str]
+    open: dict[str, Record[UnmatchedPayment]]
+    answers: dict[str, Answer]
+    legacy_events: set[str]
+
+    def __contains__(self, question: str) -> bool:
+        return question in self.open or question in self.answers
+
+    def is_settled(self, questions: Iterable[str], event: str) -> bool:
+        """Whether the answer to one of these questions applies to the event."""
+        answers = (self.answers[question] for question in questions if question in self.answers)
+        return any(answer.events is None or event in answer.events for answer in answers)
+
+    def has_legacy_answer(self, questions: Iterable[str]) -> bool:
+        return any(self.answers[question].legacy for question in questions if question in self.answers)
 
 
 def question_id(event: str, key: str) -> str:
-    """The id of the question about a bank's payment, which `key` identifies."""
     return PREFIX + hashlib.blake2b(f"{event}\0{key}".encode(), digest_size=16).hexdigest()
 
 
-class UnmatchedPaymentStore:
-    """The payments in question of all events."""
+def events_of(question: Record[UnmatchedPayment]) -> frozenset[str]:
+    """The events that a question is about; only the empty id if it belongs to none."""
+    return frozenset({question.document.event, *question.value.events})
 
+
+class UnmatchedPaymentStore:
     def __init__(self, documents: Documents, vault: Vault, signer: Signer, entropy: Entropy) -> None:
         self._open = RecordStore(documents, signer, entropy, _OPEN, UnmatchedPayment)
         self._answered = RecordStore(documents, signer, entropy, _ANSWERED, bytes)
         self._vault = vault
         self._entropy = entropy
 
-    async def known(self, organizer: str, event: str) -> UnmatchedPaymentIds:
-        """The ids of all questions of an event."""
-        found = [await _ids(records, organizer, event) for records in (self._open, self._answered)]
-        return UnmatchedPaymentIds(*found)
+    async def index(self, organizer: str) -> QuestionIndex:
+        waiting = {record.id: record for record in await self.list_open(organizer)}
+        answered = await _load_all(self._answered, organizer)
+        answers = {record.id: _answer(record) for record in answered}
+        legacy_events = {record.document.event for record in waiting.values() if not record.value.payment_key}
+        legacy_events |= {record.document.event for record in answered if answers[record.id].legacy}
+        return QuestionIndex(waiting, answers, legacy_events)
 
-    async def all(self, organizer: str, event: str) -> list[Record[UnmatchedPayment]]:
-        """The open questions of an event, the newest first."""
-        return await self._open.page(organizer, limits.PAYMENT_QUESTIONS_MAX, event=event)
+    async def list_open(self, organizer: str, event: str = "") -> list[Record[UnmatchedPayment]]:
+        """The open questions of an event, or all; the newest first."""
+        return await _load_all(self._open, organizer, event)
 
-    async def get(self, organizer: str, event: str, question: str) -> Record[UnmatchedPayment] | None:
-        """An open question of this event."""
-        found = await self._open.get(organizer, question)
-        return found if found is not None and found.document.event == event else None
+    async def get(self, organizer: str, question: str) -> Record[UnmatchedPayment] | None:
+        return await self._open.get(organizer, question)
 
     async def is_answered(self, organizer: str, question: str) -> bool:
-        """Whether a question was answered."""
         return await self._answered.get(organizer, question) is not None
 
     async def add(
@@ -125,7 +155,7 @@ class UnmatchedPaymentStore:
         now_ms: int,
     ) -> None:
         """Store a question. `people` are the registrations that it may be about."""
-        keys = await self._vault.keys([each.box.key_id for each in people]) if people else {}
+        keys = await self._vault.keys([person.box.key_id for person in people]) if people else {}
         content = msgspec.json.encode(payer)
         for key_id, key in keys.items():
             content = encrypt_secret(content, key, self._entropy.token(NONCE_BYTES), event, identity)
@@ -136,41 +166,49 @@ class UnmatchedPaymentStore:
             self._open.new(organizer, identity, question, now_ms, event=event, expires_ms=expires_ms)
         )
 
+    async def set_payment_key(self, question: Record[UnmatchedPayment], key: str) -> None:
+        await self._open.change(question, msgspec.structs.replace(question.value, payment_key=key))
+
     async def payers(self, questions: Sequence[Record[UnmatchedPayment]]) -> list[BankPayerDetails | None]:
-        """Who sent these payments; None where somebody was erased."""
-        wanted = list({key for each in questions for key in each.value.keys})
-        keys = await self._vault.keys(wanted) if wanted else {}
-        return [_payer(each, keys) for each in questions]
+        """The payers of these payments; None where a suggested person was erased."""
+        key_ids = list({key_id for question in questions for key_id in question.value.keys})
+        keys = await self._vault.keys(key_ids) if key_ids else {}
+        return [_payer(question, keys) for question in questions]
 
     async def decide(
         self, question: Record[UnmatchedPayment], parts: list[Part], *, accept_less: bool
     ) -> Record[UnmatchedPayment] | None:
-        """Store the organizer's answer before it is recorded, so that nobody else gives another one. None if
-        somebody was faster."""
+        """Store the organizer's answer before it is recorded, so that it cannot change halfway. None after a
+        concurrent change."""
         value = msgspec.structs.replace(question.value, decided=parts, accept_less=accept_less)
         return await self._open.change(question, value)
 
-    async def close(self, question: Record[UnmatchedPayment], now_ms: int) -> None:
-        """Remove a question that is answered. Only its id is kept."""
-        document = question.document
+    async def close(
+        self, question: Record[UnmatchedPayment], events: frozenset[str] | None, now_ms: int
+    ) -> None:
+        """Replace a question with an `Answer` for these events."""
+        organizer, event = question.document.organizer, question.document.event
         expires_ms = now_ms + limits.PAYMENT_QUESTION_DAYS * limits.DAY_MS
+        content = msgspec.json.encode(Answer(events, legacy=not question.value.payment_key))
         await self._answered.add(
-            self._answered.new(
-                document.organizer, question.id, b"", now_ms, event=document.event, expires_ms=expires_ms
-            )
+            self._answered.new(organizer, question.id, content, now_ms, event=event, expires_ms=expires_ms)
         )
-        await self._open.remove(document.organizer, question.id)
+        await self._open.remove(organizer, question.id)
 
 
-async def _ids(
-    records: RecordStore[UnmatchedPayment] | RecordStore[bytes], organizer: str, event: str
-) -> frozenset[str]:
-    found: set[str] = set()
+async def _load_all(store: RecordStore[T], organizer: str, event: str = "") -> list[Record[T]]:
+    records: list[Record[T]] = []
     before = None
-    while page := await records.page(organizer, limits.PAGE_MAX_ROWS, event=event, before=before):
-        found.update(each.id for each in page)
+    while page := await store.page(organizer, limits.PAGE_MAX_ROWS, event=event, before=before):
+        records += page
         before = (page[-1].document.created_ms, page[-1].id)
-    return frozenset(found)
+    return records
+
+
+def _answer(record: Record[bytes]) -> Answer:
+    if not record.value:
+        return Answer(frozenset({record.document.event}), legacy=True)
+    return msgspec.json.decode(record.value, type=Answer)
 
 
 def _payer(question: Record[UnmatchedPayment], keys: dict[str, bytes]) -> BankPayerDetails | None:

@@ -30,8 +30,12 @@ from veltrix.organizers.privacy.erasures import ErasureOperations
 from veltrix.organizers.short_links import ShortLinkOperations
 from veltrix.payments.bank.booking_payments import BookingTransferAllocator
 from veltrix.payments.bank.refund_file_operations import RefundFileOperations
-from veltrix.payments.bank.statement_import import StatementImportOperations
-from veltrix.payments.bank.statement_uploads import StatementUploadOperations
+from veltrix.payments.bank.statement_history import SeenPaymentStore
+from veltrix.payments.bank.statement_import import StatementImporter, StatementReader
+from veltrix.payments.bank.statement_matching import PaymentMatcher
+from veltrix.payments.bank.statement_operations import StatementOperations
+from veltrix.payments.bank.statement_planner import StatementPlanner
+from veltrix.payments.bank.statement_recording import BankTransferRecorder
 from veltrix.payments.bank.unmatched_operations import UnmatchedPaymentOperations
 from veltrix.payments.bank.unmatched_payments import UnmatchedPaymentStore
 from veltrix.payments.booking_operations import BookingPaymentOperations
@@ -171,47 +175,10 @@ def _registrations(base: Foundation, features: Features) -> list[object]:
 def _manual_payments(base: Foundation, features: Features) -> list[object]:
     """Payments and refunds by hand and by bank transfer."""
     actions = features.registrations.actions
-    unmatched = UnmatchedPaymentStore(base.ports.documents, base.ports.vault, base.signer, base.ports.entropy)
-    transfers = BookingTransferAllocator(
-        base.ports.queries, base.ports.clock, base.stores.refund_accounts, features.bookings.actions
-    )
-    bank_import = StatementImportOperations(
-        base.ports.queries,
-        base.ports.vault,
-        base.ports.clock,
-        base.settings,
-        base.event_cache,
-        base.submitter,
-        base.stores.turns,
-        unmatched,
-        transfers,
-        base.isolation,
-    )
     return [
         PaymentListOperations(base.ports.queries, base.ports.vault, base.event_cache, base.people),
         ManualPaymentOperations(base.ports.clock, base.settings, base.submitter, actions),
-        bank_import,
-        StatementUploadOperations(
-            base.ports.documents,
-            base.ports.clock,
-            base.ports.entropy,
-            base.settings,
-            base.signer,
-            base.event_cache,
-            base.submitter.rules,
-            features.jobs.files,
-            bank_import,
-        ),
-        UnmatchedPaymentOperations(
-            base.ports.queries,
-            base.ports.vault,
-            base.ports.clock,
-            base.settings,
-            base.event_cache,
-            base.submitter,
-            unmatched,
-            transfers,
-        ),
+        *_bank_statements(base, features),
         RefundFileOperations(
             base.ports.queries,
             base.ports.vault,
@@ -222,6 +189,25 @@ def _manual_payments(base: Foundation, features: Features) -> list[object]:
             base.refund_files,
             actions,
             features.mails.bookings,
+        ),
+    ]
+
+
+def _bank_statements(base: Foundation, features: Features) -> list[object]:
+    ports, events, bookings, locks = base.ports, base.event_cache, base.booked_occurrences, base.stores.turns
+    queries, clock, refund_accounts = ports.queries, ports.clock, base.stores.refund_accounts
+    history = SeenPaymentStore(ports.documents, base.signer, ports.entropy)
+    unmatched = UnmatchedPaymentStore(ports.documents, ports.vault, base.signer, ports.entropy)
+    allocator = BookingTransferAllocator(queries, clock, refund_accounts, features.bookings.actions)
+    recorder = BankTransferRecorder(queries, clock, events, base.submitter, allocator)
+    matcher = PaymentMatcher(queries, ports.vault, events, bookings, allocator)
+    planner = StatementPlanner(queries, clock, matcher, history, unmatched, refund_accounts)
+    importer = StatementImporter(queries, clock, locks, planner, history, unmatched, recorder)
+    reader = StatementReader(base.settings, base.isolation)
+    return [
+        StatementOperations(ports, base.settings, base.signer, events, features.jobs.files, reader, importer),
+        UnmatchedPaymentOperations(
+            ports, base.settings, events, locks, bookings, allocator, history, unmatched, recorder
         ),
     ]
 

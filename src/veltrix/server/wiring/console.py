@@ -32,6 +32,7 @@ from veltrix.console.event.printing import PrintPages
 from veltrix.console.event.reports import ReportPages
 from veltrix.console.money.accounting import BookPages
 from veltrix.console.money.bank_refunds import BankRefundPages
+from veltrix.console.money.finances import FinancePages
 from veltrix.console.money.invoices import InvoicePages
 from veltrix.console.money.payment_account import PaymentAccountPages
 from veltrix.console.money.payments import PaymentPages
@@ -69,7 +70,7 @@ _PAGES: Final = (
     EventListPages, PrintPages, ReportPages, FilePages, ImportPages, NewsPages, MessagePages,
     JobPages,
     # money
-    PaymentPages, BankRefundPages, BookPages, BankFilePages, PaymentAccountPages, InvoicePages,
+    FinancePages, PaymentPages, BankRefundPages, BookPages, BankFilePages, PaymentAccountPages, InvoicePages,
     # the organization
     TeamPages, AuditPages, BrandingPages, WebsitePages, MailTextPages, SuppressionPages, WebhookPages,
 )  # fmt: skip

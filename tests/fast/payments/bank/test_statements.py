@@ -9,12 +9,12 @@ import msgspec
 import pytest
 
 from tests.support.imports.sheets import xlsx
-from veltrix.domain.money.payment_reference import payment_reference
+from veltrix.domain.money.payment_reference import event_key, payment_reference
 from veltrix.payments.bank.statements.reader import (
     ParsedStatement,
     StatementParseParams,
-    look_at_bank_file,
     read_bank_file,
+    read_bank_file_columns,
 )
 from veltrix.spreadsheets.reader_protocol import FileOverview
 
@@ -28,7 +28,7 @@ ADA, BOB = (
 def asked(reader, kind, file, options):
     """The answer of a reader."""
     raw = file.encode() if isinstance(file, str) else file
-    order = msgspec.json.encode(StatementParseParams(1_000, event=EVENT, **options))
+    order = msgspec.json.encode(StatementParseParams(1_000, **({"events": {EVENT: "EUR"}} | options)))
     output = io.BytesIO()
     reader(io.BytesIO(order + b"\n" + raw), output, "")
     return msgspec.json.decode(output.getvalue(), type=kind)
@@ -38,12 +38,17 @@ def payments(file, **options):
     """The payments in a file, which has no faults."""
     found = asked(read_bank_file, ParsedStatement, file, options)
     assert found.faults == []
-    return found.rows
+    return found.payments
 
 
 def amounts(file, **options):
     """The amounts of the payments in a file."""
     return [row.amount_minor for row in payments(file, **options)]
+
+
+def ignored(file):
+    """Why the other rows of a file are no payments."""
+    return [row.reason for row in asked(read_bank_file, ParsedStatement, file, {}).ignored]
 
 
 def faults(file, **options):
@@ -97,17 +102,17 @@ def archive(*files):
     return raw.getvalue()
 
 
-def test_a_payment_keeps_its_identity_in_every_format():
-    """Exported again, with a column added, saved by spreadsheets in any country, or as CAMT and MT940."""
+def test_a_payment_is_read_in_every_format():
+    """It keeps its key with a column added, and when a spreadsheet saves it."""
     booked = SPARKASSE.format(ADA, "Umsatz gebucht")
     files = [
         booked,
         booked.replace("Umsatz gebucht", "checked by Eve"),
-        booked.replace('"\n', '";"a note"\n'),
+        booked.replace('"\n', '";"seen"\n'),
         booked.replace('"', "").encode("cp1252"),
         booked.replace(";", ",").replace("1.025,00", "1025").encode("utf-16"),
-        booked.replace("04.05.26", "5/4/2026").replace("1.025,00", "1,025.00"),
         booked.replace("Zoë Löwe", "ZOE LOEWE"),
+        booked.replace("04.05.26", "5/4/2026").replace("1.025,00", "1,025.00"),
         xlsx([["Date", "Purpose", "Amount"], [date(2026, 5, 4), f"thanks {ADA.replace('-', ' ')}", 1025]]),
         *(camt(version=version) for version in ("02", "04", "08", "13")),
         archive(camt(), camt(text=BOB)),
@@ -117,11 +122,49 @@ def test_a_payment_keeps_its_identity_in_every_format():
         camt().replace("?>", ' encoding="utf-8"?>').encode("utf-16"),
     ]
     found = [payments(file)[0] for file in files]
-    assert {(row.amount_minor, row.currency, tuple(row.references)) for row in found} == {
+    assert {(row.amount_minor, row.currency, tuple(row.references[EVENT])) for row in found} == {
         (102500, "EUR", (1,))
     }
-    assert len({row.key for row in found}) == 1
+    assert len({row.key for row in found[:6]}) == 1
     assert {row.day for row in found} <= {"2026-05-04", "2026-04-05"}
+
+
+def test_everything_that_a_row_says_is_in_its_key():
+    """Day, amount, currency, name, account, text and the bank's id."""
+    changes = [
+        ("2026-05-04", "2026-04-05"),
+        ("1025.00", "1025.01"),
+        ("EUR", "CHF"),
+        ("Zoë", "Ada"),
+        ("DE2", "DE3"),
+    ]
+    files = [
+        camt(),
+        *(camt().replace(*change) for change in changes),
+        camt(f"{ADA} rest"),
+        camt(booking="X2"),
+    ]
+    assert len({payments(file)[0].key for file in files}) == len(files)
+
+
+def test_an_unrecognized_column_is_in_the_key_if_no_other_names_the_payer():
+    """It may be the one with the names."""
+    files = [f"Date,Amount,Purpose,Von wem\n2026-05-04,25.00,{ADA},{name}\n" for name in ("Ada", "Bob")]
+    assert len({payments(file)[0].key for file in files}) == 2
+
+
+def test_references_to_all_events_are_found():
+    """Also to two events whose references begin alike."""
+    by_key = {}
+    for number in range(10_000):
+        twin = f"evt_{number:032x}"
+        if (first := by_key.setdefault(event_key(twin), twin)) != twin:
+            break
+    reference = payment_reference(SimpleNamespace(event=twin, seats=[SimpleNamespace(number=7)]))
+    events = dict.fromkeys([EVENT, twin, *by_key.values()], "EUR")
+    (row,) = payments(camt(f"{ADA} {reference} {BOB}"), events=events)
+    assert row.references == {EVENT: [1, 2], first: [7], twin: [7]}
+    assert first != twin
 
 
 def test_equal_payments_in_one_file_are_told_apart():
@@ -134,9 +177,9 @@ def test_equal_payments_in_one_file_are_told_apart():
 
 
 def test_payments_without_a_reference_are_known_by_their_payer():
-    """Two people who forget it on the same day are two payments, in every format."""
+    """Two people who forget it on the same day are two payments. The sender is the same in every format."""
     files = [SPARKASSE.format("Hello", ""), camt("Hi"), camt("Hello you").replace("Zoë Löwe", "LOEWE, ZOE")]
-    assert len({payments(file)[0].key for file in files}) == 1
+    assert len({payments(file)[0].sender for file in files}) == 1
     rows = payments(
         "Date,Payer,Text,Amount\n2026-05-04,Ada,Ticket,25\n2026-05-04,Bob,Ticket,25\n2026-05-04,Bob,Hi,25\n"
     )
@@ -202,25 +245,29 @@ def test_a_letter_in_another_column_is_no_direction():
 
 
 @pytest.mark.parametrize(
-    "row",
+    ("row", "reason"),
     [
-        "04.05.2026;x;25,00;Umsatz vorgemerkt",
-        "04.05.2026;x;25,00;Vorgemerkt",
-        "04.05.2026;x;25,00;PENDING",
-        "04.05.2026;x;25,00;REVERTED",
-        "04.05.2026;x;25,00;geplant",
-        "Reserverat;x;25,00;",
-        "offen;x;25,00;",
-        "04.05.2026;x;-25,00;Gebucht",
-        "04.05.2026;x;25,00-;Gebucht",
-        "04.05.2026;x;25,00 S;Gebucht",
-        "04.05.2026;x;0,00;Gebucht",
-        "04.05.2026;Anfangssaldo;25,00;",
+        ("04.05.2026;x;25,00;Umsatz vorgemerkt", "not_booked"),
+        ("04.05.2026;x;25,00;Vorgemerkt", "not_booked"),
+        ("04.05.2026;x;25,00;PENDING", "not_booked"),
+        ("04.05.2026;x;25,00;REVERTED", "not_booked"),
+        ("04.05.2026;x;25,00;geplant", "not_booked"),
+        ("Reserverat;x;25,00;", "not_booked"),
+        ("offen;x;25,00;", "not_booked"),
+        ("04.05.2026;x;-25,00;Gebucht", "outgoing"),
+        ("04.05.2026;x;25,00-;Gebucht", "outgoing"),
+        ("04.05.2026;x;25,00 S;Gebucht", "outgoing"),
+        ("04.05.2026;x;0,00;Gebucht", "no_payment"),
+        ("04.05.2026;Anfangssaldo;25,00;", "no_payment"),
+        ("Ende der Liste;;;", "no_payment"),
+        ("04.05.2026;x;#WERT!;Gebucht", "unreadable"),
+        ("04.05.2026;x;;Gebucht", "unreadable"),
     ],
 )
-def test_what_has_not_arrived_is_no_payment(row):
-    """Pending, reverted and planned money, debits and balances; the row after it counts."""
-    assert amounts(f"Datum;Zweck;Betrag;Status\n{row}\n04.05.2026;pending;30,00;Gebucht\n") == [3000]
+def test_what_has_not_arrived_is_reported_as_no_payment(row, reason):
+    """Pending, reverted and planned money, debits, balances and broken amounts; the rows after it count."""
+    file = f"Datum;Zweck;Betrag;Status\n{row}\n04.05.2026;pending;30,00;Gebucht\n\n04.05.2026;y;31,00;\n"
+    assert (amounts(file), ignored(file)) == ([3000, 3100], [reason])
 
 
 @pytest.mark.parametrize(
@@ -249,7 +296,7 @@ def test_columns_can_be_chosen():
     """Where the headings say nothing, the cells are shown, and somebody says what they are."""
     file = "A1,B1,C1,D1\n2026-05-04,25.00,99.00,Ada\n"
     assert faults(file) == {"/amount": "no_amounts"}
-    seen = asked(look_at_bank_file, FileOverview, file, {})
+    seen = asked(read_bank_file_columns, FileOverview, file, {})
     assert [(each.column, each.samples[:1]) for each in seen.columns][1:3] == [("B", ["B1"]), ("C", ["C1"])]
     assert amounts(file, columns={"A": "day", "B": "amount", "D": "payer"}) == [2500]
 
@@ -281,24 +328,31 @@ def test_lines_with_single_quotation_marks_are_read():
 
 
 @pytest.mark.parametrize(
-    ("file", "count"),
+    ("file", "reasons"),
     [
-        (camt(side="DBIT"), 0),
-        (camt(status="PDNG"), 0),
-        (camt(status="PDNG", version="08"), 0),
-        (camt().replace("</CdtDbtInd>", "</CdtDbtInd><RvslInd>true</RvslInd>"), 0),
-        (camt().replace("053", "052").replace("Stmt", "Rpt"), 1),
-        (camt().replace("1025.00", "0.00"), 0),
-        (mt940(side="D"), 0),
-        (mt940(side="RC"), 0),
-        (mt940(side="RD"), 0),
-        (mt940(side="EC"), 0),
-        (mt940(side="CR"), 1),
+        (camt(side="DBIT"), ["outgoing"]),
+        (camt(status="PDNG"), ["not_booked"]),
+        (camt(status="PDNG", version="08"), ["not_booked"]),
+        (camt().replace("</CdtDbtInd>", "</CdtDbtInd><RvslInd>true</RvslInd>"), ["reversal"]),
+        (camt().replace("053", "052").replace("Stmt", "Rpt"), []),
+        (camt().replace("1025.00", "0.00"), ["no_payment"]),
+        (camt().replace("1025.00", "NaN"), ["unreadable"]),
+        (mt940(side="D"), ["outgoing"]),
+        (mt940(side="RC"), ["outgoing"]),
+        (mt940(side="RD"), ["reversal"]),
+        (mt940(side="EC"), ["not_booked"]),
+        (mt940(side="?"), ["unreadable"]),
+        (mt940(side="CR"), []),
     ],
 )
-def test_only_booked_credits_of_statements_count(file, count):
-    """In CAMT and MT940."""
-    assert len(payments(file)) == count
+def test_only_booked_credits_of_statements_count(file, reasons):
+    """In CAMT and MT940. All others are reported."""
+    assert (len(payments(file)), ignored(file)) == (1 - len(reasons), reasons)
+
+
+def test_a_day_that_does_not_exist_is_left_out():
+    """The payment still counts."""
+    assert [row.day for row in payments(camt().replace("2026-05-04", "2026-13-45"))] == [""]
 
 
 def test_each_transfer_of_a_collective_entry_counts():
@@ -307,7 +361,7 @@ def test_each_transfer_of_a_collective_entry_counts():
     head, _, rest = camt().partition("<TxDtls>")
     tail = rest.partition("</TxDtls>")[2]
     rows = payments(head + part.format("25.00", ADA) + part.format("1000.00", BOB) + tail)
-    assert [(row.amount_minor, row.references) for row in rows] == [(2500, [1]), (100000, [2])]
+    assert [(row.amount_minor, row.references[EVENT]) for row in rows] == [(2500, [1]), (100000, [2])]
 
 
 @pytest.mark.parametrize(

@@ -57,6 +57,7 @@ async def test_a_trial_run_changes_nothing_and_says_so(desk: Desk):
             "questions": 2,
             "skipped": 0,
             "other_events": 0,
+            "not_incoming": 0,
             "recorded_minor": 2500,
             "questions_minor": 3500,
             "currency": "EUR",

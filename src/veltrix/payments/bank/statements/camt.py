@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from codecs import BOM_UTF16_BE, BOM_UTF16_LE
 from collections.abc import Iterator
+from datetime import date
 from decimal import Decimal, InvalidOperation
 from typing import Final, NoReturn
 from xml.etree.ElementTree import (
@@ -14,7 +15,12 @@ from xml.etree.ElementTree import (
     XMLParser,
 )
 
-from veltrix.payments.bank.statements.transactions import BankTransaction
+from veltrix.payments.bank.statements.transactions import (
+    BankTransaction,
+    IgnoredRow,
+    IgnoreReason,
+    StatementRow,
+)
 from veltrix.spreadsheets.csv_reader import decode
 from veltrix.spreadsheets.reader_protocol import ReaderFault, UnreadableFile
 
@@ -30,34 +36,35 @@ class _Entries(TreeBuilder):
     def __init__(self, rows_max: int) -> None:
         super().__init__()
         self._rows_max = rows_max
-        self.found: list[BankTransaction] = []
+        self.rows: list[StatementRow] = []
         self.is_camt = False
         self._entry = 0
+        self._payments = 0
 
     def doctype(self, *_: object) -> NoReturn:
         """No bank sends a document type, and it may define entities."""
         raise UnreadableFile(ReaderFault("", "no_bank_file"))
 
     def start(self, tag: str, attrs: dict[str, str]) -> Element:
-        """An element begins."""
         name = tag.rpartition("}")[2]
         self.is_camt = self.is_camt or name.startswith("BkToCstmr")
         return super().start(name, attrs)
 
     def end(self, tag: str) -> Element:
-        """An element ends."""
         element = super().end(tag.rpartition("}")[2])
         if element.tag == "Ntry":
             self._entry += 1
-            self.found += _payments(element, self._entry)
-            if len(self.found) > self._rows_max:
+            rows = list(_rows(element, self._entry))
+            self.rows += rows
+            self._payments += sum(isinstance(row, BankTransaction) for row in rows)
+            if self._payments > self._rows_max:
                 raise UnreadableFile(ReaderFault("", "too_many", {"most": self._rows_max}))
             element.clear()
         return element
 
 
-def read_camt(raw: bytes, rows_max: int) -> list[BankTransaction]:
-    """The incoming payments. `row` is the number of the entry. Raises `UnreadableFile`."""
+def read_camt(raw: bytes, rows_max: int) -> list[StatementRow]:
+    """All transactions. `row` is the number of the entry. Raises `UnreadableFile`."""
     entries = _Entries(rows_max)
     parser = XMLParser(target=entries)  # noqa: S314 - see the import
     try:
@@ -68,56 +75,52 @@ def read_camt(raw: bytes, rows_max: int) -> list[BankTransaction]:
         raise UnreadableFile(ReaderFault("", "no_bank_file")) from None
     if not entries.is_camt:
         raise UnreadableFile(ReaderFault("", "no_bank_file"))
-    return entries.found
+    return entries.rows
 
 
-def _payments(entry: Element, number: int) -> Iterator[BankTransaction]:
-    """The payments of an entry. One entry may have several, such as all of a day."""
-    if _text(entry, "Sts/Cd") not in _BOOKED or (
-        entry.find("Sts/Cd") is None and _text(entry, "Sts") not in _BOOKED
-    ):
-        return
-    if _text(entry, "RvslInd").lower() in ("true", "1"):
-        return  # money of the organizer that came back
+def _rows(entry: Element, number: int) -> Iterator[StatementRow]:
+    """The transactions of an entry. One entry may have several, such as all of a day."""
     parts = entry.findall("NtryDtls/TxDtls")
-    amounts = [_amount(part) for part in parts]
-    if len(parts) < 2 or None in amounts:
-        if _text(entry, "CdtDbtInd") == "CRDT" and (found := _amount(entry)):
-            yield _booking(entry, [entry], number, *found)
-        return
-    for part, found in zip(parts, amounts, strict=True):
-        if found and (_text(part, "CdtDbtInd") or _text(entry, "CdtDbtInd")) == "CRDT":
-            yield _booking(entry, [part], number, *found)
+    if len(parts) < 2 or any(_amount(part) is None for part in parts):
+        parts = [entry]
+    for part in parts:
+        yield _row(entry, part, number)
 
 
-def _booking(
-    entry: Element, parts: list[Element], number: int, amount: Decimal, currency: str
-) -> BankTransaction:
-    (part,) = parts
-    payer = next((name for role in _PAYERS if (name := _name(part, role))), "")
-    texts = [each.text.strip() for name in _TEXTS for each in part.iter(name) if each.text]
+def _row(entry: Element, part: Element, number: int) -> StatementRow:
+    texts = [element.text.strip() for name in _TEXTS for element in part.iter(name) if element.text]
+    text, amount = " ".join(texts) or _text(entry, "AddtlNtryInf"), _amount(part)
+    direction = _text(part, "CdtDbtInd") or _text(entry, "CdtDbtInd")
+    if (_text(entry, "Sts/Cd") or _text(entry, "Sts")) not in _BOOKED:
+        return IgnoredRow(number, IgnoreReason.NOT_BOOKED, text)
+    if direction == "DBIT":
+        return IgnoredRow(number, IgnoreReason.OUTGOING, text)
+    if _text(entry, "RvslInd").lower() in ("true", "1"):
+        return IgnoredRow(number, IgnoreReason.REVERSAL, text)
+    if direction != "CRDT" or amount is None:
+        return IgnoredRow(number, IgnoreReason.UNREADABLE, text)
     return BankTransaction(
-        row=number,
-        amount=amount,
-        currency=currency,
+        number,
+        *amount,
         day=_day(entry, "BookgDt") or _day(entry, "ValDt"),
-        text=" ".join(texts) or _text(entry, "AddtlNtryInf"),
-        payer=payer,
+        text=text,
+        payer=next((name for role in _PAYERS if (name := _name(part, role))), ""),
         account=_text(part, ".//DbtrAcct/Id/IBAN") or _text(part, ".//DbtrAcct/Id/Othr/Id"),
         bank_id=_text(part, "Refs/AcctSvcrRef") or _text(entry, "AcctSvcrRef"),
-        other=" ".join(text for each in part.iter() if (text := (each.text or "").strip())),
+        other=" ".join(content for element in part.iter() if (content := (element.text or "").strip())),
     )
 
 
 def _amount(element: Element) -> tuple[Decimal, str] | None:
-    """The amount in the currency of the account."""
+    """The amount in the currency of the account; None if it is missing or no number."""
     for path in ("Amt", "AmtDtls/TxAmt/Amt"):
-        found = element.find(path)
-        if found is not None:
+        amount_element = element.find(path)
+        if amount_element is not None:
             try:
-                return Decimal((found.text or "").strip()), found.get("Ccy", "")
+                amount = Decimal((amount_element.text or "").strip())
             except InvalidOperation:
                 return None
+            return (amount, amount_element.get("Ccy", "")) if amount.is_finite() and amount >= 0 else None
     return None
 
 
@@ -126,7 +129,11 @@ def _name(part: Element, role: str) -> str:
 
 
 def _day(entry: Element, name: str) -> str:
-    return (_text(entry, f"{name}/Dt") or _text(entry, f"{name}/DtTm"))[:10]
+    text = _text(entry, f"{name}/Dt") or _text(entry, f"{name}/DtTm")
+    try:
+        return date.fromisoformat(text[:10]).isoformat()
+    except ValueError:
+        return ""
 
 
 def _text(element: Element, path: str) -> str:

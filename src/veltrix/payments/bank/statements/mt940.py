@@ -9,7 +9,12 @@ from datetime import date
 from decimal import Decimal
 from typing import Final
 
-from veltrix.payments.bank.statements.transactions import BankTransaction
+from veltrix.payments.bank.statements.transactions import (
+    BankTransaction,
+    IgnoredRow,
+    IgnoreReason,
+    StatementRow,
+)
 
 _TAG: Final = re.compile(r"^:(\d\d[A-Z]?|NS):", re.MULTILINE)
 _STATEMENT: Final = re.compile(r"(?:\A|[\r\n]):(?:60[FM]:[CD]|61:)\d{6}")
@@ -26,6 +31,13 @@ _SLASHED: Final = re.compile(
 )
 _TEXT: Final = (*range(20, 30), *range(60, 64))
 _ACCOUNT, _NAME = 31, (32, 33)
+_IGNORED_MARKS: Final = {
+    "D": IgnoreReason.OUTGOING,
+    "RC": IgnoreReason.OUTGOING,
+    "RD": IgnoreReason.REVERSAL,
+    "EC": IgnoreReason.NOT_BOOKED,
+    "ED": IgnoreReason.NOT_BOOKED,
+}
 
 
 def is_mt940(text: str) -> bool:
@@ -33,21 +45,26 @@ def is_mt940(text: str) -> bool:
     return _STATEMENT.search(text) is not None
 
 
-def read_mt940(text: str) -> list[BankTransaction]:
-    """The incoming payments. `row` is the line of the file."""
+def read_mt940(text: str) -> list[StatementRow]:
+    """All transactions. `row` is the line of the file."""
     text = text.replace("\r\n", "\n").replace("\r", "\n")
-    currency, found = "", []
+    currency, transactions = "", list[tuple[BankTransaction, IgnoreReason | None]]()
+    undescribed: BankTransaction | None = None
     for line, tag, value in _tags(text):
         if tag.startswith("60") or tag == "34F":
             match = _BALANCE.match(value) or re.match("()([A-Z]{3})", value)
             currency = match[match.lastindex or 1] if match else currency
         elif tag == "61":
-            found.append(_payment(line, value, currency))
-        elif tag == "86" and found and found[-1] is not None and not found[-1].other:
-            _describe(found[-1], value)
-        elif tag.startswith("62") and found:
-            found.append(None)  # what comes now is about the whole statement
-    return [each for each in found if each is not None]
+            transactions.append(_transaction(line, value, currency))
+            undescribed = transactions[-1][0]
+        elif tag == "86" and undescribed is not None and not undescribed.other:
+            _describe(undescribed, value)
+        elif tag.startswith("62"):
+            undescribed = None  # what follows is about the whole statement
+    return [
+        transaction if reason is None else IgnoredRow(transaction.row, reason, transaction.text)
+        for transaction, reason in transactions
+    ]
 
 
 def _tags(text: str) -> Iterator[tuple[int, str, str]]:
@@ -60,14 +77,17 @@ def _tags(text: str) -> Iterator[tuple[int, str, str]]:
         yield line, mark[1], re.split(r"\n-(?:\}|\n|$)", value)[0].strip("\n")
 
 
-def _payment(line: int, value: str, currency: str) -> BankTransaction | None:
-    """The payment in a statement line; None for debits, and for what is expected or reversed."""
+def _transaction(line: int, value: str, currency: str) -> tuple[BankTransaction, IgnoreReason | None]:
+    """A statement line, with a reason unless it is an incoming payment."""
     match = _LINE.match(value)
-    if match is None or match[3] != "C":
-        return None
+    if match is None:
+        return BankTransaction(line, Decimal(0), currency, text=value), IgnoreReason.UNREADABLE
     amount = Decimal(match[5].replace(".", "").replace(",", ".").rstrip("."))
     reference, _, bank_id = (part.strip().replace("NONREF", "") for part in match[7].partition("//"))
-    return BankTransaction(line, amount, currency, _day(match[1], match[2]), reference, bank_id=bank_id)
+    day = _day(match[1], match[2])
+    return BankTransaction(line, amount, currency, day, reference, bank_id=bank_id), _IGNORED_MARKS.get(
+        match[3]
+    )
 
 
 def _day(value_day: str, entry_day: str | None) -> str:

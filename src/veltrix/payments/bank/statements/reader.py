@@ -1,17 +1,16 @@
-"""Parses the incoming payments in a bank statement: a table, CAMT, MT940, or a ZIP archive of these. Runs in
-a separate process, because the files are untrusted.
+"""Parses a bank statement: a table, CAMT, MT940, or a ZIP archive of these. Runs in a separate process,
+because the files are untrusted.
 
-A payment has a stable `key`, which stays the same when the statement is exported again, saved by a
-spreadsheet program, or comes in another format.
+Every row becomes an incoming payment or an `IgnoredRow`. A payment's `key` is a hash of all that its row
+says, so it stays the same when the statement is exported again or saved by a spreadsheet program.
 """
 
 from __future__ import annotations
 
 import re
 import zipfile
-from collections import Counter
+from collections import ChainMap, Counter, defaultdict
 from collections.abc import Iterable, Iterator
-from datetime import date
 from decimal import Decimal
 from hashlib import blake2b
 from io import BytesIO
@@ -22,12 +21,17 @@ import msgspec
 from veltrix.domain import limits
 from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.domain.money.payment_reference import event_key, find_payment_references, named_event
-from veltrix.formatting.name_matching import fold_name, name_key
+from veltrix.formatting.name_matching import fold_name, fold_with_umlauts, name_key
 from veltrix.payments.bank.statements import columns as bank_columns
 from veltrix.payments.bank.statements.camt import read_camt
 from veltrix.payments.bank.statements.mt940 import is_mt940, read_mt940
-from veltrix.payments.bank.statements.table import StatementTable, bookings, table_of
-from veltrix.payments.bank.statements.transactions import BankTransaction
+from veltrix.payments.bank.statements.table import StatementTable, read_table, table_of
+from veltrix.payments.bank.statements.transactions import (
+    BankTransaction,
+    IgnoredRow,
+    IgnoreReason,
+    StatementRow,
+)
 from veltrix.spreadsheets.column_mapping import column_letters
 from veltrix.spreadsheets.csv_reader import decode, read_delimited
 from veltrix.spreadsheets.reader_protocol import (
@@ -49,93 +53,123 @@ _OF_WORKBOOKS: Final = frozenset({"[Content_Types].xml", "content.xml"})
 
 
 class StatementParseParams(msgspec.Struct):
-    """How to read the file of an event.
+    """How to read a file.
 
-    `others` are the organizer's other events. `currency` is that of files which name none. `columns` has the
-    fields of columns by letter, and `decimal` the decimal sign, if somebody chose them.
+    `events` has the currency of each of the organizer's events. A payment in a file without currencies has
+    that of the event that it refers to, or else `currency`. `columns` has the fields of columns by letter,
+    and `decimal` the decimal sign, if the organizer chose them.
     """
 
     rows_max: int
     charset: str = ""
-    event: str = ""
-    others: list[str] = []
+    events: dict[str, str] = {}
     currency: str = "EUR"
     columns: dict[str, str] = {}
     decimal: str = ""
 
 
-class StatementPayment(msgspec.Struct):
+class StatementPayment(msgspec.Struct, kw_only=True):
     """An incoming payment that is booked.
 
-    `amount_minor` is in minor units of `currency`. `day` is ISO 8601 or empty, `text` what the payer wrote,
-    `references` the ticket numbers in it. `key` is the same whenever a file has this payment; `old_keys` are
-    those that releases before 0.2 gave it. `elsewhere` is another event that it has a reference to.
+    `key` is its identity; equal rows of one file have different keys. `old_keys` are those of releases before
+    0.2. `day` is ISO 8601 or empty, and `text` what the payer wrote. `references` has the ticket numbers in
+    its payment references, by event. `sender` is the payer's name, or else the text, in a form that hardly
+    depends on the format. `files` are the numbers of the files of an archive that have this payment.
     """
 
     row: int
     amount_minor: int
     currency: str
     key: str
+    old_keys: list[str]
+    day: str
     text: str
-    day: str = ""
-    payer: str = ""
-    account: str = ""
-    bank_id: str = ""
-    references: list[int] = []
-    old_keys: list[str] = []
-    elsewhere: str = ""
+    payer: str
+    account: str
+    references: dict[str, list[int]]
+    sender: str
+    files: list[int]
 
 
 class ParsedStatement(msgspec.Struct):
-    """The payments in a file, or what is wrong with it."""
+    """The rows of a file, or what is wrong with it."""
 
-    rows: list[StatementPayment] = []
+    payments: list[StatementPayment] = []
+    ignored: list[IgnoredRow] = []
     faults: list[ReaderFault] = []
 
 
 def read_bank_file(source: BinaryIO, output: BinaryIO, folder: str) -> None:
     """Read a `StatementParseParams` and the file after it; write a `ParsedStatement`."""
-    order = msgspec.json.decode(source.readline(), type=StatementParseParams)
+    params = msgspec.json.decode(source.readline(), type=StatementParseParams)
     try:
-        found = ParsedStatement(list(_identified(source.read(), order)))
+        statement = _parse(source.read(), params)
     except UnreadableFile as error:
-        found = ParsedStatement(faults=list(error.faults))
-    output.write(msgspec.json.encode(found))
+        statement = ParsedStatement(faults=list(error.faults))
+    output.write(msgspec.json.encode(statement))
 
 
-def look_at_bank_file(source: BinaryIO, output: BinaryIO, folder: str) -> None:
-    """Read a `StatementParseParams` and the table after it; write an `FileOverview` of its columns."""
-    order = msgspec.json.decode(source.readline(), type=StatementParseParams)
-    seen = FileOverview(FileReport())
+def read_bank_file_columns(source: BinaryIO, output: BinaryIO, folder: str) -> None:
+    """Read a `StatementParseParams` and the table after it; write a `FileOverview` of its columns."""
+    params = msgspec.json.decode(source.readline(), type=StatementParseParams)
+    overview = FileOverview(FileReport())
     try:
-        table = _table(source.read(), order)
+        table = _table(source.read(), params)
         rows = [row for row in table.rows[table.start :] if row]
-        seen.rows, seen.file.header_row = len(rows), table.start
+        overview.rows, overview.file.header_row = len(rows), table.start
         for index, column in enumerate(table.columns):
             heading = table.heading[index].strip() if index < len(table.heading) else ""
             cells = [row[index].strip() for row in rows[:_LOOKED_AT] if index < len(row)]
             samples = [cell[:_SAMPLE_CHARS] for cell in cells if cell][:_SAMPLES]
             if heading or samples:
-                seen.columns.append(SeenColumn(column_letters(index), heading, samples, column.field))
+                overview.columns.append(SeenColumn(column_letters(index), heading, samples, column.field))
     except UnreadableFile as error:
-        seen.faults = error.faults
-    output.write(msgspec.json.encode(seen))
+        overview.faults = error.faults
+    output.write(msgspec.json.encode(overview))
 
 
-def _identified(raw: bytes, order: StatementParseParams) -> Iterator[StatementPayment]:
-    """The payments of all files, each once."""
-    known, own = set(), event_key(order.event)
-    others = {key: each for each in order.others if (key := event_key(each)) != own}
-    for part in _files(raw):
-        twins: Counter[tuple[object, ...]] = Counter()
-        for booking in _bookings(part, order):
-            row = _row(booking, order.event, twins)
-            if row.amount_minor and row.key not in known:
-                known.add(row.key)
-                row.elsewhere = named_event(f"{booking.text} {booking.other}", others)
-                yield row
-        if len(known) > order.rows_max:
-            raise UnreadableFile(ReaderFault("", "too_many", {"most": order.rows_max}))
+def _parse(raw: bytes, params: StatementParseParams) -> ParsedStatement:
+    payments, ignored = dict[str, StatementPayment](), list[IgnoredRow]()
+    references = _ReferenceFinder(params.events)
+    for file_number, file in enumerate(_files(raw)):
+        equal_rows: Counter[str] = Counter()
+        for row in _rows(file, params):
+            if isinstance(row, IgnoredRow):
+                ignored.append(IgnoredRow(row.row, row.reason, row.text[:_SHOWN_CHARS]))
+                continue
+            payment = _payment(row, references.find(row), params, equal_rows)
+            if not payment.amount_minor:
+                ignored.append(IgnoredRow(row.row, IgnoreReason.NO_PAYMENT, payment.text))
+                continue
+            if payment.key in payments:
+                ignored.append(IgnoredRow(row.row, IgnoreReason.REPEATED, payment.text))
+            payments.setdefault(payment.key, payment).files.append(file_number)
+        if len(payments) > params.rows_max:
+            raise UnreadableFile(ReaderFault("", "too_many", {"most": params.rows_max}))
+    return ParsedStatement(list(payments.values()), ignored)
+
+
+class _ReferenceFinder:
+    """Finds the payment references to any number of events, in a time that depends only on the text."""
+
+    def __init__(self, events: Iterable[str]) -> None:
+        self._events_by_key: dict[str, list[str]] = defaultdict(list)
+        """Keys are short, so two events may have the same."""
+        for event in events:
+            self._events_by_key[event_key(event)].append(event)
+        self._one_event_by_key = {key: events[0] for key, events in self._events_by_key.items()}
+
+    def find(self, transaction: BankTransaction) -> dict[str, list[int]]:
+        """The ticket numbers by event. The payer's text has priority over the rest of the row."""
+        references: dict[str, list[int]] = {}
+        for text in (transaction.text, transaction.other):
+            not_found_yet = ChainMap({}, self._one_event_by_key)
+            while named := named_event(text, not_found_yet):
+                key = event_key(named)
+                not_found_yet[key] = ""
+                for event in self._events_by_key[key]:
+                    references.setdefault(event, find_payment_references(text, event))
+        return references
 
 
 def _files(raw: bytes) -> Iterator[bytes]:
@@ -165,58 +199,62 @@ def _is_shown(name: str) -> bool:
     return not name.startswith("__MACOSX/") and not name.rpartition("/")[2].startswith(".")
 
 
-def _bookings(raw: bytes, order: StatementParseParams) -> Iterable[BankTransaction]:
+def _rows(raw: bytes, params: StatementParseParams) -> Iterable[StatementRow]:
     if not is_workbook(raw):
         if _XML.match(raw):
-            return read_camt(raw, order.rows_max)
-        text = decode(raw, order.charset)[0]
+            return read_camt(raw, params.rows_max)
+        text = decode(raw, params.charset)[0]
         if is_mt940(text):
             return read_mt940(text)
-    return bookings(_table(raw, order), order.currency, order.decimal)
+    return read_table(_table(raw, params), params.currency, params.decimal)
 
 
-def _table(raw: bytes, order: StatementParseParams) -> StatementTable:
+def _table(raw: bytes, params: StatementParseParams) -> StatementTable:
     if is_workbook(raw):
-        rows = read_workbook(raw, order.rows_max, bank_columns.score)[3]
+        rows = read_workbook(raw, params.rows_max, bank_columns.score)[3]
     else:
-        text = decode(raw, order.charset)[0]
+        text = decode(raw, params.charset)[0]
         if text.lstrip()[:1] == "<" or text.startswith(("%PDF", "{\\rtf")) or is_mt940(text):
             raise UnreadableFile(ReaderFault("", "no_bank_file"))
-        rows = read_delimited(text, order.rows_max, bank_columns.score, damaged=True)[0]
-    return table_of(rows, order.currency, order.columns)
+        rows = read_delimited(text, params.rows_max, bank_columns.score, damaged=True)[0]
+    return table_of(rows, params.currency, params.columns)
 
 
-def _row(booking: BankTransaction, event: str, twins: Counter[tuple[object, ...]]) -> StatementPayment:
-    """The payment with its identity. `twins` counts equal payments in one file."""
-    digits = MINOR_DIGITS.get(booking.currency, 2)
-    amount_minor = round(booking.amount.scaleb(digits))
+def _payment(
+    transaction: BankTransaction,
+    references: dict[str, list[int]],
+    params: StatementParseParams,
+    equal_rows: Counter[str],
+) -> StatementPayment:
+    """The payment with its identity. `equal_rows` counts the payments of the file so far, by content."""
+    currency = transaction.currency or next((params.events[event] for event in references), params.currency)
+    digits = MINOR_DIGITS.get(currency, 2)
+    amount_minor = round(transaction.amount.scaleb(digits))
     if amount_minor > limits.PRICE_MAX_MINOR:
-        most = f"{Decimal(limits.PRICE_MAX_MINOR).scaleb(-digits)} {booking.currency}"
+        most = f"{Decimal(limits.PRICE_MAX_MINOR).scaleb(-digits)} {currency}"
         raise UnreadableFile(ReaderFault("/amount", "too_large", {"most": most}))
-    references = find_payment_references(booking.text, event) or find_payment_references(booking.other, event)
-    # Formats shorten texts and payers differently, so no more is compared than is needed.
-    of = tuple(references) or name_key(booking.payer) or "".join(filter(str.isalnum, fold_name(booking.text)))
-    identity = (of, amount_minor, booking.currency, _written_day(booking.day))
-    twins[identity] += 1
-    key = blake2b(repr((identity, twins[identity])).encode(), digest_size=16).hexdigest()
+    origin = [transaction.payer, transaction.account, transaction.bank_id]
+    # Unrecognized columns often have notes, which change. But they may be all that tells two payers apart.
+    texts = [transaction.text, *origin, "" if any(origin) else transaction.unrecognized]
+    tickets = sorted({(event_key(event), number) for event in references for number in references[event]})
+    plain_texts = [_alphanumeric(fold_with_umlauts(text)) for text in texts]
+    content = repr((transaction.day, amount_minor, currency, plain_texts, tickets))
+    equal_rows[content] += 1
     return StatementPayment(
-        booking.row,
-        amount_minor,
-        booking.currency,
-        key,
-        (booking.text or booking.other)[:_SHOWN_CHARS],
-        booking.day,
-        booking.payer[:_SHOWN_CHARS],
-        booking.account[:_SHOWN_CHARS],
-        booking.bank_id[:_SHOWN_CHARS],
-        references,
-        list(booking.old_keys),
+        row=transaction.row,
+        amount_minor=amount_minor,
+        currency=currency,
+        key=blake2b(f"{content}{equal_rows[content]}".encode(), digest_size=16).hexdigest(),
+        old_keys=list(transaction.old_keys),
+        day=transaction.day,
+        text=(transaction.text or transaction.other)[:_SHOWN_CHARS],
+        payer=transaction.payer[:_SHOWN_CHARS],
+        account=transaction.account[:_SHOWN_CHARS],
+        references=references,
+        sender=name_key(transaction.payer) or _alphanumeric(fold_name(transaction.text)),
+        files=[],
     )
 
 
-def _written_day(day: str) -> tuple[int, ...]:
-    """A day for comparison. 4 May and 5 April are the same, because spreadsheets mix them up."""
-    if not day:
-        return ()
-    found = date.fromisoformat(day)
-    return (found.year, *sorted((found.month, found.day)))
+def _alphanumeric(text: str) -> str:
+    return "".join(filter(str.isalnum, text))

@@ -15,7 +15,12 @@ from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.formatting.number_parsing import detect_decimal_separator, parse_number
 from veltrix.payments.bank.statements import columns as bank_columns
 from veltrix.payments.bank.statements.columns import StatementColumn, StatementField
-from veltrix.payments.bank.statements.transactions import BankTransaction
+from veltrix.payments.bank.statements.transactions import (
+    BankTransaction,
+    IgnoredRow,
+    IgnoreReason,
+    StatementRow,
+)
 from veltrix.spreadsheets.column_mapping import column_index
 from veltrix.spreadsheets.date_parsing import DateColumn, DayMonth
 from veltrix.spreadsheets.reader_protocol import ReaderFault, UnreadableFile
@@ -58,62 +63,89 @@ def table_of(rows: list[list[str]], currency: str, chosen: Mapping[str, str]) ->
     return table
 
 
-def bookings(table: StatementTable, currency: str, sign: str) -> Iterator[BankTransaction]:
-    """The incoming payments of a table. Raises `UnreadableFile`.
+def read_table(table: StatementTable, currency: str, decimal: str) -> Iterator[StatementRow]:
+    """All rows below the heading that are not blank. Raises `UnreadableFile`.
 
-    `currency` is that of files which name none, `sign` the decimal sign if somebody chose it.
+    `currency` is the likely one, for signs such as `$`. `decimal` is the decimal sign, if the organizer
+    chose.
     """
     if not any(table.rows):
         raise UnreadableFile(ReaderFault("", "no_bank_file"))
-    rows = table.rows[table.start :]
-    at = {
-        field: [index for index, each in enumerate(table.columns) if each.field is field]
-        for field in StatementField
-    }
-    money = _money_columns(at, rows)
-    if not money or (rows and not any(_first(row, [*money, *at[StatementField.DEBIT]]) for row in rows)):
-        raise UnreadableFile(ReaderFault("/amount", "no_amounts"))
-    named = next((table.columns[index].currency for index in money if table.columns[index].currency), "")
-    written = {_first(row, at[StatementField.CURRENCY]).upper() for row in rows} & MINOR_DIGITS.keys()
-    usual = written.pop() if len(written) == 1 else named or currency
-    point = sign or _point(rows, [index for field in _MONEY for index in at[field]], usual)
-    days = _Days(rows, at[StatementField.DAY])
-    kept = [index for index, cell in enumerate(table.heading) if not _was_balance(cell)]
-    signed = any((found := _amount(_first(row, money), point, currency)) and found[0] < 0 for row in rows)
-    seen: Counter[str] = Counter()
-    for number, row in enumerate(rows, start=table.start + 1):
-        cell = _first(row, money)
-        found = _amount(cell, point, currency)
-        if found is None:
-            continue
-        amount, beside = found
-        if (
-            amount <= 0
-            or _not_arrived(row, at)
-            or _went_out(row, at[StatementField.DIRECTION], signed=signed)
-        ):
-            continue
-        text = " ".join(filter(None, (_cell(row, index) for index in at[StatementField.TEXT])))
-        payer = _first(row, at[StatementField.PAYER])
-        if not payer and (bank_columns.is_balance(text) or (at[StatementField.TEXT] and not text)):
-            continue
-        others = (
-            index
-            for index in range(len(row))
-            if index not in (*at[StatementField.TEXT], *at[StatementField.BALANCE])
-        )
-        yield BankTransaction(
-            row=number,
-            amount=amount,
-            currency=_first(row, at[StatementField.CURRENCY]).upper() or beside or named or currency,
-            day=days.read(row),
-            text=text,
-            payer=payer,
-            account=_first(row, at[StatementField.ACCOUNT]),
-            bank_id=_first(row, at[StatementField.BANK_ID]),
-            other=" ".join(filter(None, (_cell(row, index) for index in others))),
-            old_keys=tuple(_old_keys(row, kept, seen)),
-        )
+    parser = _RowParser(table, currency, decimal)
+    for number, row in enumerate(table.rows[table.start :], start=table.start + 1):
+        if _joined(row, range(len(row))):
+            yield parser.parse(number, row)
+
+
+class _RowParser:
+    """Parses single rows, with what only the whole table shows: the decimal sign, the order of day and month,
+    and whether amounts have signs."""
+
+    def __init__(self, table: StatementTable, currency: str, decimal: str) -> None:
+        rows = table.rows[table.start :]
+        self._at = at = {
+            field: [index for index, column in enumerate(table.columns) if column.field is field]
+            for field in StatementField
+        }
+        self._money = money = _money_columns(at, rows)
+        if not money or (rows and not any(_first(row, [*money, *at[StatementField.DEBIT]]) for row in rows)):
+            raise UnreadableFile(ReaderFault("/amount", "no_amounts"))
+        self._likely_currency = currency
+        self._heading_currency = next(filter(None, (table.columns[index].currency for index in money)), "")
+        written = {_first(row, at[StatementField.CURRENCY]).upper() for row in rows} & MINOR_DIGITS.keys()
+        usual = written.pop() if len(written) == 1 else self._heading_currency or currency
+        self._decimal = decimal or _point(rows, [index for field in _MONEY for index in at[field]], usual)
+        self._days = _Days(rows, at[StatementField.DAY])
+        self._signed = any((amount := self._amount(row)) and amount[0] < 0 for row in rows)
+        self._recognized = {index for columns in at.values() for index in columns}
+        self._not_other = {*at[StatementField.TEXT], *at[StatementField.BALANCE]}
+        self._old_key_columns = [index for index, cell in enumerate(table.heading) if not _was_balance(cell)]
+        self._old_key_counts: Counter[str] = Counter()
+
+    def parse(self, number: int, row: Row) -> StatementRow:
+        at, amount, columns = self._at, self._amount(row), range(len(row))
+        text, payer = _joined(row, at[StatementField.TEXT]), _first(row, at[StatementField.PAYER])
+        is_balance = not payer and bank_columns.is_balance(text)
+        if amount is None:
+            reason = IgnoreReason.NO_PAYMENT if is_balance else self._why_no_amount(row)
+        elif _not_arrived(row, at):
+            reason = IgnoreReason.NOT_BOOKED
+        elif is_balance or not (amount[0] or _first(row, at[StatementField.DEBIT])):
+            reason = IgnoreReason.NO_PAYMENT
+        elif amount[0] <= 0 or _went_out(row, at[StatementField.DIRECTION], signed=self._signed):
+            reason = IgnoreReason.OUTGOING
+        elif at[StatementField.TEXT] and not text and not payer:  # a balance without a label
+            reason = IgnoreReason.NO_PAYMENT
+        else:
+            return BankTransaction(
+                row=number,
+                amount=amount[0],
+                currency=_first(row, at[StatementField.CURRENCY]).upper()
+                or amount[1]
+                or self._heading_currency,
+                day=self._days.read(row),
+                text=text,
+                payer=payer,
+                account=_first(row, at[StatementField.ACCOUNT]),
+                bank_id=_first(row, at[StatementField.BANK_ID]),
+                other=_joined(row, (index for index in columns if index not in self._not_other)),
+                unrecognized=_joined(row, (index for index in columns if index not in self._recognized)),
+                old_keys=tuple(_old_keys(row, self._old_key_columns, self._old_key_counts)),
+            )
+        return IgnoredRow(number, reason, _joined(row, columns))
+
+    def _amount(self, row: Row) -> tuple[Decimal, str] | None:
+        return _amount(_first(row, self._money), self._decimal, self._likely_currency)
+
+    def _why_no_amount(self, row: Row) -> IgnoreReason:
+        """A row with a day or a payer is a transaction that has lost its amount, not a remark."""
+        if _first(row, self._money):
+            return IgnoreReason.UNREADABLE
+        if _first(row, self._at[StatementField.DEBIT]):
+            return IgnoreReason.OUTGOING
+        if self._days.read(row) or _first(row, self._at[StatementField.PAYER]):
+            return IgnoreReason.UNREADABLE
+        return IgnoreReason.NO_PAYMENT
 
 
 def _names_columns(row: Row) -> bool:
@@ -138,7 +170,7 @@ def _point(rows: Iterable[Row], money: list[int], currency: str) -> str:
     written = [cell for cell in cells if not isinstance(cell, NumberCell)]
     point = detect_decimal_separator(written, MINOR_DIGITS.get(currency, 2))
     if point is None:
-        unsure = next((cell for cell in written if (found := parse_number(cell)) and not found.sure), None)
+        unsure = next((cell for cell in written if (number := parse_number(cell)) and not number.sure), None)
         if unsure is not None:
             raise UnreadableFile(ReaderFault("/decimal", "two_readings", {"given": unsure}))
     return point or "."
@@ -148,10 +180,10 @@ def _amount(cell: str, point: str, usual: str) -> tuple[Decimal, str] | None:
     """An amount with its sign, and the currency beside it; None for another text."""
     if isinstance(cell, NumberCell):
         return Decimal(cell), ""
-    found = bank_columns.read_amount(cell, usual)
-    if found is None:
+    amount = bank_columns.read_amount(cell, usual)
+    if amount is None:
         return None
-    number, currency = found
+    number, currency = amount
     return number.readings.get(point, next(iter(number.readings.values()))), currency
 
 
@@ -182,13 +214,17 @@ class _Days:
 
     def read(self, row: Row) -> str:
         """The day of a row in ISO 8601; empty if it has none."""
-        found = self._dates.read(_first(row, self._columns))
-        return "" if found is None else found.isoformat()
+        day = self._dates.read(_first(row, self._columns))
+        return "" if day is None else day.isoformat()
 
 
 def _cell(row: Row, index: int) -> str:
     cell = row[index] if index < len(row) else ""
     return cell if isinstance(cell, NumberCell) else cell.strip()
+
+
+def _joined(row: Row, columns: Iterable[int]) -> str:
+    return " ".join(filter(None, (_cell(row, index) for index in columns)))
 
 
 def _first(row: Row, columns: Iterable[int]) -> str:

@@ -1,0 +1,165 @@
+"""Remembers the payments of imported bank statements, to recognize identical and similar ones in later files.
+
+Of names, accounts and texts only digests of three bytes are stored: they tell two payers apart, but identify
+nobody.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Container, Iterable, Iterator, Mapping
+from datetime import date
+from hashlib import blake2b
+from typing import Final
+
+import msgspec
+
+from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
+from veltrix.formatting.name_matching import name_key
+from veltrix.payments.bank.statements.reader import StatementPayment
+from veltrix.ports.documents import Documents
+from veltrix.ports.system import Entropy
+from veltrix.records.store import Record, RecordStore
+from veltrix.schemas.payment_methods import is_sepa
+from veltrix.web.problems import Problem
+
+_DIGEST_BYTES: Final = 3
+_ADDED_AT_ONCE: Final = 200
+_ANY_DAY: Final = "any"
+
+
+class SeenPayment(msgspec.Struct, omit_defaults=True):
+    """A payment of a statement, stored under its key before anything is done about it.
+
+    `command` is the id of the command that records it, and `questions` are the ids of the unmatched payments
+    about it. What became of it follows from these.
+    """
+
+    amount_minor: int
+    currency: str
+    day: str = ""
+    references: tuple[str, ...] = ()
+    sender: str = ""
+    name: str = ""
+    iban: str = ""
+    command: str = ""
+    questions: tuple[str, ...] = ()
+
+    @classmethod
+    def of(cls, payment: StatementPayment) -> SeenPayment:
+        references = (
+            f"{event}/{number}" for event, numbers in payment.references.items() for number in numbers
+        )
+        sender, name, iban = map(_digest, (payment.sender, name_key(payment.payer), iban_of(payment)))
+        return cls(payment.amount_minor, payment.currency, payment.day, tuple(references), sender, name, iban)
+
+    def has_other_payer(self, other: SeenPayment) -> bool:
+        """Whether both name and account differ. One is not enough: formats shorten names, and some have the
+        organizer's own account."""
+        pairs = ((self.name, other.name), (self.iban, other.iban))
+        return all(ours and theirs and ours != theirs for ours, theirs in pairs)
+
+
+def iban_of(payment: StatementPayment) -> str:
+    """The payer's IBAN; empty if the statement has none, or another kind of account number."""
+    account = "".join(payment.account.split()).upper()
+    return account if is_sepa(account) else ""
+
+
+def unordered_day(day: str) -> tuple[int, ...]:
+    """A day for comparison: 4 May and 5 April are equal, because spreadsheets mix them up."""
+    if not day:
+        return ()
+    parsed = date.fromisoformat(day)
+    return (parsed.year, *sorted((parsed.month, parsed.day)))
+
+
+class SimilarPayments:
+    """Finds payments that may be the same bank transfer, although their rows differ.
+
+    They have the same amount and day, a reference in common (or the same sender, if one has no reference),
+    and are not surely from different payers. A missing day equals any.
+    """
+
+    def __init__(self) -> None:
+        self._index: dict[tuple[object, ...], dict[str, SeenPayment]] = defaultdict(dict)
+
+    def add(self, key: str, payment: SeenPayment) -> None:
+        for day in (unordered_day(payment.day), _ANY_DAY):
+            for clue in (*payment.references, (payment.sender, bool(payment.references))):
+                self._index[payment.amount_minor, payment.currency, day, clue][key] = payment
+
+    def has_similar(self, payment: SeenPayment, same_file: Container[str]) -> bool:
+        """`same_file` has the keys of its file: two rows of one file are always two transfers."""
+        return any(
+            key not in same_file and not payment.has_other_payer(other)
+            for key, other in self._candidates(payment)
+        )
+
+    def _candidates(self, payment: SeenPayment) -> Iterator[tuple[str, SeenPayment]]:
+        clues = [*(payment.references or [(payment.sender, True)]), (payment.sender, False)]
+        for day in (unordered_day(payment.day), ()) if payment.day else (_ANY_DAY,):
+            for clue in clues:
+                yield from self._index.get((payment.amount_minor, payment.currency, day, clue), {}).items()
+
+
+class SeenPaymentStore:
+    def __init__(self, documents: Documents, signer: Signer, entropy: Entropy) -> None:
+        self._records = RecordStore(documents, signer, entropy, "bank-payment", SeenPayment)
+
+    async def get(self, organizer: str, key: str) -> SeenPayment | None:
+        record = await self._records.get(organizer, key)
+        return None if record is None else record.value
+
+    async def around(self, organizer: str, days: Iterable[str]) -> dict[str, Record[SeenPayment]]:
+        """All that may be identical or similar to a payment of one of these days, by key."""
+        subjects, undated = set(map(_subject, days)), _subject("")
+        records: dict[str, Record[SeenPayment]] = {}
+        for about in [""] if undated in subjects else sorted({*subjects, undated}):
+            before = None
+            while page := await self._records.page(
+                organizer, limits.PAGE_MAX_ROWS, about=about, before=before
+            ):
+                records |= {record.id: record for record in page}
+                before = (page[-1].document.created_ms, page[-1].id)
+        return records
+
+    async def save(
+        self,
+        organizer: str,
+        payments: Mapping[str, SeenPayment],
+        stored: Mapping[str, Record[SeenPayment]],
+        now_ms: int,
+    ) -> None:
+        """Store those that differ from `stored`. Raises `Problem` unavailable after a concurrent change."""
+        expires_ms = now_ms + limits.PAYMENT_QUESTION_DAYS * limits.DAY_MS
+        new_keys, written = [key for key in payments if key not in stored], list[bool]()
+        for start in range(0, len(new_keys), _ADDED_AT_ONCE):
+            records = (
+                self._records.new(
+                    organizer,
+                    key,
+                    payments[key],
+                    now_ms,
+                    about=_subject(payments[key].day),
+                    expires_ms=expires_ms,
+                )
+                for key in new_keys[start : start + _ADDED_AT_ONCE]
+            )
+            written += await self._records.add(*records)
+        for key, payment in payments.items():
+            if key in stored and stored[key].value != payment:
+                written.append(
+                    await self._records.change(stored[key], payment, expires_ms=expires_ms) is not None
+                )
+        if not all(written):
+            raise Problem("unavailable").retry_after(1)
+
+
+def _subject(day: str) -> str:
+    return "bank-day." + "-".join(map(str, unordered_day(day)))
+
+
+def _digest(text: str) -> str:
+    return blake2b(text.encode(), digest_size=_DIGEST_BYTES).hexdigest() if text else ""

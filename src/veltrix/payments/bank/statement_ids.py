@@ -1,0 +1,107 @@
+"""The ids under which the payments of a bank statement are recorded, or kept as questions.
+
+Releases up to 0.7.0 derive them from an event, the payment's references (or else its sender), amount and day,
+and its position among the payments of a file that have these in common. A payment gets the first position
+that is free, so these releases recognize it after a rollback. Which payment has which id is in `SeenPayment`;
+an id that is used but not claimed there is one of an earlier release.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable
+from hashlib import blake2b
+from itertools import count
+from typing import NamedTuple
+
+from veltrix.domain.identifiers import command_id
+from veltrix.domain.outcomes import Decision, Outcome
+from veltrix.payments.bank.statement_history import SeenPayment, unordered_day
+from veltrix.payments.bank.statements.reader import StatementPayment
+from veltrix.payments.bank.unmatched_payments import QuestionIndex, question_id
+from veltrix.ports.queries import Queries
+
+
+class IdGroup(NamedTuple):
+    """What the payments that compete for the same ids have in common. `registration` is the one that their
+    reference names, if any."""
+
+    event: str
+    registration: str
+    traits: tuple[object, ...]
+
+    @classmethod
+    def of(cls, payment: StatementPayment, event: str, registration: str = "") -> IdGroup:
+        subject = tuple(payment.references.get(event, ())) or payment.sender
+        return cls(
+            event, registration, (subject, payment.amount_minor, payment.currency, unordered_day(payment.day))
+        )
+
+
+class PaymentIds(NamedTuple):
+    """The ids of one position in a group. `command` is empty without a registration."""
+
+    command: str
+    question: str
+
+
+class IdAllocator:
+    """For the import of one file, while it holds the organizer's lock."""
+
+    def __init__(
+        self, queries: Queries, organizer: str, seen: Iterable[SeenPayment], questions: QuestionIndex
+    ) -> None:
+        self._queries = queries
+        self._organizer = organizer
+        self._questions = questions
+        self._claimed = {
+            claimed for payment in seen for claimed in (payment.command, *payment.questions) if claimed
+        }
+        self._decisions: dict[str, Decision | None] = {"": None}
+        self._last_position: dict[IdGroup, int] = defaultdict(int)
+
+    async def decision(self, command: str) -> Decision | None:
+        if command not in self._decisions:
+            decided = await self._queries.decision(command)
+            self._decisions[command] = None if decided is None else decided[0]
+        return self._decisions[command]
+
+    async def is_recorded(self, command: str) -> bool:
+        decision = await self.decision(command)
+        return decision is not None and decision.outcome is Outcome.ACCEPTED
+
+    def command_id(self, group: IdGroup, key: str) -> str:
+        return command_id((self._organizer, "bank payment", group.event, group.registration, key))
+
+    def at(self, group: IdGroup, position: int) -> PaymentIds:
+        key = blake2b(repr((group.traits, position)).encode(), digest_size=16).hexdigest()
+        return PaymentIds(
+            self.command_id(group, key) if group.registration else "", question_id(group.event, key)
+        )
+
+    async def of_earlier_releases(self, group: IdGroup, rows: int) -> list[PaymentIds]:
+        """The ids under which earlier releases recorded or asked about payments. The first `rows` positions
+        are searched even if one is free."""
+        unclaimed = list[PaymentIds]()
+        for position in count(1):
+            ids = self.at(group, position)
+            if not self._claimed.isdisjoint(ids):
+                continue
+            if ids.question in self._questions or await self.is_recorded(ids.command):
+                unclaimed.append(ids)
+            elif position >= rows and await self.decision(ids.command) is None:
+                break
+        return unclaimed
+
+    async def reserve(self, group: IdGroup) -> PaymentIds:
+        """The first ids that are neither claimed nor used."""
+        while True:
+            self._last_position[group] += 1
+            ids = self.at(group, self._last_position[group])
+            if (
+                self._claimed.isdisjoint(ids)
+                and ids.question not in self._questions
+                and await self.decision(ids.command) is None
+            ):
+                self._claimed.update(filter(None, ids))
+                return ids

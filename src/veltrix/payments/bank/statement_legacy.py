@@ -1,0 +1,113 @@
+"""Recognizes the payments that releases up to 0.7.0 imported.
+
+Those left only ids, which different transfers can share (see `statement_ids.py`). A payment claims such an id
+unless something suggests that it is another transfer; then the organizer is asked.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Sequence
+
+from veltrix.formatting.formats import local_day
+from veltrix.payments.bank.statement_history import iban_of
+from veltrix.payments.bank.statement_ids import IdAllocator, IdGroup, PaymentIds
+from veltrix.payments.bank.statement_plan import Plan, run_concurrently
+from veltrix.payments.bank.statement_scope import StatementScope
+from veltrix.payments.bank.unmatched_payments import QuestionIndex, UnmatchedPaymentStore
+from veltrix.records.refund_accounts import RefundAccountStore
+
+
+class LegacyImports:
+    """For the import of one file."""
+
+    def __init__(
+        self,
+        store: UnmatchedPaymentStore,
+        refund_accounts: RefundAccountStore,
+        scope: StatementScope,
+        questions: QuestionIndex,
+        ids: IdAllocator,
+        now_ms: int,
+    ) -> None:
+        self._store = store
+        self._refund_accounts = refund_accounts
+        self._scope = scope
+        self._questions = questions
+        self._ids = ids
+        self._now_ms = now_ms
+
+    async def recognize(self, plans: Sequence[Plan]) -> None:
+        """Add the ids that these payments claim to their `seen`, or make them `doubtful`."""
+        await run_concurrently(self._claim_old_key, plans)
+        events = [event for event in sorted(self._questions.legacy_events) if self._scope.includes(event)]
+        groups: dict[IdGroup, list[Plan]] = defaultdict(list)
+        for plan in plans:
+            if not await self._ids.is_recorded(plan.seen.command):
+                for group in self._groups_of(plan, events):
+                    groups[group].append(plan)
+        await run_concurrently(lambda group: self._claim_ids(group, groups[group]), groups)
+
+    def _groups_of(self, plan: Plan, events_with_questions: Sequence[str]) -> list[IdGroup]:
+        """A payment without a match was a question in each event to which its file was sent."""
+        if plan.matches:
+            named = {match.named.event: match.named.id for match in reversed(plan.matches)}
+            return [IdGroup.of(plan.payment, event, registration) for event, registration in named.items()]
+        groups = (IdGroup.of(plan.payment, event) for event in events_with_questions)
+        return [group for group in groups if self._ids.at(group, 1).question in self._questions]
+
+    async def _claim_old_key(self, plan: Plan) -> None:
+        """The keys of releases before 0.2 cover the whole row, so they leave no doubt."""
+        for match in plan.matches:
+            group = IdGroup.of(plan.payment, match.named.event, match.named.id)
+            for key in plan.payment.old_keys:
+                if await self._ids.is_recorded(command := self._ids.command_id(group, key)):
+                    plan.seen.command = command
+
+    async def _claim_ids(self, group: IdGroup, plans: list[Plan]) -> None:
+        unclaimed = await self._ids.of_earlier_releases(group, len(plans))
+        waiting = [ids for ids in unclaimed if ids.question in self._questions.open]
+        settled = [ids for ids in unclaimed if ids.question not in self._questions.open]
+        others = await self._claim_open_questions(plans, waiting)
+        if not others or (not settled and len(plans) - len(others) == len(waiting)):
+            return
+        if len(others) > len(settled) or await self._may_be_new(group, others, settled):
+            for plan in others:
+                plan.doubtful = True
+            return
+        for plan, ids in zip(others, settled, strict=False):
+            if await self._ids.is_recorded(ids.command):
+                plan.seen.command = ids.command
+            else:
+                plan.seen.questions += (ids.question,)
+
+    async def _claim_open_questions(self, plans: list[Plan], waiting: list[PaymentIds]) -> list[Plan]:
+        """An open question has the whole row. Returns the plans that equal none."""
+        records, others = [self._questions.open[ids.question] for ids in waiting], list[Plan]()
+        by_row = defaultdict(list)
+        for record, payer in zip(records, await self._store.payers(records), strict=True):
+            by_row[record.value.day, payer].append(record.id)
+        for plan in plans:
+            if equal := by_row.get((plan.payment.day, plan.payer)):
+                plan.seen.questions += (equal.pop(0),)
+            else:
+                others.append(plan)
+        return others
+
+    async def _may_be_new(self, group: IdGroup, plans: list[Plan], settled: list[PaymentIds]) -> bool:
+        """Whether more money is expected, or a payment has another account or a later day than is possible
+        for those that were recorded."""
+        match = next((match for match in plans[0].matches if match.named.id == group.registration), None)
+        if match is None:
+            return False
+        if match.balance.due_minor:
+            return True
+        ibans = {iban_of(plan.payment) for plan in plans} - {""}
+        account = await self._refund_accounts.get(self._scope.organizer, match.named)
+        if ibans and account is not None and account.iban not in ibans:
+            return True
+        decisions = [decision for ids in settled if (decision := await self._ids.decision(ids.command))]
+        recorded_ms = max((decision.log_time_ms for decision in decisions), default=self._now_ms)
+        zone = self._scope.events[group.event].spec.time_zone
+        recorded_day, today = (local_day(at_ms, zone).isoformat() for at_ms in (recorded_ms, self._now_ms))
+        return any(recorded_day < plan.payment.day <= today for plan in plans)

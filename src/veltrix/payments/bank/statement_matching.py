@@ -1,0 +1,159 @@
+"""Finds the registrations that the payments of a bank statement may be for: by their references, or among all
+that have an amount due."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict
+from collections.abc import AsyncIterator, Iterable
+from dataclasses import dataclass
+from typing import Final
+
+from msgspec import UNSET
+
+from veltrix.commands.booked_occurrences import BookingLookup
+from veltrix.commands.event_cache import EventCache
+from veltrix.domain import limits
+from veltrix.domain.event import EventStatus
+from veltrix.domain.registration import PaymentState, Registration, RegistrationStatus
+from veltrix.formatting.name_matching import phonetic_key
+from veltrix.payments.bank.booking_payments import BookingTransferAllocator
+from veltrix.payments.bank.match_suggestions import Debtor, DebtorIndex, owes_minor
+from veltrix.payments.bank.statement_scope import StatementScope, currency_of
+from veltrix.payments.bank.statements.reader import StatementPayment
+from veltrix.ports.queries import Filter, Queries
+from veltrix.ports.vault import Vault
+from veltrix.registrations.transfers import follow_transfers
+from veltrix.schemas.personal_data import decrypt_registrations
+from veltrix.web.problems import Problem
+
+_DECRYPTED_AT_ONCE: Final = 64
+
+
+@dataclass(slots=True, eq=False)
+class Balance:
+    """What is due for a registration, the rest of its booking, and the tickets that were transferred from it.
+    Earlier payments of the same file count as recorded. `manual_amounts` were perhaps recorded by hand."""
+
+    registrations: list[str]
+    due_minor: int
+    paid_minor: int
+    manual_amounts: set[int]
+
+
+@dataclass(frozen=True, slots=True)
+class Match:
+    """A reference is that of the registration `named`. Its money is for `current`, which is another one after
+    a rebooking."""
+
+    named: Registration
+    current: Registration
+    balance: Balance
+
+
+@dataclass(frozen=True, slots=True)
+class ReferenceMatches:
+    """By event and ticket number: the matches in the scope, and the current event of those outside it."""
+
+    own: dict[tuple[str, int], Match]
+    elsewhere: dict[tuple[str, int], str]
+
+
+class PaymentMatcher:
+    def __init__(
+        self,
+        queries: Queries,
+        vault: Vault,
+        event_cache: EventCache,
+        bookings: BookingLookup,
+        allocator: BookingTransferAllocator,
+    ) -> None:
+        self._queries = queries
+        self._vault = vault
+        self._event_cache = event_cache
+        self._bookings = bookings
+        self._allocator = allocator
+
+    async def match(self, scope: StatementScope, payments: Iterable[StatementPayment]) -> ReferenceMatches:
+        """Reads the registrations of each event that has a reference once."""
+        tickets: dict[str, set[int]] = defaultdict(set)
+        for payment in payments:
+            for event, numbers in payment.references.items():
+                tickets[event].update(numbers)
+        matches, balances = ReferenceMatches({}, {}), dict[str, Balance]()
+        for event, missing in tickets.items():
+            async for named in self._with_first_tickets(event, missing):
+                current = await self._bookings.current_registration(scope.organizer, named.id) or named
+                if not scope.key.sees(current.event) or not any(map(scope.includes, (event, current.event))):
+                    matches.elsewhere[event, named.seats[0].number] = current.event
+                    continue
+                if current.id not in balances:
+                    balance = await self._balance(scope, current)
+                    balances |= dict.fromkeys(balance.registrations, balance)
+                matches.own[event, named.seats[0].number] = Match(named, current, balances[current.id])
+        return matches
+
+    async def debtors(self, scope: StatementScope, excluded: Iterable[str]) -> dict[str, DebtorIndex]:
+        """The registrations in the scope that have an amount due or expired unpaid, by currency. A booking is
+        represented by its first occurrence."""
+        debtors, skipped = defaultdict[str, list[Debtor]](list), set(excluded)
+        for event in sorted(scope.own_events(), key=lambda event: event.spec.starts_ms()):
+            if not scope.event and (event.spec.payment is None or event.status is EventStatus.CANCELLED):
+                continue
+            for wanted in (
+                Filter(event.id, payments=frozenset({PaymentState.DUE})),
+                Filter(event.id, statuses=frozenset({RegistrationStatus.EXPIRED})),
+            ):
+                async for page in self._pages(wanted, _DECRYPTED_AT_ONCE):
+                    debtors[currency_of(event)] += await self._debtors_among(scope, page, skipped)
+        return {currency: DebtorIndex(some) for currency, some in debtors.items()}
+
+    async def _debtors_among(
+        self, scope: StatementScope, registrations: list[Registration], skipped: set[str]
+    ) -> list[Debtor]:
+        debtors, decrypted = list[Debtor](), await decrypt_registrations(self._vault, registrations)
+        for registration, data in zip(registrations, decrypted, strict=True):
+            if registration.id in skipped:
+                continue
+            skipped.update(await self._paid_together(scope, registration))
+            if due_minor := await self._allocator.owes_minor(scope.key, registration):
+                name = "" if data.person is None else data.person.name
+                debtors.append(Debtor(registration, due_minor, frozenset(phonetic_key(name).split())))
+        return debtors
+
+    async def _with_first_tickets(self, event: str, numbers: set[int]) -> AsyncIterator[Registration]:
+        missing = set(numbers)
+        async for page in self._pages(Filter(event), limits.PAGE_MAX_ROWS):
+            for registration in page:
+                if registration.seats and registration.seats[0].number in missing:
+                    missing.remove(registration.seats[0].number)
+                    yield registration
+            if not missing:
+                return
+
+    async def _pages(self, wanted: Filter, size: int) -> AsyncIterator[list[Registration]]:
+        after = -1
+        while page := await self._queries.registrations(wanted, after, size):
+            try:
+                await self._event_cache.find(wanted.event)
+            except Problem:  # its keys were destroyed after the retention period
+                return
+            yield page
+            after = page[-1].arrival
+            await asyncio.sleep(0)
+
+    async def _balance(self, scope: StatementScope, registration: Registration) -> Balance:
+        transferred = await follow_transfers(self._queries, registration)
+        return Balance(
+            await self._paid_together(scope, registration),
+            await self._allocator.owes_minor(scope.key, registration) + sum(map(owes_minor, transferred)),
+            0 if registration.payment is UNSET else registration.payment.paid_minor,
+            await self._allocator.amounts_by_hand(scope.key, registration),
+        )
+
+    async def _paid_together(self, scope: StatementScope, registration: Registration) -> list[str]:
+        """The ids of the registrations among which the allocator splits a payment for this one."""
+        occurrences = await self._bookings.occurrences_of(registration)
+        if not all(scope.key.sees(occurrence.event.id) for occurrence in occurrences):
+            return [registration.id]
+        return [occurrence.registration.id for occurrence in occurrences]

@@ -1,0 +1,278 @@
+"""API operations that import bank statements, each for one event and for all.
+
+A table whose columns are not recognized is uploaded first. It is stored encrypted for a day, and imported
+once the organizer has mapped its columns.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Iterator
+from typing import Annotated, Final, Literal
+
+import msgspec
+from msgspec import Meta
+
+from veltrix.commands.event_cache import EventCache
+from veltrix.commands.settings import LiveSettings
+from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
+from veltrix.jobs.files import ANY_EVENT, StoredFile, TemporaryFiles, event_files_subject
+from veltrix.payments.bank.statement_import import StatementImporter, StatementReader
+from veltrix.payments.bank.statement_report import BankReport
+from veltrix.payments.bank.statement_scope import EventScope, StatementScope, event_scope, statement_scope
+from veltrix.payments.bank.statements.columns import StatementField
+from veltrix.ports.access import Scope
+from veltrix.ports.registration import Ports
+from veltrix.records.store import RecordStore
+from veltrix.spreadsheets.reader_protocol import FileOverview, SeenColumn
+from veltrix.spreadsheets.xlsx_export import XLSX
+from veltrix.web.disconnects import cancel_on_disconnect
+from veltrix.web.operations import ORGANIZER, BodySchema, Operation, QueryParam
+from veltrix.web.problems import FieldFault, Problem, invalid_body, invalid_query
+from veltrix.web.requests import HttpRequest, HttpResponse, json_response, require_media_type
+
+_MEDIA_TYPES: Final = (
+    *("text/csv", XLSX, "application/vnd.ms-excel", "application/octet-stream"),
+    *("text/plain", "application/xml", "text/xml", "application/zip"),
+)
+_UPLOAD_PREFIX: Final = "pay_"
+_BODY_TIMEOUT_S: Final = 600.0
+_SIGNS: Final = {"": "", "point": ".", "comma": ","}
+_MONEY: Final = (StatementField.AMOUNT, StatementField.CREDIT)
+_SEVERAL: Final = (StatementField.TEXT, StatementField.PAYER)
+
+
+class BankUploadOut(msgspec.Struct):
+    """An uploaded bank file. Each column has some of its cells, and the `field` that it probably is.
+
+    `fields` are all that a column can be. `amount` is negative for money that went out, or has a `direction`
+    beside it; `credit` and `debit` are columns for what came in and went out.
+    """
+
+    id: str
+    rows: int
+    columns: list[SeenColumn]
+    fields: list[str]
+
+
+class BankColumns(msgspec.Struct, forbid_unknown_fields=True):
+    """What the columns of a bank file are, by their letters. Others are ignored.
+
+    `decimal` is the sign before the cents, if the file does not tell it. With `dry_run`, nothing is recorded.
+    """
+
+    columns: Annotated[
+        dict[Annotated[str, Meta(pattern="^[A-Z]{1,3}$")], Annotated[str, Meta(max_length=20)]],
+        Meta(min_length=1, max_length=limits.SPREADSHEET_COLUMNS_MAX),
+    ]
+    decimal: Literal["", "point", "comma"] = ""
+    dry_run: bool = False
+
+
+class _Upload(msgspec.Struct):
+    file: StoredFile
+    seen: FileOverview
+
+
+_decoder = msgspec.json.Decoder(BankColumns)
+_DRY_RUN: Final = QueryParam(
+    "dry_run",
+    "`true`: only say what would happen.",
+    {"type": "string", "enum": ["false", "true"], "default": "false"},
+)
+_FILE: Final = tuple(BodySchema(None, media_type, "The bank statement") for media_type in _MEDIA_TYPES)
+_CHOICE: Final = (BodySchema(BankColumns, example={"columns": {"A": "day", "B": "text", "C": "amount"}}),)
+_REPORT: Final = BodySchema(BankReport, meaning="What became of each row")
+_COLUMNS: Final = BodySchema(BankUploadOut, meaning="The file's columns")
+
+
+class StatementOperations:
+    def __init__(
+        self,
+        ports: Ports,
+        settings: LiveSettings,
+        signer: Signer,
+        event_cache: EventCache,
+        files: TemporaryFiles,
+        reader: StatementReader,
+        importer: StatementImporter,
+    ) -> None:
+        self._ports = ports
+        self._settings = settings
+        self._event_cache = event_cache
+        self._files = files
+        self._reader = reader
+        self._importer = importer
+        self._uploads = RecordStore(ports.documents, signer, ports.entropy, "bank-file", _Upload)
+
+    @Operation(
+        "POST",
+        "/v1/bank-statements",
+        "importBankStatement",
+        "Record the payments in a bank statement, for all events",
+        ORGANIZER,
+        "As your bank exports it: CSV, CAMT, MT940, a workbook, or a ZIP archive of these. Payments are"
+        " matched by their reference. What is not clear waits for your decision. Sending the same or an"
+        " overlapping file again records nothing twice.",
+        scope=Scope.WRITE,
+        by_event=True,
+        query=(_DRY_RUN,),
+        body=_FILE,
+        answers={200: _REPORT},
+        problems=("unknown_event", "upgrade_in_progress"),
+    )
+    @Operation(
+        "POST",
+        "/v1/events/{event}/payments",
+        "importPayments",
+        "Record the payments in a bank statement, for one event",
+        ORGANIZER,
+        "Like `importBankStatement`. Payments for other events are only reported.",
+        scope=Scope.WRITE,
+        query=(_DRY_RUN,),
+        body=_FILE,
+        answers={200: _REPORT},
+        problems=("unknown_event", "upgrade_in_progress"),
+    )
+    async def import_statement(self, request: HttpRequest) -> HttpResponse:
+        require_media_type(request.headers.get(b"content-type"), _MEDIA_TYPES)
+        dry_run = request.query("dry_run").get("dry_run", "false")
+        if dry_run not in ("false", "true"):
+            raise invalid_query("dry_run", "wrong_value", expected="false, true")
+        scope = await self._scope(request)
+        raw = await request.body(self._settings.current.import_max_bytes)
+        statement = await cancel_on_disconnect(request, self._reader.read(raw, scope))
+        return json_response(await self._importer.run(request, scope, statement, dry_run=dry_run == "true"))
+
+    @Operation(
+        "POST",
+        "/v1/bank-statements/uploads",
+        "uploadBankStatement",
+        "Upload a bank statement to say what its columns are",
+        ORGANIZER,
+        "For tables in which `importBankStatement` does not find the amounts. Nothing is recorded before"
+        " `importUploadedBankStatement`. The file is deleted after a day.",
+        scope=Scope.WRITE,
+        by_event=True,
+        body=_FILE,
+        answers={201: _COLUMNS},
+        problems=("unknown_event",),
+    )
+    @Operation(
+        "POST",
+        "/v1/events/{event}/payments/uploads",
+        "uploadPayments",
+        "Upload a bank statement for one event to say what its columns are",
+        ORGANIZER,
+        "Like `uploadBankStatement`. Nothing is recorded before `recordUploadedPayments`.",
+        scope=Scope.WRITE,
+        body=_FILE,
+        answers={201: _COLUMNS},
+        problems=("unknown_event",),
+    )
+    async def upload(self, request: HttpRequest) -> HttpResponse:
+        media_type = require_media_type(request.headers.get(b"content-type"), _MEDIA_TYPES)
+        scope = await self._scope(request)
+        raw = await request.body(self._settings.current.import_max_bytes, _BODY_TIMEOUT_S)
+        overview = await cancel_on_disconnect(request, self._reader.read_columns(raw, scope))
+
+        async def content() -> AsyncIterator[bytes]:
+            yield raw
+
+        event = scope.event or ANY_EVENT
+        file = await self._files.write(scope.organizer, event, "payments", media_type, content())
+        upload = _UPLOAD_PREFIX + self._ports.entropy.token(16).hex()
+        record = self._uploads.new(
+            scope.organizer, upload, _Upload(file, overview), self._ports.clock.now_ms(),
+            event=event, about=event_files_subject(event), expires_ms=file.expires_ms,
+        )  # fmt: skip
+        await self._uploads.add(record)
+        path = f"/v1/events/{event}/payments/uploads" if scope.event else "/v1/bank-statements/uploads"
+        return json_response(_upload_out(upload, overview), 201, [(b"location", f"{path}/{upload}".encode())])
+
+    @Operation(
+        "GET",
+        "/v1/bank-statements/uploads/{upload}",
+        "getUploadedBankStatement",
+        "Read the columns of an uploaded bank statement",
+        ORGANIZER,
+        scope=Scope.WRITE,
+        by_event=True,
+        answers={200: _COLUMNS},
+        problems=("unknown_file",),
+    )
+    @Operation(
+        "GET",
+        "/v1/events/{event}/payments/uploads/{upload}",
+        "getUploadedPayments",
+        "Read the columns of a bank statement that was uploaded for one event",
+        ORGANIZER,
+        scope=Scope.WRITE,
+        answers={200: _COLUMNS},
+        problems=("unknown_event", "unknown_file"),
+    )
+    async def read_upload(self, request: HttpRequest) -> HttpResponse:
+        upload = await self._find_upload(request, await event_scope(self._event_cache, request))
+        return json_response(_upload_out(request.params["upload"], upload.seen))
+
+    @Operation(
+        "POST",
+        "/v1/bank-statements/uploads/{upload}/record",
+        "importUploadedBankStatement",
+        "Record the payments in an uploaded bank statement",
+        ORGANIZER,
+        "Like `importBankStatement`, with the columns that you choose.",
+        scope=Scope.WRITE,
+        by_event=True,
+        body=_CHOICE,
+        answers={200: _REPORT},
+        problems=("unknown_event", "unknown_file", "upgrade_in_progress"),
+    )
+    @Operation(
+        "POST",
+        "/v1/events/{event}/payments/uploads/{upload}/record",
+        "recordUploadedPayments",
+        "Record the payments in a bank statement that was uploaded for one event",
+        ORGANIZER,
+        "Like `importPayments`, with the columns that you choose.",
+        scope=Scope.WRITE,
+        body=_CHOICE,
+        answers={200: _REPORT},
+        problems=("unknown_event", "unknown_file", "upgrade_in_progress"),
+    )
+    async def import_upload(self, request: HttpRequest) -> HttpResponse:
+        body = await request.json(_decoder, self._settings.current.body_max_bytes)
+        scope = await self._scope(request)
+        upload = await self._find_upload(request, scope)
+        if faults := list(_faults(body)):
+            raise invalid_body(*faults)
+        raw = b"".join([part async for part in self._files.read(scope.organizer, upload.file)])
+        reading = self._reader.read(raw, scope, body.columns, _SIGNS[body.decimal])
+        statement = await cancel_on_disconnect(request, reading)
+        return json_response(await self._importer.run(request, scope, statement, dry_run=body.dry_run))
+
+    async def _scope(self, request: HttpRequest) -> StatementScope:
+        return await statement_scope(self._ports.queries, await event_scope(self._event_cache, request))
+
+    async def _find_upload(self, request: HttpRequest, scope: EventScope) -> _Upload:
+        """Raises `Problem` unknown_file."""
+        record = await self._uploads.get(scope.organizer, request.params["upload"])
+        if record is None or record.document.event != (scope.event or ANY_EVENT):
+            raise Problem("unknown_file")
+        return record.value
+
+
+def _upload_out(upload: str, overview: FileOverview) -> BankUploadOut:
+    return BankUploadOut(upload, overview.rows, overview.columns, [field.value for field in StatementField])
+
+
+def _faults(body: BankColumns) -> Iterator[FieldFault]:
+    """What is wrong with the chosen columns."""
+    known, chosen = [field.value for field in StatementField], list(body.columns.values())
+    for column, field in body.columns.items():
+        if field not in known:
+            yield FieldFault(f"/columns/{column}", "wrong_value", {"expected": ", ".join(known)})
+        elif chosen.count(field) > 1 and field not in _SEVERAL:
+            yield FieldFault(f"/columns/{column}", "twice")
+    if not set(_MONEY) & set(chosen):
+        yield FieldFault("/amount", "not_chosen")

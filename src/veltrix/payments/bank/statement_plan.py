@@ -1,0 +1,86 @@
+"""What an import does with one payment of a bank statement."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Iterable
+from dataclasses import dataclass, field
+from enum import Enum, auto
+from typing import Final, TypeVar
+
+from veltrix.payments.bank.match_suggestions import MatchSuggestion
+from veltrix.payments.bank.statement_history import SeenPayment
+from veltrix.payments.bank.statement_matching import Balance, Match
+from veltrix.payments.bank.statements.reader import StatementPayment
+from veltrix.payments.bank.unmatched_payments import BankPayerDetails, Reason
+
+T = TypeVar("T")
+_WORKERS: Final = 64
+
+
+class Action(Enum):
+    """`WAIT`: the organizer was asked before, and has not answered."""
+
+    RECORD = auto()
+    ASK = auto()
+    WAIT = auto()
+    KNOWN = auto()
+    OTHER_EVENT = auto()
+
+
+@dataclass(slots=True)
+class Plan:
+    """A payment is to be recorded until a step of the planner finds a reason against it.
+
+    `other_event` is outside the scope and has one of its references. `partial`: only a part of it is for
+    `matches`. `doubtful`: it may be a transfer that was imported before. The last four fields are about its
+    question; `question` is the id, which is empty if too many wait already, and `home` the event that lists
+    it.
+    """
+
+    payment: StatementPayment
+    seen: SeenPayment
+    matches: list[Match]
+    other_event: str
+    action: Action = Action.RECORD
+    partial: bool = False
+    doubtful: bool = False
+    reason: Reason | None = None
+    suggestion: MatchSuggestion = field(default_factory=MatchSuggestion)
+    question: str = ""
+    home: str = ""
+
+    @property
+    def targets(self) -> list[Match]:
+        """One match for each balance: the references of a booking or a rebooking lead to the same one."""
+        by_balance: dict[Balance, Match] = {}
+        for match in self.matches:
+            by_balance.setdefault(match.balance, match)
+        return list(by_balance.values())
+
+    @property
+    def payer(self) -> BankPayerDetails:
+        return BankPayerDetails(self.payment.text, self.payment.payer, self.payment.account)
+
+
+def plans_to(action: Action, plans: Iterable[Plan]) -> list[Plan]:
+    return [plan for plan in plans if plan.action is action]
+
+
+async def run_concurrently(work: Callable[[T], Awaitable[None]], items: Iterable[T]) -> None:
+    """Work on several items at a time. After an error no more are begun, and the first error is raised once
+    the others have ended."""
+    remaining, errors = iter(items), list[Exception]()
+
+    async def worker() -> None:
+        for item in remaining:
+            if errors:
+                return
+            try:
+                await work(item)
+            except Exception as error:
+                errors.append(error)
+
+    await asyncio.gather(*(worker() for _ in range(_WORKERS)))
+    if errors:
+        raise errors[0]

@@ -1,0 +1,235 @@
+"""Decides what to do with each payment of a bank statement, and changes nothing.
+
+A payment whose row was imported before is known, or still waits for the organizer. A new one is recorded if
+its reference and amount leave no doubt, and it resembles no payment of another file. The organizer is asked
+about all others.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Mapping, Sequence
+from copy import copy
+from dataclasses import dataclass
+
+from veltrix.domain import limits
+from veltrix.domain.money.payment_reference import event_key
+from veltrix.payments.bank.match_suggestions import DebtorIndex, MatchSuggestion, split_amount
+from veltrix.payments.bank.statement_history import SeenPayment, SeenPaymentStore, SimilarPayments
+from veltrix.payments.bank.statement_ids import IdAllocator, IdGroup
+from veltrix.payments.bank.statement_legacy import LegacyImports
+from veltrix.payments.bank.statement_matching import PaymentMatcher, ReferenceMatches
+from veltrix.payments.bank.statement_plan import Action, Plan, plans_to, run_concurrently
+from veltrix.payments.bank.statement_scope import StatementScope, currency_of
+from veltrix.payments.bank.statements.reader import StatementPayment
+from veltrix.payments.bank.unmatched_payments import QuestionIndex, Reason, UnmatchedPaymentStore, events_of
+from veltrix.ports.queries import Queries
+from veltrix.ports.system import Clock
+from veltrix.records.refund_accounts import RefundAccountStore
+from veltrix.records.store import Record
+
+
+@dataclass(frozen=True, slots=True)
+class StatementPlan:
+    """A plan for each payment, in the file's order, and the stored records that they are based on."""
+
+    plans: list[Plan]
+    history: dict[str, Record[SeenPayment]]
+    questions: QuestionIndex
+
+
+class StatementPlanner:
+    def __init__(
+        self,
+        queries: Queries,
+        clock: Clock,
+        matcher: PaymentMatcher,
+        history: SeenPaymentStore,
+        questions: UnmatchedPaymentStore,
+        refund_accounts: RefundAccountStore,
+    ) -> None:
+        self._queries = queries
+        self._clock = clock
+        self._matcher = matcher
+        self._history = history
+        self._questions = questions
+        self._refund_accounts = refund_accounts
+
+    async def plan(self, scope: StatementScope, payments: Sequence[StatementPayment]) -> StatementPlan:
+        history = await self._history.around(scope.organizer, {payment.day for payment in payments})
+        questions = await self._questions.index(scope.organizer)
+        matches = await self._matcher.match(scope, payments)
+        ids = IdAllocator(
+            self._queries, scope.organizer, (record.value for record in history.values()), questions
+        )
+        legacy = LegacyImports(
+            self._questions, self._refund_accounts, scope, questions, ids, self._clock.now_ms()
+        )
+        plans = [_new_plan(payment, history.get(payment.key), matches) for payment in payments]
+
+        async def recognize(plan: Plan) -> None:
+            if await ids.is_recorded(plan.seen.command):
+                plan.action = Action.KNOWN
+            else:
+                _apply_questions(plan, scope, questions)
+
+        await run_concurrently(recognize, plans_to(Action.RECORD, plans))
+        await legacy.recognize(plans_to(Action.RECORD, plans))
+        await run_concurrently(recognize, plans_to(Action.RECORD, plans))
+        _doubt_similar(plans, history)
+        currencies = {scope.currency, *map(currency_of, scope.own_events())}
+        for plan in plans_to(Action.RECORD, plans):
+            _judge(plan, scope, currencies)
+        await self._suggest(scope, plans, questions)
+        await _reserve_ids(plans, ids, questions)
+        return StatementPlan(plans, history, questions)
+
+    async def _suggest(self, scope: StatementScope, plans: Sequence[Plan], questions: QuestionIndex) -> None:
+        """Give each new question its suggestion and home. Registrations that references in the file name are
+        not suggested for other payments."""
+        unclear, debtors = plans_to(Action.ASK, plans), dict[str, DebtorIndex]()
+        if any(not plan.matches for plan in unclear):
+            balances = {match.balance for plan in plans for match in plan.matches}
+            named = (registration for balance in balances for registration in balance.registrations)
+            debtors = await self._matcher.debtors(scope, named)
+        for plan in unclear:
+            payment, plan.home = plan.payment, scope.home
+            if plan.matches:
+                plan.home = plan.matches[0].current.event
+                if plan.reason is not Reason.OTHER_CURRENCY:
+                    plan.suggestion = _suggest_by_reference(plan)
+            elif index := debtors.get(payment.currency):
+                suggestion = index.suggest(payment.amount_minor, f"{payment.payer} {payment.text}")
+                if suggestion.parts and not questions.is_settled(plan.seen.questions, suggestion.event):
+                    plan.suggestion, plan.home = suggestion, suggestion.event
+
+
+def _new_plan(
+    payment: StatementPayment, stored: Record[SeenPayment] | None, matches: ReferenceMatches
+) -> Plan:
+    tickets = [(event, number) for event, numbers in payment.references.items() for number in numbers]
+    own = [matches.own[ticket] for ticket in tickets if ticket in matches.own]
+    # Two events can have the same references. Then the one in the scope is meant.
+    own_keys = {event_key(match.named.event) for match in own}
+    others = (
+        ticket for ticket in tickets if ticket in matches.elsewhere and event_key(ticket[0]) not in own_keys
+    )
+    other_event = next((matches.elsewhere[ticket] for ticket in others), "")
+    return Plan(
+        payment,
+        SeenPayment.of(payment) if stored is None else copy(stored.value),
+        own,
+        other_event,
+        Action.OTHER_EVENT if other_event and not own else Action.RECORD,
+        partial=bool(other_event),
+    )
+
+
+def _apply_questions(plan: Plan, scope: StatementScope, questions: QuestionIndex) -> None:
+    """Drop the matches that the payment's earlier questions cover. Without a rest, it is known or waits."""
+    asked = plan.seen.questions
+    waiting = [questions.open[question] for question in asked if question in questions.open]
+    if plan.matches:
+        unsettled = {
+            match.named.event for match in plan.matches if not questions.is_settled(asked, match.named.event)
+        }
+        waiting = [record for record in waiting if unsettled & events_of(record)]
+        pending = unsettled.difference(*map(events_of, waiting))
+        if rest := [match for match in plan.matches if match.named.event in pending]:
+            plan.partial |= len(rest) < len(plan.matches)
+            plan.matches = rest
+            return
+    else:
+        waiting = [record for record in waiting if scope.includes(record.document.event)]
+        if not waiting and not questions.is_settled(asked, scope.home):
+            plan.doubtful |= questions.has_legacy_answer(asked)  # perhaps it was recorded for that event
+            return
+    if not waiting:
+        plan.action = Action.KNOWN
+        return
+    question = waiting[0].value
+    plan.action, plan.question, plan.home = Action.WAIT, waiting[0].id, waiting[0].document.event
+    plan.reason, plan.suggestion = question.reason, MatchSuggestion(tuple(question.suggestion), question.by)
+
+
+def _doubt_similar(plans: Sequence[Plan], history: Mapping[str, Record[SeenPayment]]) -> None:
+    """Compare new payments with those of earlier imports, and of earlier files in the same archive."""
+    similar, files = SimilarPayments(), defaultdict[int, dict[str, Plan]](dict)
+    for key, record in history.items():
+        similar.add(key, record.value)
+    for plan in plans:
+        for file in plan.payment.files:
+            files[file][plan.payment.key] = plan
+    for file, plans_by_key in sorted(files.items()):
+        new = [
+            plan for plan in plans_to(Action.RECORD, plans_by_key.values()) if plan.payment.files[0] == file
+        ]
+        for plan in new:
+            plan.doubtful |= similar.has_similar(plan.seen, plans_by_key)
+        for plan in new:
+            similar.add(plan.payment.key, plan.seen)
+
+
+def _judge(plan: Plan, scope: StatementScope, currencies: set[str]) -> None:
+    """Turn an unclear payment into a question. A clear one counts for the following ones."""
+    plan.reason = _reason_to_ask(plan, scope, currencies)
+    if plan.reason is not None:
+        plan.action = Action.ASK
+        return
+    balance = plan.matches[0].balance
+    balance.due_minor -= plan.payment.amount_minor
+    balance.paid_minor += plan.payment.amount_minor
+
+
+def _reason_to_ask(plan: Plan, scope: StatementScope, currencies: set[str]) -> Reason | None:
+    payment, targets = plan.payment, plan.targets
+    expected = [currency_of(scope.events[match.named.event]) for match in targets]
+    if payment.currency not in currencies or any(currency != payment.currency for currency in expected):
+        return Reason.OTHER_CURRENCY
+    if plan.doubtful:
+        return Reason.RECORDED_BEFORE
+    if len(targets) != 1 or plan.partial:
+        return Reason.SEVERAL_REFERENCES if targets else Reason.NO_REFERENCE
+    balance = targets[0].balance
+    missing_minor, total_minor = (
+        balance.due_minor - payment.amount_minor,
+        balance.due_minor + balance.paid_minor,
+    )
+    if payment.amount_minor in balance.manual_amounts:
+        return Reason.RECORDED_BEFORE
+    if missing_minor < 0:
+        return Reason.TOO_MUCH
+    return (
+        Reason.TOO_LITTLE
+        if 0 < missing_minor * 100 <= total_minor * (100 - limits.NEARLY_PAID_PERCENT)
+        else None
+    )
+
+
+def _suggest_by_reference(plan: Plan) -> MatchSuggestion:
+    due = [(match.current.id, match.balance.due_minor) for match in plan.targets]
+    amount_minor = plan.payment.amount_minor
+    if plan.partial:
+        amount_minor = min(amount_minor, sum(due_minor for _, due_minor in due))
+    return MatchSuggestion(split_amount(amount_minor, due), "reference", plan.home)
+
+
+async def _reserve_ids(plans: Sequence[Plan], ids: IdAllocator, questions: QuestionIndex) -> None:
+    """Give new commands and questions their ids. If an event would have too many questions, those with a
+    suggestion are kept first."""
+    waiting, kept = Counter(record.document.event for record in questions.open.values()), set[str]()
+    for plan in sorted(plans_to(Action.ASK, plans), key=lambda plan: not plan.suggestion.parts):
+        waiting[plan.home] += 1
+        if waiting[plan.home] <= limits.PAYMENT_QUESTIONS_MAX:
+            kept.add(plan.payment.key)
+    for plan in plans:
+        payment, seen, named = plan.payment, plan.seen, plan.matches[0].named if plan.matches else None
+        group = (
+            IdGroup.of(payment, plan.home) if named is None else IdGroup.of(payment, named.event, named.id)
+        )
+        if payment.key in kept:
+            plan.question = (await ids.reserve(group)).question
+            seen.questions += (plan.question,)
+        # An undecided command of an interrupted import is repeated; a refused one needs a new id.
+        elif plan.action is Action.RECORD and (not seen.command or await ids.decision(seen.command)):
+            seen.command = (await ids.reserve(group)).command

@@ -1,0 +1,120 @@
+"""Submits the commands for bank transfers, whether they come straight from a statement or from the
+organizer's answer about an unmatched payment."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+
+from veltrix.commands.event_cache import CachedEvent, EventCache
+from veltrix.commands.gateway import CommandGateway, DecidedCommand, QueuedCommand
+from veltrix.commands.submitter import CommandSubmitter
+from veltrix.domain import limits
+from veltrix.domain.commands import Actor, Command, Envelope, QuestionPayment, RecordPayment
+from veltrix.domain.identifiers import command_id
+from veltrix.domain.outcomes import Outcome
+from veltrix.domain.registration import MoneySource, Registration
+from veltrix.domain.rules_versions import MONEY_SOURCES
+from veltrix.payments.bank.booking_payments import BookingTransferAllocator
+from veltrix.payments.bank.unmatched_payments import BankPayerDetails, Part
+from veltrix.payments.operations import bank_day
+from veltrix.ports.queries import Queries
+from veltrix.ports.system import Clock
+from veltrix.web.problems import Problem
+from veltrix.web.requests import HttpRequest
+
+
+class BankTransferRecorder:
+    def __init__(
+        self,
+        queries: Queries,
+        clock: Clock,
+        event_cache: EventCache,
+        submitter: CommandSubmitter,
+        allocator: BookingTransferAllocator,
+    ) -> None:
+        self._queries = queries
+        self._clock = clock
+        self._event_cache = event_cache
+        self._submitter = submitter
+        self._allocator = allocator
+
+    async def require_rules(self, event: str) -> CachedEvent:
+        """The event, if bank transfers can be recorded for it. Raises `Problem` upgrade_in_progress."""
+        entry = await self._event_cache.find(event)
+        await self._submitter.rules.require(entry.partition, MONEY_SOURCES)
+        return entry
+
+    async def record(
+        self,
+        request: HttpRequest,
+        registration: Registration,
+        command: RecordPayment,
+        identity: str,
+        day: str,
+        payer: BankPayerDetails | None,
+    ) -> Registration | None:
+        """Record a payment under the command id `identity`, and remember the payer's account for refunds.
+        Returns the registration afterwards. Raises `Problem`, also if the payment is refused."""
+        key, entry = request.organizer_key, await self.require_rules(registration.event)
+        command = replace(
+            command, day=await bank_day(self._clock, self._submitter.rules, entry, registration, day)
+        )
+        if await self._allocator.record(key, registration, command, identity):
+            updated = await self._queries.registration(registration.id)
+        else:
+            await self._submitter.announcer.announce(key.organizer, registration, command)
+            settled = await decided(self._clock, self._submitter.gateway, request, entry, identity, command)
+            if settled.decision.outcome is not Outcome.ACCEPTED:
+                raise self._submitter.refused(request, settled)
+            updated = None if settled.own is None else settled.own.fact.registration
+        if payer is not None:
+            await self._allocator.learn_account(key, registration, payer)
+        return updated
+
+    async def mark(
+        self, request: HttpRequest, parts: Iterable[Part], question: str, *, answered: bool
+    ) -> None:
+        """Keep the seats of the suggested registrations held while a question is open, or no longer."""
+        state = "answered" if answered else "open"
+        for part in parts:
+            if (registration := await self._queries.registration(part.registration)) is None:
+                continue
+            entry = await self.require_rules(registration.event)
+            identity = command_id(
+                (
+                    entry.event.organizer,
+                    "payment question",
+                    entry.event.id,
+                    registration.id,
+                    f"{question}/{state}",
+                )
+            )
+            command = QuestionPayment(registration.id, question, answered)
+            await decided(self._clock, self._submitter.gateway, request, entry, identity, command)
+
+
+def transfer_command(registration: Registration, amount_minor: int, key: str) -> RecordPayment:
+    """The reference is made of the hash `key`, because the bank's text has the payer's name."""
+    return RecordPayment(
+        registration.id, registration.person, amount_minor, f"bank {key[:12]}", MoneySource.TRANSFER
+    )
+
+
+async def decided(
+    clock: Clock,
+    gateway: CommandGateway,
+    request: HttpRequest,
+    entry: CachedEvent,
+    identity: str,
+    command: Command,
+) -> DecidedCommand:
+    """Append a command under this id, and wait for its decision. Raises `Problem` if that takes too long: the
+    same request may be sent again."""
+    envelope = Envelope(
+        identity, entry.event.organizer, entry.event.id, command, Actor.ORGANIZER, clock.now_ms(), ""
+    )
+    settled = await gateway.append_and_wait(envelope, entry.partition, limits.WAIT_MAX_S, request.trace)
+    if isinstance(settled, QueuedCommand):
+        raise Problem("unavailable").retry_after(5)
+    return settled

@@ -1,0 +1,119 @@
+"""The response to an imported bank statement, which accounts for every row of the file."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+import msgspec
+from msgspec import UNSET, UnsetType
+
+from veltrix.payments.bank.statement_plan import Action, Plan
+from veltrix.payments.bank.statement_scope import StatementScope
+from veltrix.payments.bank.statements.transactions import IgnoredRow, IgnoreReason
+from veltrix.payments.bank.unmatched_payments import Part, Reason
+from veltrix.schemas.registration_responses import BalanceOut
+from veltrix.web.problems import OtherEvent
+
+
+class BankPayment(msgspec.Struct, kw_only=True):
+    """The result of an incoming payment in the file.
+
+    `recorded`: now, or `known`: from an earlier file. `question`: it waits for your decision, and `reason`
+    says why. `unmatched`: the same, and it does not lead to exactly one registration. `other_event`: it is
+    for an event that this request does not cover. `refused`: it cannot be recorded. In a dry run,
+    `would_record` replaces `recorded`. `question` is the id of the payment question; it is missing in a dry
+    run, and if too many wait already.
+    """
+
+    row: int
+    result: str
+    amount_minor: int
+    currency: str
+    text: str
+    registration: str | UnsetType = UNSET
+    event: OtherEvent | UnsetType = UNSET
+    status: str | UnsetType = UNSET
+    balance: BalanceOut | UnsetType = UNSET
+    reason: str | UnsetType = UNSET
+    question: str | UnsetType = UNSET
+    suggestion: list[Part] | UnsetType = UNSET
+    other_event: OtherEvent | UnsetType = UNSET
+
+
+class BankSummary(msgspec.Struct):
+    """How many rows were recorded or would be, were known, wait for a decision, were skipped because they are
+    refused or unreadable, are for other events, or are no incoming payments. The counts add up to the rows of
+    the file. The sums leave out payments in another currency."""
+
+    recorded: int = 0
+    known: int = 0
+    questions: int = 0
+    skipped: int = 0
+    other_events: int = 0
+    not_incoming: int = 0
+    recorded_minor: int = 0
+    questions_minor: int = 0
+    currency: str = ""
+
+
+class BankReport(msgspec.Struct):
+    """Each row of the file is in `payments` or in `ignored`. After a dry run nothing was changed."""
+
+    payments: list[BankPayment]
+    dry_run: bool
+    summary: BankSummary
+    ignored: list[IgnoredRow]
+
+
+def report_payment(plan: Plan, scope: StatementScope, language: str, *, dry_run: bool) -> BankPayment:
+    """The result as far as the plan shows it; recording replaces `would_record`."""
+    payment, targets = plan.payment, plan.targets
+    report = BankPayment(
+        row=payment.row,
+        result="would_record",
+        amount_minor=payment.amount_minor,
+        currency=payment.currency,
+        text=payment.text,
+    )
+    event = plan.home
+    if len(targets) == 1:
+        report.registration, event = targets[0].current.id, targets[0].current.event
+    if event in scope.events and scope.key.sees(event):
+        report.event = OtherEvent.of(scope.events[event], language)
+    if plan.action is Action.KNOWN:
+        report.result = "known"
+    elif plan.action is Action.OTHER_EVENT:
+        report.result = "other_event"
+        if plan.other_event in scope.events and scope.key.sees(plan.other_event):
+            report.other_event = OtherEvent.of(scope.events[plan.other_event], language)
+    elif plan.reason is not None:
+        matched = len(targets) == 1 and plan.reason is not Reason.OTHER_CURRENCY
+        report.result = "question" if matched else "unmatched"
+        report.reason, report.suggestion = plan.reason.value, list(plan.suggestion.parts)
+        report.question = UNSET if dry_run else plan.question or UNSET
+    return report
+
+
+def build_report(
+    scope: StatementScope, payments: list[BankPayment], ignored: list[IgnoredRow], *, dry_run: bool
+) -> BankReport:
+    """The sums are in the event's currency, or for several events in the file's most common one."""
+    currencies = Counter(payment.currency for payment in payments if not scope.event)
+    currency = max(currencies, key=currencies.__getitem__, default=scope.currency)
+    unreadable = sum(row.reason is IgnoreReason.UNREADABLE for row in ignored)
+    summary = BankSummary(skipped=unreadable, not_incoming=len(ignored) - unreadable, currency=currency)
+    for payment in payments:
+        amount_minor = payment.amount_minor if payment.currency == currency else 0
+        if payment.result in ("recorded", "would_record"):
+            summary.recorded += 1
+            summary.recorded_minor += amount_minor
+        elif payment.result == "known":
+            summary.known += 1
+        elif payment.result == "refused":
+            summary.skipped += 1
+        elif payment.result == "other_event":
+            summary.other_events += 1
+        else:
+            summary.questions += 1
+            summary.questions_minor += amount_minor
+    return BankReport(payments, dry_run, summary, ignored)

@@ -1,0 +1,98 @@
+"""The page for one bank statement and the unmatched payments of all events."""
+
+from __future__ import annotations
+
+from tests.support.console.browsing import a_console
+from tests.support.payments.questions import Treasurer, statement
+from tests.support.payments.transfers import TERMS, paid_by_transfer
+from veltrix.ports.members import Role
+
+PAGE = "/console/finances"
+
+
+async def two_events(house):
+    """Ada and Bob each owe 25 euros, for the events Spring and Autumn."""
+    return [
+        await paid_by_transfer(house, await house.open_event(**TERMS, slug=title.lower(), title=title), name)
+        for name, title in (("Ada", "Spring"), ("Bob", "Autumn"))
+    ]
+
+
+async def upload(browser, file):
+    """The page after sending a bank statement."""
+    await browser.open(PAGE)
+    fields = {"csrf": browser.hidden()["csrf"], "action": "record"}
+    files = {"file": ("bank.csv", file.encode())}
+    browser.page = await browser.client.post(PAGE, data=fields, files=files, follow_redirects=True)
+    return browser.page.text
+
+
+async def test_a_statement_is_imported_and_its_questions_are_answered():
+    """The report names events and unreadable rows. The payer of a question is searched in any event."""
+    async with a_console() as (house, _, browser):
+        ada, bob = await two_events(house)
+        owner, treasurer = await browser(), Treasurer(house)
+        assert "No payment waits" in await owner.open(PAGE)
+        await upload(owner, "")
+        assert owner.page.status_code == 422
+        rows = (
+            f"25.00,Ada,,{ada['payment']['reference']}",
+            "9.00,Aunt,,for him",
+            "lots,Eve,,oops",
+            "-5.00,,,fee",
+        )
+        page = await upload(owner, statement(*(f"2026-04-20,{row}" for row in rows)))
+        for shown in (
+            "Recorded: 1 (€25.00)",
+            ">Spring</a>",
+            "lots Eve oops",
+            "no incoming payments: 1",
+            "Not for any event",
+        ):
+            assert shown in page
+        (question,) = await treasurer.questions()
+        assert "Autumn" in await owner.open(f"{PAGE}?payment={question['id']}")
+        assert "Bob" in await owner.open(f"{PAGE}?payment={question['id']}&event={bob['event']}&find=bob")
+        page = await owner.send({"action": "divide", f"amount.{bob['id']}": "8"})
+        assert ("must add up" in page, "Bob" in page) == (True, True)
+        assert "No payment waits" in await owner.send({"action": "divide", f"amount.{bob['id']}": "9"})
+        assert await treasurer.paid(ada, bob) == [2500, 900]
+
+
+async def test_the_page_asks_for_columns_that_are_not_recognized():
+    """Then it records the payments."""
+    async with a_console() as (house, _, browser):
+        ada, _ = await two_events(house)
+        owner = await browser()
+        await upload(owner, f"A1,B1,C1,D1\n2026-04-20,25.00,99.00,{ada['payment']['reference']}\n")
+        assert owner.page.url.path.startswith(f"{PAGE}/files/")
+        page = await owner.send(
+            {"column.A": "day", "column.B": "amount", "column.D": "text", "action": "record"}
+        )
+        assert "Recorded: 1 (€25.00)" in page
+
+
+async def test_members_of_single_events_import_and_see_only_theirs():
+    """What they dismiss is still asked of those who see all events."""
+    async with a_console() as (house, _, browser):
+        ada, bob = await two_events(house)
+        manager, treasurer = await browser(Role.MANAGER, events=(ada["event"],)), Treasurer(house)
+        await treasurer.results("2026-04-19,25.00,Bob,,secret ticket", "2026-04-19,3.00,Eve,,secret gift")
+        hidden = await treasurer.questions()
+        rows = [f"2026-04-20,25.00,,,{person['payment']['reference']}" for person in (ada, bob)]
+        page = await upload(manager, statement(*rows, gift := "2026-04-20,7.00,Dora,,a gift"))
+        assert (
+            "For other events: 1" in page,
+            "Autumn" in page,
+            "secret" in page,
+        ) == (True, False, False)
+        assert await treasurer.paid(ada, bob) == [2500, 0]
+        await manager.send({"action": "divide", f"amount.{bob['id']}": "7"})
+        assert manager.page.status_code == 422
+        await manager.open(PAGE)
+        assert "No payment waits" in await manager.send({"action": "dismiss"})
+        for question in hidden:
+            await manager.send({"action": "dismiss", "payment": question["id"]})
+            assert manager.page.status_code == 404
+        assert "Known already: 1" in await upload(manager, statement(gift))
+        assert await treasurer.results(gift) == ["no_reference"]

@@ -1,0 +1,328 @@
+"""One bank statement for all events, and how its payments are recognized in later files."""
+
+from __future__ import annotations
+
+import io
+import zipfile
+from collections import Counter
+
+import pytest
+
+from tests.support.house import a_house
+from tests.support.payments.questions import CSV, Treasurer, statement
+from tests.support.payments.transfers import TERMS, paid_by_transfer
+from tests.support.series.course_transfers import a_school, booked, reference_on
+from tests.support.series.date_changes import a_course
+from tests.support.series.priced_dates import PRICED, balances
+from veltrix.domain import limits
+from veltrix.ports.errors import Unavailable
+
+ADA = "Ada Example,DE89370400440532013000"
+BOB = "Bob Sample,DE02120300000000202051"
+
+
+@pytest.fixture
+async def house():
+    """A platform whose events are in several partitions."""
+    async with a_house(partitions=3) as started:
+        yield started
+
+
+async def an_order(house, name="Ada", seats=2):
+    """An unpaid registration for an event of its own at 25 euros a seat, and its payment reference."""
+    event = await house.open_event(**TERMS, slug=f"event-{name.lower()}")
+    registration = await paid_by_transfer(house, event, name, seats)
+    return registration, registration["payment"]["reference"]
+
+
+async def rebooked(house, registration, event):
+    """The registration that replaces this one at another occurrence."""
+    path = f"/v1/registrations/{registration['id']}/other-dates"
+    new = (await house.organizer.post(path, json={"event": event})).json()["registration"]
+    return (await house.organizer.get(f"/v1/registrations/{new}")).json()["registration"]
+
+
+async def test_one_file_pays_for_all_events_and_accounts_for_every_row(house):
+    """There is one report and one list of questions. Sending it again, also to one event, changes nothing."""
+    (ada, for_ada), (bob, for_bob), (cleo, _) = [
+        await an_order(house, name) for name in ("Ada", "Bob", "Cleo")
+    ]
+    file = statement(
+        f"2026-04-20,50.00,{ADA},{for_ada}",
+        f"2026-04-20,50.00,{BOB},{for_bob}",
+        "2026-04-20,50.00,Cleo,,tickets",
+        "2026-04-20,7.00,Dora,,a gift",
+        "2026-04-20,-900.00,Landlord,,rent",
+        f"2026-04-20,about 25,{ADA},{for_ada}",
+    )
+    treasurer = Treasurer(house)
+    trial = await treasurer.send(file, "?dry_run=true")
+    assert (await treasurer.paid(ada, bob), await treasurer.questions()) == ([0, 0], [])
+    report = await treasurer.send(file)
+    assert [(row["row"], row["result"], row.get("event", {}).get("id")) for row in report["payments"]] == [
+        (2, "recorded", ada["event"]),
+        (3, "recorded", bob["event"]),
+        (4, "unmatched", cleo["event"]),
+        (5, "unmatched", None),
+    ]
+    assert [(row["row"], row["reason"]) for row in report["ignored"]] == [(6, "outgoing"), (7, "unreadable")]
+    counts = [report["summary"][name] for name in ("recorded", "questions", "skipped", "not_incoming")]
+    assert (counts, report["summary"]) == ([2, 2, 1, 1], trial["summary"])
+    again = await treasurer.send(file)
+    assert [row["result"] for row in again["payments"]] == ["known", "known", "unmatched", "unmatched"]
+    for_one = await Treasurer(house, bob["event"]).send(file)
+    assert [row["result"] for row in for_one["payments"]][:2] == ["other_event", "known"]
+
+    questions = {question["payer"]: question for question in await treasurer.questions()}
+    assert len(await treasurer.questions()) == 2
+    assert (await treasurer.answer(questions["Cleo"])).is_success
+    assert (await treasurer.answer(questions["Dora"], "dismiss")).is_success
+    assert await treasurer.paid(ada, bob, cleo) == [5000] * 3
+    assert await treasurer.questions() == [], "those of the single event are closed too"
+    for event in ("", cleo["event"]):
+        payments = (await Treasurer(house, event).send(file))["payments"]
+        assert [row["result"] for row in payments][2:] == ["known", "known"]
+
+
+async def test_two_people_pay_half_each_on_one_day(house):
+    """Their transfers are in two files, and differ in name and account."""
+    ada, reference = await an_order(house)
+    treasurer = Treasurer(house, ada["event"])
+    rows = [f"2026-04-20,25.00,{payer},{reference}" for payer in (ADA, BOB)]
+    assert [await treasurer.results(row) for row in rows] == [["recorded"], ["recorded"]]
+    assert await treasurer.results(*reversed(rows)) == ["known", "known"]
+    assert await treasurer.paid(ada) == [5000]
+
+
+async def test_equal_rows_of_one_file_are_separate_transfers(house):
+    """Also if an earlier file had only the first."""
+    ada, reference = await an_order(house)
+    treasurer, row = Treasurer(house), f"2026-04-20,25.00,{ADA},{reference}"
+    assert await treasurer.results(row) == ["recorded"]
+    assert await treasurer.results(row, row) == ["known", "recorded"]
+    assert await treasurer.results(row, row) == ["known", "known"]
+    assert await treasurer.paid(ada) == [5000]
+
+
+@pytest.mark.parametrize(
+    ("similar", "action", "paid_minor"),
+    [
+        (f"2026-05-04,25.00,{ADA},{{}}", "record", 5000),
+        (f"2026-04-05,25.00,{ADA},{{}} second half", "record", 5000),
+        ("2026-04-05,25.00,EXAMPLE A.,,SVWZ+{}", "dismiss", 2500),
+        (f",25.00,{ADA},{{}}", "dismiss", 2500),
+        (f"2026-04-05,25.00,{ADA},text was cut off", "dismiss", 2500),
+    ],
+)
+async def test_a_similar_row_is_asked_about_once(house, similar, action, paid_minor):
+    """Day and month swapped, another text, another format, no day, no reference: only the organizer knows."""
+    ada, reference = await an_order(house)
+    treasurer = Treasurer(house)
+    first, second = f"2026-04-05,25.00,{ADA},{reference}", similar.format(reference)
+    assert await treasurer.results(first) == ["recorded"]
+    for _ in range(2):
+        assert await treasurer.results(second) == ["recorded_before"]
+    (question,) = await treasurer.questions()
+    assert (await treasurer.answer(question, action)).is_success
+    assert await treasurer.results(first, second) == ["known", "known"]
+    assert await treasurer.paid(ada) == [paid_minor]
+
+
+async def test_an_instalment_of_another_day_is_recorded(house):
+    """Nobody is asked."""
+    _, reference = await an_order(house)
+    for day in ("2026-04-05", "2026-05-05"):
+        assert await Treasurer(house).results(f"{day},25.00,{ADA},{reference}") == ["recorded"]
+
+
+async def test_the_files_of_an_archive_may_overlap(house):
+    """An identical row counts once, and a similar one is asked about."""
+    ada, reference = await an_order(house)
+    archive = io.BytesIO()
+    with zipfile.ZipFile(archive, "w") as files:
+        for number, payer in enumerate((ADA, ADA, "A. Example,")):
+            files.writestr(f"{number}.csv", statement(f"2026-04-20,25.00,{payer},{reference}"))
+    report = await Treasurer(house).send(archive.getvalue())
+    assert [row["result"] for row in report["payments"]] == ["recorded", "question"]
+    assert [row["reason"] for row in report["ignored"]] == ["repeated"]
+    assert await Treasurer(house).paid(ada) == [2500]
+
+
+async def test_a_waiting_payment_is_not_recorded_by_a_later_file(house):
+    """It would be recorded again by the answer."""
+    ada, reference = await an_order(house)
+    treasurer, path = Treasurer(house), f"/v1/registrations/{ada['id']}/payments"
+    await house.organizer.post(path, json={"amount_minor": 2500})
+    assert await treasurer.results(row := f"2026-04-20,25.00,{ADA},{reference}") == ["recorded_before"]
+    await house.organizer.post(path, json={"amount_minor": -2500, "mistaken": True})
+    assert await treasurer.results(row) == ["recorded_before"]
+    assert await treasurer.paid(ada) == [0]
+
+
+async def test_a_refused_payment_is_never_called_known(house):
+    """Its registration has as many payments as it can have."""
+    ada, reference = await an_order(house)
+    for number in range(limits.MONEY_SOURCES_MAX):
+        body = {"amount_minor": 1, "reference": str(number)}
+        await house.organizer.post(f"/v1/registrations/{ada['id']}/payments", json=body)
+    for _ in range(2):
+        assert await Treasurer(house).results(f"2026-04-20,20.00,{ADA},{reference}") == ["refused"]
+
+
+async def test_an_interrupted_import_is_completed_by_the_same_file(house, monkeypatch):
+    """Its payments were remembered, but neither recorded nor asked about."""
+    ada, reference = await an_order(house)
+    rows = (f"2026-04-20,25.00,{ADA},{reference}", "2026-04-20,7.00,Dora,,a gift")
+
+    async def unavailable(*_):
+        raise Unavailable("the log is away")
+
+    with monkeypatch.context() as patch:
+        patch.setattr(house.log, "append", unavailable)
+        failed = await house.organizer.post("/v1/bank-statements", content=statement(*rows), headers=CSV)
+    assert failed.status_code == 503
+    assert await Treasurer(house).results(*rows) == ["recorded", "no_reference"]
+    assert (await Treasurer(house).paid(ada), len(await Treasurer(house).questions())) == ([2500], 1)
+
+
+@pytest.mark.parametrize("sent_to", [None, 0, 2])
+async def test_the_reference_of_an_earlier_occurrence_reaches_the_present_one(house, sent_to):
+    """After two rebookings, whichever event gets the file. What was recorded before a rebooking is known."""
+    _, events = await a_course(house, **PRICED)
+    first = await paid_by_transfer(house, events[0], "Ada", 2)
+    rows = [f"2026-04-{day},25.00,{ADA},{first['payment']['reference']}" for day in (20, 21)]
+    treasurer = Treasurer(house, "" if sent_to is None else events[sent_to])
+    assert await Treasurer(house).results(rows[0]) == ["recorded"]
+    second = await rebooked(house, first, events[1])
+    third = await rebooked(house, second, events[2])
+    assert await treasurer.results(*rows) == ["known", "recorded"]
+    assert await Treasurer(house).results(*rows) == ["known", "known"]
+    assert await treasurer.paid(first, second, third) == [0, 0, 5000]
+
+
+async def test_a_question_follows_a_rebooking(house):
+    """It was asked before the rebooking, and is answered after it."""
+    _, events = await a_course(house, **PRICED)
+    first, treasurer = await paid_by_transfer(house, events[0], "Ada"), Treasurer(house, events[0])
+    assert await treasurer.results(f"2026-04-20,24.00,{ADA},{first['payment']['reference']}") == [
+        "too_little"
+    ]
+    second = await rebooked(house, first, events[1])
+    (question,) = await treasurer.questions()
+    assert [(part["registration"], part["due_minor"]) for part in question["suggestion"]] == [
+        (second["id"], 2500)
+    ]
+    assert (await treasurer.answer(question)).is_success
+    assert await treasurer.paid(first, second) == [0, 2400]
+
+
+@pytest.mark.parametrize("first_part_alone", [False, True])
+async def test_one_transfer_for_two_events_is_one_question(house, first_part_alone):
+    """If one event has recorded its part, the question is about the rest."""
+    (ada, for_ada), (bob, for_bob) = await an_order(house, "Ada", 1), await an_order(house, "Bob")
+    row = f"2026-04-20,75.00,{ADA},{for_ada} {for_bob}"
+    for treasurer in [Treasurer(house, ada["event"])] * first_part_alone + [Treasurer(house)]:
+        assert await treasurer.results(row) == ["several_references"]
+        (question,) = await treasurer.questions()
+        assert (await treasurer.answer(question)).is_success
+    assert await Treasurer(house).paid(ada, bob) == [2500, 5000]
+    for event in ("", ada["event"], bob["event"]):
+        assert await Treasurer(house, event).results(row) == ["known"]
+
+
+async def test_what_one_event_dismisses_may_be_for_another(house):
+    """So the file for all events asks about it again."""
+    (ada, _), (bob, _) = await an_order(house, "Ada"), await an_order(house, "Bob")
+    one, everyone, row = Treasurer(house, ada["event"]), Treasurer(house), "2026-04-20,50.00,Bob,,tickets"
+    await one.results(row)
+    await one.answer((await one.questions())[0], "dismiss")
+    assert (await one.results(row), await everyone.results(row)) == (["known"], ["no_reference"])
+    await everyone.answer((await everyone.questions())[0])
+    assert await everyone.paid(ada, bob) == [0, 5000]
+
+
+async def test_a_payment_is_recorded_only_in_its_currency_and_for_its_organizer(house):
+    """A file without currencies has that of each reference's event."""
+    categories = [{"key": "std", "title": "Seat", "price": {"amount_minor": 2500, "currency": "CHF"}}]
+    swiss = await paid_by_transfer(house, await house.open_event(**TERMS, categories=categories), "Urs")
+    ada, for_ada = await an_order(house)
+    treasurer = Treasurer(house)
+    file = (
+        f"Date,Amount,Purpose\n2026-04-20,10.00,{swiss['payment']['reference']}\n2026-04-20,10.00,{for_ada}\n"
+    )
+    rows = (await treasurer.send(file))["payments"]
+    assert [(row["result"], row["currency"]) for row in rows] == [("recorded", "CHF"), ("recorded", "EUR")]
+    await treasurer.results("2026-04-20,7.00,Dora,,a gift")
+    (question,) = await treasurer.questions()
+    refused = await treasurer.answer(question, parts=[{"registration": swiss["id"], "amount_minor": 700}])
+    assert refused.json()["errors"][0]["field"] == "/parts/0/registration"
+
+    house.organizer = house.client(await house.new_key("write", organizer="other"))
+    assert (await treasurer.answer(question, "dismiss")).status_code == 404
+    assert await treasurer.results(f"2026-04-20,40.00,{ADA},{for_ada}") == ["no_reference"]
+    (question,) = await treasurer.questions()
+    refused = await treasurer.answer(question, parts=[{"registration": ada["id"], "amount_minor": 4000}])
+    assert refused.json()["errors"][0]["field"] == "/parts/0/registration"
+
+
+async def test_a_course_is_one_debtor_and_takes_its_instalments_in_order():
+    """Although each of its occurrences is an event of the organizer."""
+    async with a_school() as house:
+        own, ids, _ = await booked(house)
+        treasurer, reference = Treasurer(house), reference_on((await house.public.get(own)).text)
+        await treasurer.results("2026-04-19,150.00,,,pottery")
+        (question,) = await treasurer.questions()
+        assert [(part["registration"], part["amount_minor"]) for part in question["suggestion"]] == [
+            (ids[0], 15000)
+        ]
+        await treasurer.results(*(f"2026-04-20,{euros}.00,{ADA},{reference}" for euros in (60, 90)))
+        assert await balances(house, ids) == [2500] * 6
+
+
+async def test_too_many_questions_are_reported_and_asked_later(house, monkeypatch):
+    """Those that are not kept have no id."""
+    monkeypatch.setattr(limits, "PAYMENT_QUESTIONS_MAX", 1)
+    await an_order(house)
+    treasurer, file = Treasurer(house), statement("2026-04-20,7.00,Dora,,gift", "2026-04-20,8.00,Emil,,gift")
+    assert ["question" in row for row in (await treasurer.send(file))["payments"]] == [True, False]
+    await treasurer.answer((await treasurer.questions())[0], "dismiss")
+    await treasurer.send(file)
+    assert [question["payer"] for question in await treasurer.questions()] == ["Emil"]
+
+
+async def test_reads_grow_with_events_plus_rows(house, monkeypatch):
+    """The registrations of an event are listed a few times for the whole file, not for each row."""
+    orders = [await an_order(house, f"Guest{number}") for number in range(6)]
+    reads = Counter()
+
+    def counted(store, name):
+        method = getattr(store, name)
+
+        async def call(*args, **options):
+            reads[name] += 1
+            return await method(*args, **options)
+
+        monkeypatch.setattr(store, name, call)
+
+    counted(house.ledger, "registrations")
+    counted(house.ledger, "decision")
+    counted(house.documents, "documents")
+    rows = [
+        f"2026-04-20,{euros}.00,,,{text}" for _, text in [*orders, (None, "gift")] for euros in range(1, 9)
+    ]
+    await Treasurer(house).send(statement(*rows), "?dry_run=true")
+    assert 0 < reads["registrations"] <= 4 * len(orders)
+    assert 0 < reads["decision"] <= 2 * len(rows) + 1
+    assert 0 < reads["documents"] <= 4
+
+
+async def test_an_erasure_deletes_a_statement_that_was_uploaded_for_all_events(house):
+    """It may have the person's name."""
+    ada, reference = await an_order(house)
+    file = f"A1,B1,C1,D1\n2026-04-20,25.00,99.00,{reference}\n"
+    upload = await house.organizer.post("/v1/bank-statements/uploads", content=file, headers=CSV)
+    path, columns = upload.headers["location"], {"A": "day", "B": "amount", "D": "text"}
+    report = await house.organizer.post(f"{path}/record", json={"columns": columns})
+    assert report.json()["summary"]["recorded_minor"] == 2500
+    await house.organizer.post(f"/v1/events/{ada['event']}/erasures", json={"email": "ada@example.org"})
+    assert (await house.organizer.get(path)).status_code == 404

@@ -1,0 +1,125 @@
+"""Payments that release 0.7.0 imported, and those that it must recognize after a rollback."""
+
+from __future__ import annotations
+
+import io
+
+import msgspec
+import pytest
+
+from tests.support.house import a_house, local_today
+from tests.support.payments.questions import Treasurer
+from tests.support.payments.transfers import TERMS, paid_by_transfer
+from veltrix.domain import limits
+from veltrix.payments.bank.statement_ids import IdAllocator, IdGroup
+from veltrix.payments.bank.statements.reader import ParsedStatement, StatementParseParams, read_bank_file
+from veltrix.payments.bank.unmatched_payments import QuestionIndex, UnmatchedPayment
+from veltrix.ports.documents import Selection
+from veltrix.records.store import RecordStore
+
+ADA = "Ada Example,DE89370400440532013000"
+BOB = "Bob Sample,DE02120300000000202051"
+
+
+@pytest.fixture
+async def treasurer():
+    """The treasurer of one event for 25 euros."""
+    async with a_house() as house:
+        yield Treasurer(house, await house.open_event(**TERMS))
+
+
+async def as_left_by_0_7(house):
+    """Remove all that 0.7.0 does not store. The ids are the same: see the first test."""
+    for document in await house.documents.documents(Selection("acme", "bank-payment"), 100):
+        await house.documents.remove("acme", document.kind, document.id)
+    questions = RecordStore(
+        house.documents, house.signer, house.entropy, "payment-question", UnmatchedPayment
+    )
+    for record in await questions.page("acme", 100):
+        await questions.change(record, msgspec.structs.replace(record.value, payment_key="", events=[]))
+    answers = RecordStore(house.documents, house.signer, house.entropy, "payment-answer", bytes)
+    for record in await answers.page("acme", 100):
+        await answers.change(record, b"")
+
+
+async def test_ids_are_those_of_0_7(treasurer):
+    """For two payments with one reference, one with a name, and one with only a text."""
+    event = "evt_" + "a" * 32
+    rows = ("Ada,T9TEH-39XJK", "Bob,T9TEH-39XJK", "Zoë Löwe,Hi", ",Thank you")
+    file = "Date,Amount,Name,Purpose\n" + "".join(f"2026-05-04,25.00,{row}\n" for row in rows)
+    params, output = msgspec.json.encode(StatementParseParams(10, events={event: "EUR"})), io.BytesIO()
+    read_bank_file(io.BytesIO(params + b"\n" + file.encode()), output, "")
+    payments = msgspec.json.decode(output.getvalue(), type=ParsedStatement).payments
+    ids = IdAllocator(treasurer.house.ledger, "acme", [], QuestionIndex({}, {}, set()))
+    assert [await ids.reserve(IdGroup.of(payment, event, "reg_1")) for payment in payments] == [
+        ("cmd_604fcb4b7cfc237c0a4f81c911793c3c", "pay_dba314d0d57a1d4b382a80075b51df93"),
+        ("cmd_54fb3e85743c80c7b54dc67bb5e65e38", "pay_48b745e2ba94679abbf137a7d3f7bf89"),
+        ("cmd_958afd3bc81e9645594e6d186515fa14", "pay_47c799f0e255f5f811b841bd1c281335"),
+        ("cmd_01a77fa7320b332b5459d412e892a523", "pay_2f3962155af0445b68ac6c26be110001"),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("seats", "before", "after", "results"),
+    [
+        (1, [ADA], [ADA], ["known"]),
+        (2, [ADA, BOB], [BOB, ADA], ["known", "known"]),
+        (1, [ADA], [BOB], ["recorded_before"]),
+        (2, [ADA], ["Ada Example,"], ["recorded_before"]),
+        (2, [ADA], [BOB, ADA], ["recorded_before", "recorded_before"]),
+    ],
+)
+async def test_what_0_7_recorded_is_known_or_asked_about(treasurer, seats, before, after, results):
+    """It is known if nothing is due, the account fits, and the file has no more of such rows."""
+    ada = await paid_by_transfer(treasurer.house, treasurer.event, "Ada", seats)
+    row = f"2026-04-20,25.00,{{}},{ada['payment']['reference']}"
+    await treasurer.results(*map(row.format, before))
+    await as_left_by_0_7(treasurer.house)
+    for sender in (Treasurer(treasurer.house), treasurer):
+        assert await sender.results(*map(row.format, after)) == results
+    assert await treasurer.paid(ada) == [2500 * len(before)]
+    assert len(await treasurer.questions()) == results.count("recorded_before")
+
+
+async def test_a_transfer_after_the_day_of_the_import_is_another_one(treasurer):
+    """Here it shares the id because day and month are swapped."""
+    house, year = treasurer.house, local_today().year
+    ada = await paid_by_transfer(house, treasurer.event, "Ada")
+    row = f"{year + 1}-{{}},25.00,{ADA},{ada['payment']['reference']}"
+    await treasurer.results(row.format("04-05"))
+    await as_left_by_0_7(house)
+    now_ms = house.clock.now_ms
+    house.clock.now_ms = lambda: now_ms() + 500 * limits.DAY_MS
+    assert await treasurer.results(row.format("05-04")) == ["recorded_before"]
+
+
+async def test_open_questions_of_0_7_are_not_asked_twice(treasurer):
+    """It asked each event. They are listed once, and one answer closes both."""
+    house, row = treasurer.house, "2026-04-20,25.00,Ada,,ticket"
+    ada, everyone = await paid_by_transfer(house, treasurer.event, "Ada"), Treasurer(house)
+    other = Treasurer(house, await house.open_event(**TERMS, slug="spring"))
+    for sender in (treasurer, other):
+        await sender.results(row)
+    await as_left_by_0_7(house)
+    assert await everyone.results(row) == ["no_reference"]
+    (question,) = await everyone.questions()
+    assert (await everyone.answer(question)).is_success
+    assert (await other.questions(), await other.results(row), await other.paid(ada)) == (
+        [],
+        ["known"],
+        [2500],
+    )
+
+
+@pytest.mark.parametrize(("answered_by_0_7", "for_all_events"), [(True, "recorded_before"), (False, "known")])
+async def test_answered_questions_of_0_7_stay_answered(treasurer, answered_by_0_7, for_all_events):
+    """Its answers do not say whether a payment was recorded, or was for another event."""
+    house, row = treasurer.house, "2026-04-20,25.00,Ada,,ticket"
+    await paid_by_transfer(house, treasurer.event, "Ada", 2)
+    await treasurer.results(row)
+    await as_left_by_0_7(house)
+    await treasurer.answer((await treasurer.questions())[0])
+    if answered_by_0_7:
+        await as_left_by_0_7(house)
+    assert await treasurer.results(row) == ["known"]
+    assert await Treasurer(house).results(row) == [for_all_events]
