@@ -4,7 +4,7 @@
 SHELL := /bin/sh
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help setup engines clients release-tools tools package release demo run test check bench bench-cluster bench-notify bench-simulate rehearse simulate mutants released released-rules pictures provisioning format lock clean \
+.PHONY: help setup engines clients release-tools tools package release demo run test check bench bench-cluster bench-notify bench-simulate rehearse simulate mutants stories released released-rules pictures provisioning format lock clean \
 	lint lint-format lint-code lint-types lint-imports \
 	test-fast test-system test-full test-rules test-unit test-conformance test-api test-clients test-cluster test-monitoring test-e2e
 
@@ -143,6 +143,9 @@ simulate: $(DEV) ## run the simulator with new seeds (MINUTES=10, JOBS=2); failu
 
 mutants: $(DEV) ## plant every known bug, one at a time, and check that the simulator finds it (JOBS=2)
 	@$(BIN)/python -m tests.support.simulator.mutants --jobs $(or $(JOBS),2)
+
+stories: $(DEV) ## play random stories about money and check their laws (COUNT=200, JOBS=2; SEED=17: only that one)
+	@PYTHONDONTWRITEBYTECODE= $(BIN)/python -m tests.support.money_stories --jobs $(or $(JOBS),2) $(if $(COUNT),--count $(COUNT)) $(if $(SEED),--seed $(SEED))
 
 released: engines ## write tests/released/NAME: what this version offers and stores (NAME=0.7.0)
 	@$(BIN)/python -m tests.support.released.write $(or $(NAME),$(error NAME is missing: make released NAME=0.7.0))

@@ -96,10 +96,12 @@ class Double:
     `moved` is all money that moved, and `payouts` what was sent to the bank. A list has at most `listed`
     items on a page. `faults` strike the next requests that change something, one each. `notices` wait until
     a test sends them with `notify`: late, twice, in another order, or never. With `prompt` they are sent at
-    once. `on_step` is called "before" and "after" the work of each request.
+    once. `on_step` is called "before" and "after" the work of each request. Unless it is `listening`,
+    it has no socket and no thread, and the test calls `answer`. `now_s` is its time of day.
     """
 
-    def __init__(self, per_second=0, prompt=False):
+    def __init__(self, per_second=0, prompt=False, *, listening=True, now_s=time.time):
+        self.now_s = now_s
         self.payments = {}
         self.faults = deque()
         self.notices = []
@@ -116,10 +118,12 @@ class Double:
         self._answers = {}
         self._slow = []
         self._numbers = count(1)
-        self._server = ThreadingHTTPServer(("127.0.0.1", 0), _handler(self))
-        self._server.daemon_threads = True
-        self.url = f"http://127.0.0.1:{self._server.server_port}"
-        threading.Thread(target=self._server.serve_forever, args=(0.05,), daemon=True).start()
+        self.url = "http://provider.invalid"
+        if listening:
+            self._server = ThreadingHTTPServer(("127.0.0.1", 0), _handler(self))
+            self._server.daemon_threads = True
+            self.url = f"http://127.0.0.1:{self._server.server_port}"
+            threading.Thread(target=self._server.serve_forever, args=(0.05,), daemon=True).start()
 
     def close(self):
         """Stop listening."""

@@ -132,7 +132,7 @@ class StripeDouble(Double):
     def _open(self, sent):
         """A session, if Stripe would take its amount and times."""
         amount = int(sent["line_items[0][price_data][unit_amount]"])
-        currency, left_s = _currency(sent), int(sent["expires_at"]) - time.time()
+        currency, left_s = _currency(sent), int(sent["expires_at"]) - self.now_s()
         wrong = {
             "currency": currency not in DIGITS,
             "unit_amount": amount % STEPS.get(currency, 1),
@@ -171,7 +171,7 @@ class StripeDouble(Double):
             "client_reference_id": page.sent["client_reference_id"],
             "status": page.state,
             "payment_status": "paid" if paid else "unpaid",
-            "created": round(time.time()),
+            "created": round(self.now_s()),
             "currency": _currency(page.sent).lower(),
             "amount_total": _amount(page),
             "url": f"{self.url}/pay/{page.id}" if page.state == "open" else None,
@@ -216,7 +216,7 @@ class StripeDouble(Double):
 
     def signature(self, body, at_s=None):
         """Sign a body as Stripe does."""
-        now_s = round(time.time() if at_s is None else at_s)
+        now_s = round(self.now_s() if at_s is None else at_s)
         code = hmac.new(self.signing_secret.encode(), b"%d." % now_s + body, hashlib.sha256).hexdigest()
         return f"t={now_s},v1={code}"
 

@@ -134,16 +134,18 @@ class House:
         rules_version: int = NEWEST_RULES,
         **changes: Any,
     ) -> None:
-        self.clock, self.entropy = SystemClock(), SystemEntropy()
+        clock = changes.pop("clock", None)
+        self.clock = clock or SystemClock()
+        self.entropy = changes.pop("entropy", None) or SystemEntropy()
         self.log: Any = changes.pop("log", None) or QuickLog(partitions, clock=self.clock)
-        self.ledger: Any = MemoryLedger()
+        self.ledger: Any = MemoryLedger(clock=clock)
         self.vault: Any = changes.pop("vault", None) or MemoryVault()
         self.feed = MemoryFeed()
         self.replies: Any = changes.pop("replies", None) or MemoryReplies()
         self.access = MemoryAccess()
         self.documents = MemoryDocuments()
         self.signer = Signer(b"s" * 32)
-        self.notification_settings, self.notices = MemoryNotificationSettings(), MemoryNotices()
+        self.notification_settings, self.notices = MemoryNotificationSettings(), MemoryNotices(clock=clock)
         self.notification_ports = NotificationPorts(
             self.notification_settings,
             self.notices,

@@ -1,0 +1,71 @@
+"""A few random stories about money. `make stories` plays many."""
+
+from dataclasses import replace
+
+import pytest
+
+from tests.support.money_stories.in_process import run_in_process
+from tests.support.money_stories.laws import Law
+from tests.support.money_stories.shrinking import shrink
+from tests.support.money_stories.story import play
+
+SEEDS = (16, 20, 26, 29, 33, 34, 40, 49)
+
+
+class Faulty:
+    """A transport whose requests go through `fault`."""
+
+    def __init__(self, transport, fault):
+        self._transport, self._fault = transport, fault
+
+    def __getattr__(self, name):
+        return getattr(self._transport, name)
+
+    async def request(self, *request):
+        return await self._fault(self._transport.request, *request)
+
+
+async def drop_bank_statements(request, method, path, headers, body):
+    is_statement = headers.get("content-type") == "text/csv"
+    return await request(method, f"{path}?dry_run=true" if is_statement else path, headers, body)
+
+
+async def fail_cancellations(request, method, path, headers, body):
+    response = await request(method, path, headers, body)
+    return replace(response, status=500, content=b"") if path.endswith("/cancel") else response
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_stories_keep_the_laws(seed):
+    """No law is broken, from the first order until everything is settled."""
+    story = run_in_process(seed, lambda transport: play(transport, seed))
+    assert not story.violations, str(story)
+
+
+def test_a_story_can_be_replayed():
+    """The recorded steps of a story give the same story again."""
+    seed = SEEDS[0]
+    story = run_in_process(seed, lambda transport: play(transport, seed))
+    assert run_in_process(seed, lambda transport: play(transport, seed, story.steps)) == story
+
+
+@pytest.mark.parametrize(
+    ("fault", "law", "action"),
+    [(drop_bank_statements, Law.ACCOUNTS, "pay_by_bank"), (fail_cancellations, Law.NO_ERRORS, "cancel")],
+)
+def test_a_fault_is_found_and_shrunk(fault, law, action):
+    """A story that meets a fault breaks a law, and shrinks to fewer steps that still meet it."""
+
+    def play_faulty(seed, steps=None):
+        return run_in_process(seed, lambda transport: play(Faulty(transport, fault), seed, steps))
+
+    story = next(
+        story
+        for story in map(play_faulty, SEEDS)
+        if story.violations and len(story.steps) > 2 and story.steps[-1].action == action
+    )
+    violation = story.violations[0]
+    shrunk = shrink(story, violation.kind, lambda steps: play_faulty(story.seed, steps))
+    assert violation.law is law
+    assert len(shrunk.steps) < len(story.steps)
+    assert (shrunk.steps[0].action, shrunk.steps[-1].action) == ("order", action)

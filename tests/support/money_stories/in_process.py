@@ -1,0 +1,190 @@
+"""The transport to a house in this process. It runs on virtual time, so waiting costs nothing and a seed
+always gives the same story."""
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable, Mapping
+from datetime import UTC, datetime, timedelta
+from random import Random
+from typing import TypeVar
+from urllib.parse import parse_qsl
+
+import httpx
+
+from tests.payment_doubles.double import Asked
+from tests.payment_doubles.stripe import StripeDouble
+from tests.support.house import House, quick
+from tests.support.money_stories.transport import Response, Transport
+from veltrix.adapters.memory import MemoryLog, MemoryMailbox
+from veltrix.adapters.payment_providers.stripe import Stripe
+from veltrix.domain import limits
+from veltrix.lab.simulator.loop import SimulatedLoop
+from veltrix.notification.config import NotificationConfig
+from veltrix.notification.service import NotificationService
+
+START = datetime(2031, 3, 4, 10, tzinfo=UTC)
+"""Day and month of 4 March can be mistaken for those of 3 April, where stories continue."""
+PARTITIONS = 2
+BASE_URL = "http://house"
+POLL_ROUND_S = 1.3 * limits.JOB_POLL_S
+"""Every worker looks for due work within this time."""
+QUIET_S = limits.INVOICE_QUIET_S + 1
+"""The longest that work is put off on purpose, except for daily checks."""
+SETTLE_ROUNDS_MAX = 30
+STORY_MAX_S = 10 * 365 * 86_400
+
+T = TypeVar("T")
+
+
+class VirtualClock:
+    def __init__(self, loop: SimulatedLoop) -> None:
+        self.monotonic_s = loop.time
+
+    def now_s(self) -> float:
+        return START.timestamp() + self.monotonic_s()
+
+    def now_ms(self) -> int:
+        return int(self.now_s() * 1000)
+
+
+class SeededEntropy:
+    def __init__(self, seed: int) -> None:
+        self.token = Random(seed).randbytes
+
+
+class ErrorLog(logging.Handler):
+    def __init__(self, errors: list[str]) -> None:
+        super().__init__(logging.ERROR)
+        self._errors = errors
+
+    def emit(self, record: logging.LogRecord) -> None:
+        self._errors.append(self.format(record))
+
+
+class InProcess:
+    """Registration, processing and notification on memory adapters. Mails have no attachments."""
+
+    organizer = "acme"
+    can_skip_time = True
+
+    def __init__(self, loop: SimulatedLoop, seed: int) -> None:
+        self._loop = loop
+        self._clock = clock = VirtualClock(loop)
+        self.api_key = ""
+        self.stripe = StripeDouble(listening=False, now_s=clock.now_s)
+        provider = Stripe(self.stripe.url)
+        provider._http._client = httpx.AsyncClient(transport=httpx.MockTransport(self._ask_stripe))
+        self._house = house = House(
+            quick(base_url=BASE_URL),
+            clock=clock,
+            entropy=SeededEntropy(seed),
+            log=MemoryLog(PARTITIONS, clock=clock),
+            payment_providers={"stripe": provider},
+        )
+        self._mailbox, self._mails_read = MemoryMailbox(), 0
+        self._notification = NotificationService(
+            notices=house.notices,
+            queries=house.ledger,
+            feed=house.feed,
+            vault=house.vault,
+            mail=[self._mailbox],
+            clock=clock,
+            entropy=house.entropy,
+            settings=NotificationConfig(BASE_URL, "Acme <acme@example.org>", house.signer, PARTITIONS),
+        )
+
+    async def start(self) -> None:
+        await self._house.decide()
+        await self._house.service.start()
+        await self._notification.start()
+        self.api_key = await self._house.new_key("read", "write", "door", "admin", organizer=self.organizer)
+        await self.settle()
+
+    async def stop(self) -> None:
+        await self._notification.stop()
+        await self._house.service.stop()
+        await self._house.pause()
+
+    async def request(self, method: str, path: str, headers: Mapping[str, str], body: bytes) -> Response:
+        """Calls the application directly, because an HTTP client would cost more than most requests."""
+        await asyncio.sleep(0.002)  # as on a network, no two requests have the same timestamp
+        path, _, query = path.partition("?")
+        fields = {"host": "house", "content-length": str(len(body)), **headers}
+        scope = {
+            "type": "http",
+            "scheme": "http",
+            "method": method,
+            "path": path,
+            "raw_path": path.encode(),
+            "query_string": query.encode(),
+            "headers": [(name.encode(), value.encode()) for name, value in fields.items()],
+            "client": ("127.0.0.1", 1),
+        }
+        incoming, outgoing = asyncio.Queue(), asyncio.Queue()
+        incoming.put_nowait({"type": "http.request", "body": body})
+        await self._house.service.app(scope, incoming.get, outgoing.put)
+        start, *parts = (outgoing.get_nowait() for _ in range(outgoing.qsize()))
+        return Response(start["status"], b"".join(part.get("body", b"") for part in parts))
+
+    async def settle(self) -> None:
+        """The platform is idle when a quiet period has passed without a command, a mail or a request to
+        Stripe."""
+        await asyncio.sleep(POLL_ROUND_S)
+        for _ in range(SETTLE_ROUNDS_MAX):
+            before = await self._activity()
+            self.skip(timedelta(seconds=QUIET_S))
+            await asyncio.sleep(POLL_ROUND_S)
+            if await self._activity() == before:
+                return
+        self._loop.defects.append("the platform does not become idle")
+
+    async def new_mails(self) -> list[tuple[str, bytes]]:
+        mails = self._mailbox.tries[self._mails_read :]
+        self._mails_read += len(mails)
+        return [(mail.recipient, mail.content) for mail in mails]
+
+    def new_errors(self) -> list[str]:
+        errors = self._loop.defects[:]
+        self._loop.defects.clear()
+        return errors
+
+    def now(self) -> datetime:
+        return datetime.fromtimestamp(self._clock.now_s(), UTC)
+
+    def skip(self, duration: timedelta) -> None:
+        """Like a machine that was suspended: overdue timers fire once."""
+        self._loop.now_s += duration.total_seconds()
+
+    async def _activity(self) -> tuple[object, ...]:
+        log_ends = [await self._house.log.bounds(partition) for partition in range(PARTITIONS)]
+        # An open payment page is polled for as long as it is open.
+        stripe_changes = sum(request.method != "GET" for request in self.stripe.asked)
+        return log_ends, len(self._mailbox.tries), stripe_changes
+
+    def _ask_stripe(self, request: httpx.Request) -> httpx.Response:
+        fields = dict(parse_qsl(request.url.query.decode())) | dict(parse_qsl(request.content.decode()))
+        secret = request.headers["authorization"].removeprefix("Bearer ")
+        key = request.headers.get("idempotency-key", "")
+        status, answer = self.stripe.answer(Asked(request.method, request.url.path, secret, key, fields))
+        return httpx.Response(status, json=answer)
+
+
+def run_in_process(seed: int, play: Callable[[Transport], Awaitable[T]]) -> T:
+    """Run `play` against a new platform."""
+    loop = SimulatedLoop(Random(seed))
+
+    async def main() -> T:
+        transport = InProcess(loop, seed)
+        await transport.start()
+        try:
+            return await play(transport)
+        finally:
+            await transport.stop()
+
+    logger, error_log = logging.getLogger("veltrix"), ErrorLog(loop.defects)
+    logger.addHandler(error_log)
+    try:
+        return loop.run(main(), STORY_MAX_S)
+    finally:
+        logger.removeHandler(error_log)
+        loop.dispose()

@@ -1,0 +1,287 @@
+"""The laws of money. Each yields a `Violation` for whatever contradicts it.
+
+`STANDING_LAWS` are checked after every step, when the platform is idle. The others compare the state before
+and after a certain step, which calls them.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import AsyncIterator, Iterator
+from dataclasses import dataclass
+from datetime import timedelta
+from enum import StrEnum
+
+from tests.support.money_stories.player import (
+    LINK,
+    PASS_PRICE,
+    PASS_VISITS,
+    REFUND_HOURS,
+    REFUND_PERCENT,
+    Player,
+    Sighting,
+)
+from tests.support.money_stories.snapshot import Json, Registration, Snapshot
+from tests.support.money_stories.world import Person, Purchase, euros
+
+TICKET_CODE = re.compile(r"T1[A-Z2-7]{20,}")
+
+
+class Law(StrEnum):
+    NO_ERRORS = "no request or job fails"
+    CLOSED_MONTH = "a closed month does not change"
+    PAYERS = "no payer gets back more than they paid, and nobody else gets it"
+    INVOICES = "invoices less credit notes equal the charges"
+    ACCOUNTS = "provider and bank agree with the product"
+    PRIVACY = "nobody sees another person's link, name or invoice"
+    NEUTRAL = "passing on and rebooking change no sum, decision, payer or recipient"
+    DECISIONS = "only what was promised or decided is refunded"
+    SALES = "once all is settled, sales for VAT equal the money kept"
+    VISITS = "a pass's visits are conserved"
+
+
+@dataclass(frozen=True)
+class Violation:
+    """`symptom` has no names or amounts, so that failures can be grouped and shrunk by it."""
+
+    law: Law
+    symptom: str
+    detail: str
+
+    @property
+    def kind(self) -> tuple[Law, str]:
+        return self.law, self.symptom
+
+
+Violations = Iterator[Violation]
+
+
+def no_errors(player: Player) -> Violations:
+    for error in player.transport.new_errors():
+        yield Violation(Law.NO_ERRORS, "an error is logged", error)
+
+
+def payers_get_their_own_money(player: Player) -> Violations:
+    """Counts what the organizer is told to send as well."""
+    world, snapshot = player.world, player.snapshot
+    executed = {file.id for file in world.refund_files if file.transfers}
+    to_send: list[tuple[Person | None, int]] = [
+        (world.account_owner(refund["account"]["iban"]), refund["amount_minor"])
+        for refund in snapshot.bank_refunds
+        if refund["account"] and refund["file"] not in executed
+    ]
+    for refund in snapshot.failed_refunds.values():
+        payer, named = world.card_payer(refund["payment"]), _named_recipient(snapshot, refund)
+        to_send.append((payer, refund["amount_minor"]))
+        if named not in (payer, None):
+            detail = f"{payer} paid, but the organizer is told to send it to {named}"
+            yield Violation(Law.PAYERS, "a failed refund is owed to somebody else", detail)
+    if any(recipient is None for recipient, _ in to_send):
+        yield Violation(Law.PAYERS, "a refund is listed for a stranger's account", "")
+    for person in world.people:
+        # The same money can be in several lists, so only the largest entry counts.
+        listed = max((minor for recipient, minor in to_send if recipient is person), default=0)
+        paid, refunded = world.paid_by(person), world.refunded_to(person)
+        if refunded + listed > paid:
+            detail = f"{person} paid {euros(paid)}, got {euros(refunded)}, and is to get {euros(listed)}"
+            yield Violation(Law.PAYERS, "somebody gets more than they paid", detail)
+    for purchase in world.purchases:
+        if (kept := world.kept_for(purchase)) < 0:
+            yield Violation(Law.PAYERS, "more is refunded than was paid", f"{purchase}: {euros(-kept)} more")
+
+
+def _named_recipient(snapshot: Snapshot, failed_refund: Json) -> Person | None:
+    if failed_refund["owed_to"] is None:
+        return snapshot.registration(failed_refund["registration"]).holder
+    name = failed_refund["owed_to"]["name"]
+    return snapshot.world.named(name) if name else None
+
+
+def invoices_equal_charges(player: Player) -> Violations:
+    for purchase in player.world.purchases:
+        by_recipient = player.snapshot.invoiced(purchase)
+        if not by_recipient:
+            continue
+        invoiced, (least, most) = sum(by_recipient.values()), charges(player.snapshot, purchase)
+        detail = f"{purchase}: invoiced {by_recipient}, charged between {least} and {most}"
+        if invoiced > most:
+            yield Violation(Law.INVOICES, "more is invoiced than charged", detail)
+        elif invoiced < least or min(by_recipient.values()) < 0:
+            yield Violation(Law.INVOICES, "less is invoiced than charged", detail)
+
+
+def charges(snapshot: Snapshot, purchase: Purchase) -> tuple[int, int]:
+    """The least and the most that a purchase's invoices may add up to, as far as balances tell.
+
+    Both are the same unless money waits to be refunded, which may stay on the invoice meanwhile, or a new
+    holder may have an order without an invoice.
+    """
+    least = most = 0
+    for registration in snapshot.of(purchase):
+        total, paid = registration.amount("total"), registration.amount("paid")
+        least += min(total, paid) if registration.event.cancelled else total
+        most += paid if registration.event.cancelled else max(total, paid)
+    return least if purchase.one_order else 0, most
+
+
+def accounts_agree(player: Player) -> Violations:
+    world, snapshot = player.world, player.snapshot
+    for purchase in world.purchases:
+        recorded, real = recorded_money(snapshot, purchase), world.kept_for(purchase)
+        sending = sum(
+            minor
+            for file in world.refund_files
+            for account, minor in file.transfers
+            if world.account_owner(account) in purchase.people
+        )
+        if recorded - sending != real:
+            symptom = (
+                "money is recorded that is gone" if recorded - sending > real else "money is not recorded"
+            )
+            detail = (
+                f"{purchase}: {euros(real)} is there, {euros(recorded)} recorded, {euros(sending)} being sent"
+            )
+            yield Violation(Law.ACCOUNTS, symptom, detail)
+    at_stripe = world.paid_by_card(*world.people), world.refunded_to_card(*world.people)
+    in_books = snapshot.online["paid"], snapshot.online["refunded"]
+    if at_stripe != in_books:
+        detail = f"paid and refunded: {at_stripe} at Stripe, {in_books} in the books"
+        yield Violation(Law.ACCOUNTS, "the online books differ from Stripe's", detail)
+
+
+def recorded_money(snapshot: Snapshot, purchase: Purchase) -> int:
+    """What the product says that the organizer has, including bank transfers that wait for a decision."""
+    waiting = sum(
+        question["amount_minor"]
+        for question in snapshot.questions.values()
+        if snapshot.world.account_owner(question["account"]) in purchase.people
+    )
+    return snapshot.amount(purchase, "paid") + waiting
+
+
+def nobody_sees_others(player: Player) -> Violations:
+    for sighting in player.sightings:
+        for secret, owner in _secrets(player, sighting):
+            if owner is not sighting.person:
+                detail = f"{sighting.person} sees {owner}'s {secret} in {sighting.where}"
+                yield Violation(Law.PRIVACY, f"another person's {secret} is shown", detail)
+        if sighting.address in player.world.mistyped and LINK.search(sighting.text):
+            yield Violation(Law.PRIVACY, "a link is mailed to a mistyped address", sighting.where)
+
+
+def _secrets(player: Player, sighting: Sighting) -> Iterator[tuple[str, Person]]:
+    """What is private in a text, and whose it is. A ticket transfer introduces its two people to each other,
+    but not on their pages."""
+    text, lower_text = sighting.text, sighting.text.lower()
+    for link in LINK.findall(text):
+        yield "link", player.link_owners[link]
+    for code in TICKET_CODE.findall(text):
+        yield "ticket", player.ticket_owners.setdefault(code, sighting.person)
+    for number, invoice in player.snapshot.invoices.items():
+        if number in text:
+            yield "invoice", player.snapshot.recipient(invoice)
+    for person in player.world.people:
+        introduced = {person, sighting.person} == player.introduced and not sighting.where.startswith("GET")
+        if person.company["name"] in text:
+            yield "invoice", person
+        elif person.surname.lower() in lower_text and not introduced:
+            yield "name", person
+        if any(account in text or _in_groups(account) in text for account in person.accounts):
+            yield "bank account", person
+
+
+def _in_groups(account: str) -> str:
+    return " ".join(re.findall(".{1,4}", account))
+
+
+def visits_are_conserved(player: Player) -> Violations:
+    if player.setup.kind != "pass":
+        return
+    for purchase in player.world.purchases:
+        registrations = player.snapshot.of(purchase)
+        passes = [entry for entry in registrations if entry.event not in player.occurrences and entry.tickets]
+        visits = [entry for entry in registrations if entry.event in player.occurrences]
+        booked = [visit for visit in visits if visit.tickets and not visit.event.cancelled]
+        if passes:
+            left = sum(entry.data.get("card", {}).get("left", 0) for entry in passes)
+            detail = f"{purchase}: {left} left and {len(booked)} booked of {PASS_VISITS}"
+            if left + len(booked) > PASS_VISITS:
+                yield Violation(Law.VISITS, "a pass has gained visits", detail)
+            elif left + len(booked) + _may_be_forfeited(player, visits) < PASS_VISITS:
+                yield Violation(Law.VISITS, "a pass has lost visits", detail)
+            continue
+        coming = [visit for visit in booked if player.occurrence_start(visit.event) > player.transport.now()]
+        kept = player.world.kept_for(purchase) - player.snapshot.decided_refunds(purchase)
+        if coming and len(coming) * PASS_PRICE // PASS_VISITS > kept:
+            detail = f"{purchase}: {len(coming)} valid, {euros(kept)} kept"
+            yield Violation(Law.VISITS, "visits outlive their pass unpaid", detail)
+
+
+def _may_be_forfeited(player: Player, visits: list[Registration]) -> int:
+    """A cancelled visit must return to the pass only if its whole price would be refunded."""
+    cancelled = [
+        visit for visit in visits if not visit.tickets and not visit.data["seats"][0].get("passed_on")
+    ]
+    if REFUND_PERCENT[player.setup.terms] < 100:
+        return len(cancelled)
+    deadline = player.transport.now() + timedelta(hours=REFUND_HOURS)
+    return sum(player.occurrence_start(visit.event) < deadline for visit in cancelled)
+
+
+STANDING_LAWS = (
+    no_errors,
+    payers_get_their_own_money,
+    invoices_equal_charges,
+    accounts_agree,
+    nobody_sees_others,
+    visits_are_conserved,
+)
+
+
+async def closed_months_stay(player: Player) -> AsyncIterator[Violation]:
+    for month, closed in player.closed_months.items():
+        before, after = closed.parts(), (await player.make_books(month)).parts()
+        if part := next((name for name in before if before[name] != after[name]), None):
+            gone = [row for row in before[part] if row not in after[part]]
+            new = [row for row in after[part] if row not in before[part]]
+            yield Violation(Law.CLOSED_MONTH, f"{part} changed", f"{month}: {gone} became {new}")
+
+
+async def sales_equal_money_kept(player: Player) -> AsyncIterator[Violation]:
+    """For the end of a story, after the organizer has settled everything."""
+    if unsettled := [entry for entry in player.snapshot.registrations if entry.payable or entry.refundable]:
+        detail = ", ".join(
+            f"{entry.holder} at {entry.event}: {entry.amount('due')} due" for entry in unsettled
+        )
+        yield Violation(Law.SALES, "a balance cannot be settled", detail)
+        return
+    books = {
+        month: player.closed_months.get(month) or await player.make_books(month) for month in player.months()
+    }
+    sales = {month: entry.sales_minor for month, entry in books.items()}
+    kept = sum(map(player.world.kept_for, player.world.purchases))
+    if sum(sales.values()) != kept:
+        symptom = "sales are too low" if sum(sales.values()) < kept else "sales are too high"
+        yield Violation(Law.SALES, symptom, f"{kept} was kept; the sales are {sales}")
+
+
+def money_position(snapshot: Snapshot, purchase: Purchase) -> dict[str, object]:
+    """What neither a ticket transfer nor a rebooking may change."""
+    refunds = {str(person): snapshot.world.refunded_to(person) for person in purchase.people}
+    return {
+        "the refunds": {name: minor for name, minor in refunds.items() if minor},
+        "the amount paid": snapshot.amount(purchase, "paid"),
+        "the price": snapshot.amount(purchase, "total"),
+        "the amount due": sum(registration.payable for registration in snapshot.of(purchase)),
+        "the undecided amount": sum(registration.undecided for registration in snapshot.of(purchase)),
+        "the invoices": {name: minor for name, minor in snapshot.invoiced(purchase).items() if minor},
+    }
+
+
+def position_is_unchanged(action: str, before: dict[str, object], after: dict[str, object]) -> Violations:
+    """Compares what `before` has, and reports the first difference: the others follow from it."""
+    for name, value in before.items():
+        first_invoice = name == "the invoices" and not value  # one that was ordered may be issued only now
+        if value != after[name] and not first_invoice:
+            yield Violation(Law.NEUTRAL, f"{action} changes {name}", f"{value} became {after[name]}")
+            return

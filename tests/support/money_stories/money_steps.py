@@ -1,0 +1,477 @@
+"""Steps that move money or decide about it, invoices, and the passing of time."""
+
+from datetime import timedelta
+from functools import partial
+
+from tests.support.money_stories.laws import Law, Violation
+from tests.support.money_stories.player import Actor, Player, Sighting, next_month
+from tests.support.money_stories.snapshot import Event, Json, Registration
+from tests.support.money_stories.steps import Chooser, require
+from tests.support.money_stories.world import BankTransfer, CashPayment, Person, RefundFile, euros
+
+SETTLING_ROUNDS = 3
+
+
+def _amount(choose: Chooser, due_minor: int) -> int:
+    amounts = {"all": due_minor, "half": max(1, due_minor // 2), "10.00": 1000, "more": due_minor + 500}
+    return amounts[choose(["all", "all", "all", "all", "half", "half", "10.00", "more"])]
+
+
+async def _due_for_all_dates(player: Player, actor: Actor) -> int:
+    """What is due for a booking; 0 for a registration that is in none."""
+    if player.setup.kind not in ("series", "course"):
+        return 0
+    booking = await player.request(actor.person, "GET", f"{actor.path}/dates")
+    return max(0, booking.json["due_minor"]) if booking.ok and len(booking.json["dates"]) > 1 else 0
+
+
+# Online payments
+
+
+async def _open_page(player: Player, actor: Actor) -> str | None:
+    """Stripe's session, unless the product refuses."""
+    payment = await player.act(actor.person, f"{actor.path}/online-payments", {})
+    if payment.ok and not payment.json["url"]:
+        await player.settle()
+        payment = await player.act(actor.person, f"{actor.path}/online-payments", {})
+    if not payment.ok or not payment.json["url"]:
+        return None
+    session = payment.json["url"].rpartition("/")[2]
+    player.show(
+        Sighting(actor.person, "Stripe's page", " ".join(player.world.stripe.payments[session].sent.values()))
+    )
+    return session
+
+
+def _pay_page(player: Player, session: str, payer: Person) -> None:
+    if player.world.stripe.pay(session):
+        player.world.cards[session] = payer
+    else:
+        player.lines[-1] += " [the page is closed]"
+
+
+async def pay_online(player: Player, choose: Chooser):
+    actor = choose(actor for actor in player.holders() if actor.registration.payable)
+    hesitates = choose.chance(8)
+    player.say(f"{actor} {'opens the payment page' if hesitates else 'pays online'}.")
+    if session := await _open_page(player, actor):
+        if hesitates:
+            player.world.open_pages[session] = actor.person
+        else:
+            _pay_page(player, session, actor.person)
+
+
+async def pay_open_page(player: Player, choose: Chooser):
+    session, payer = choose(player.world.open_pages.items(), lambda page: page[1])
+    del player.world.open_pages[session]
+    player.say(f"{payer} pays on the page that they opened earlier.")
+    _pay_page(player, session, payer)
+
+
+async def buy_parking(player: Player, choose: Chooser):
+    """A new holder adds something to a paid ticket, and pays it with their own card."""
+    require(player.setup.kind != "pass")
+    actor = choose(
+        actor
+        for actor in player.holders()
+        if actor.registration.tickets and actor.person is not actor.purchase.people[0]
+    )
+    purchase, payer = actor.purchase, actor.person
+    require(purchase.parking_payer is None and not player.world.paid_by(payer))
+    require(all(registration.amount("due") == 0 for registration in player.snapshot.of(purchase)))
+    purchase.one_order = False
+    player.say(f"{actor} adds a parking space, and pays online.")
+    addon = {"seat": actor.registration.tickets[0]["number"], "category": "parking"}
+    if (await player.act(payer, f"{actor.path}/addons", addon)).ok and (
+        session := await _open_page(player, actor)
+    ):
+        _pay_page(player, session, payer)
+        purchase.parking_payer = payer
+
+
+async def refund_card(player: Player, choose: Chooser):
+    """The organizer refunds a part of an online payment as a discount."""
+    require(player.world.cards)
+    actor = choose(actor for actor in player.organizer() if actor.registration.amount("paid"))
+    payments = (await player.read(f"{actor.path}/online-payments"))["items"]
+    paid = [payment["id"] for payment in payments if payment["state"] == "paid"]
+    payment = choose(paid, player.world.card_payer)
+    player.say(f"{actor} refunds 5.00 to {player.world.card_payer(payment)}'s card as a discount.")
+    await player.act(
+        None, f"{actor.path}/refunds", {"payment": payment, "amount_minor": 500, "accept_less": True}
+    )
+
+
+async def fail_refund(player: Player, choose: Chooser):
+    refunds = [
+        (person, refund)
+        for person in player.world.people
+        for payment in player.world.card_payments(person)
+        for refund in payment.refunds
+        if refund.state != "failed"
+    ]
+    person, refund = choose(refunds, lambda option: option[0])
+    player.say(f"The refund of {euros(refund.amount)} to {person}'s card fails.")
+    player.world.stripe.settle_refund(refund.id, "failed")
+
+
+async def handle_failed_refund(player: Player, choose: Chooser):
+    world = player.world
+    refund = choose(
+        player.snapshot.failed_refunds.values(), lambda refund: world.card_payer(refund["payment"])
+    )
+    if choose.chance(2):
+        await _compensate(player, refund["payment"])
+        return
+    player.say(f"The organizer retries the refund of {euros(refund['amount_minor'])}.")
+    body = {"payment": refund["payment"], "amount_minor": refund["amount_minor"]}
+    await player.act(None, f"/v1/registrations/{refund['registration']}/refunds", body)
+
+
+async def _compensate(player: Player, payment: str) -> None:
+    """The organizer pays out what the product lists as owed of a payment's failed refunds."""
+    refunds = [refund for refund in player.snapshot.failed_refunds.values() if refund["payment"] == payment]
+    payer, amount_minor = player.world.card_payer(payment), sum(refund["amount_minor"] for refund in refunds)
+    player.say(f"The organizer returns the failed {euros(amount_minor)} to {payer} in another way.")
+    path = f"/v1/events/{refunds[0]['event'].id}/online-payment-problems/{payment}/dismiss"
+    if (await player.act(None, path, {"returned": True})).ok:
+        player.world.compensations.append((payer, amount_minor))
+
+
+# The bank
+
+
+async def pay_by_bank(player: Player, choose: Chooser):
+    """A transfer arrives, and the organizer uploads a statement: with this row, or with all so far."""
+    late = choose.chance(8)
+    actor = choose(
+        actor
+        for actor in player.holders()
+        if actor.registration.payable or (late and actor.registration.amount("total"))
+    )
+    payer, registration, bank = actor.person, actor.registration, player.world.bank
+    earlier = [row.amount_minor for row in bank.incoming if row.payer is payer]
+    due_minor = (
+        await _due_for_all_dates(player, actor) or registration.payable or registration.amount("total")
+    )
+    amount_minor = earlier[-1] if earlier and choose.chance(2) else _amount(choose, due_minor)
+    shared = choose.chance(3 if earlier else 8)
+    name = f"Kim and {payer.name}" if shared else payer.name
+    text = f"{registration.data['payment']['reference']} {'our' if shared else 'my'} tickets"
+    row = BankTransfer(payer, name, payer.accounts[shared], player.transport.now().date(), amount_minor, text)
+    # A row that is like an earlier one in everything is a new transfer only if the statement has both.
+    overlapping = choose.chance(4) or row in bank.incoming
+    bank.incoming.append(row)
+    account = "a shared" if shared else "their own"
+    player.say(
+        f"{actor} transfers {euros(amount_minor)} from {account} account{' (full statement)' * overlapping}."
+    )
+    statement = bank.statement(len(bank.incoming) if overlapping else 1)
+    report = await player.act(None, f"/v1/events/{registration.event.id}/payments", statement)
+    result = report.json["payments"][-1]["result"] if report.ok else "refused"
+    player.lines[-1] += f" [{result}]"
+    if result == "refused":  # the organizer has the bank return it
+        bank.incoming.pop()
+
+
+async def answer_question(player: Player, choose: Chooser):
+    await _record_question(
+        player, choose(player.snapshot.questions.values(), lambda question: question["payer"])
+    )
+
+
+async def _record_question(player: Player, question: Json) -> None:
+    payer, body = player.world.account_owner(question["account"]), {}
+    suggested = [player.snapshot.registration(part["registration"]) for part in question["suggestion"]]
+    if not suggested or any(entry.holder.purchase is not payer.purchase for entry in suggested):
+        registration = player.snapshot.of(payer.purchase)[0]
+        body = {"parts": [{"registration": registration.id, "amount_minor": question["amount_minor"]}]}
+    player.say(f"The organizer records {payer}'s unclear transfer of {euros(question['amount_minor'])}.")
+    await player.act(
+        None, f"/v1/events/{question['event'].id}/payment-questions/{question['id']}/record", body
+    )
+
+
+async def enter_account(player: Player, choose: Chooser):
+    owed = {
+        player.snapshot.registration(refund["registration"]).holder.purchase
+        for refund in player.snapshot.bank_refunds
+    }
+    actor = choose(actor for actor in player.holders() if actor.purchase in owed)
+    player.say(f"{actor} enters their account for refunds.")
+    account = {"account_holder": actor.person.name, "iban": actor.person.accounts[0]}
+    await player.act(actor.person, f"{actor.path}/refund-account", account, "PUT")
+
+
+async def make_refund_file(player: Player, choose: Chooser):
+    listed = [refund for refund in player.snapshot.bank_refunds if refund["account"] and not refund["file"]]
+    event = choose(dict.fromkeys(refund["event"] for refund in listed))
+    upload = choose.chance(2)
+    decided = sum(map(player.snapshot.decided_refunds, player.world.purchases))
+    if (file := await _make_file(player, event)) is None:
+        return None
+    if file.amount_minor > decided:
+        detail = f"the file has {euros(file.amount_minor)}, and {euros(decided)} is decided"
+        return [Violation(Law.DECISIONS, "undecided money is in a refund file", detail)]
+    if upload:
+        await _upload_file(player, file)
+    return None
+
+
+async def _make_file(player: Player, event: Event) -> RefundFile | None:
+    player.say(f"The organizer makes a refund file at {event}.")
+    response = await player.act(None, f"/v1/events/{event.id}/refund-files", {})
+    if not response.ok:
+        return None
+    player.world.refund_files.append(
+        file := RefundFile(event.id, response.json["id"], response.json["amount_minor"])
+    )
+    return file
+
+
+async def _upload_file(player: Player, file: RefundFile) -> None:
+    player.say(f"The organizer gives the file of {euros(file.amount_minor)} to the bank.")
+    if (download := await player.act(None, file.path, method="GET")).ok:
+        file.transfers = player.world.bank.execute(download.content)
+
+
+async def _close_file(player: Player, file: RefundFile) -> None:
+    """Marks it as sent if the bank has executed it, and otherwise discards it."""
+    player.world.refund_files.remove(file)
+    player.say(f"The organizer {'marks the file as sent' if file.transfers else 'discards the file'}.")
+    await player.require(*(("POST", f"{file.path}/sent") if file.transfers else ("DELETE", file.path)))
+
+
+async def finish_refund_file(player: Player, choose: Chooser):
+    file = choose(player.world.refund_files, lambda _: "file")
+    if not choose.chance(3) and not file.transfers:
+        await _upload_file(player, file)
+    await _close_file(player, file)
+
+
+# Cash, and what the organizer records by hand
+
+
+def _note_cash(player: Player, registration: Registration, amount_minor: int) -> None:
+    purchase, world = registration.holder.purchase, player.world
+    world.cash.append(
+        CashPayment(tuple(purchase.people), registration.id, amount_minor, world.refunded_for(purchase))
+    )
+
+
+async def pay_at_door(player: Player, choose: Chooser):
+    actor = choose(actor for actor in player.organizer() if actor.registration.payable)
+    registration, for_all = actor.registration, await _due_for_all_dates(player, actor)
+    amount_minor = for_all or registration.payable
+    player.say(f"{registration.holder} pays {euros(amount_minor)} at the door of {registration.event}.")
+    body = {"registration": registration.id, "amount_minor": amount_minor, "all_dates": bool(for_all)}
+    body["scan_id"] = f"scan-{len(player.lines):08d}"
+    if (await player.act(None, f"/v1/events/{registration.event.id}/door-payments", body)).ok:
+        _note_cash(player, registration, amount_minor)
+
+
+async def record_payment(player: Player, choose: Chooser):
+    actor = choose(actor for actor in player.organizer() if actor.registration.payable)
+    for_all = 0 if choose.chance(4) else await _due_for_all_dates(player, actor)
+    amount_minor = _amount(choose, for_all or actor.registration.payable)
+    details = {
+        "plain": {},
+        "as a transfer": {"source": "transfer", "reference": actor.registration.data["payment"]["reference"]},
+        "backdated": {"day": str(max(player.started, player.transport.now() - timedelta(5)).date())},
+        "waiving the rest": {"accept_less": True},
+    }
+    how = choose(
+        ["plain", "plain", "as a transfer", "as a transfer", "backdated", "backdated", "waiving the rest"]
+    )
+    player.say(f"{actor} records {euros(amount_minor)}{' for all dates' * bool(for_all)} ({how}).")
+    path = f"{actor.path}{'/dates' * bool(for_all)}/payments"
+    if (await player.act(None, path, {"amount_minor": amount_minor} | details[how])).ok:
+        _note_cash(player, actor.registration, amount_minor)
+
+
+async def undo_mistake(player: Player, choose: Chooser):
+    """The last payment recorded by hand never arrived. The organizer notices before anything is refunded."""
+    world = player.world
+    payment = choose(world.cash[-1:], lambda _: "the last")
+    require(world.refunded_for(payment.payers[0].purchase) == payment.refunded_minor)
+    require(not world.refund_files and not player.snapshot.failed_refunds)
+    player.say(f"The organizer takes back the {euros(payment.amount_minor)} recorded by mistake.")
+    body = {"amount_minor": -payment.amount_minor, "mistaken": True}
+    if (await player.act(None, f"/v1/registrations/{payment.registration}/payments", body)).ok:
+        world.cash.remove(payment)
+        payment.payers[0].purchase.parking_payer = None
+
+
+async def refund_by_hand(player: Player, choose: Chooser):
+    actor = choose(actor for actor in player.organizer() if actor.registration.refundable)
+    in_files = sum(file.amount_minor for file in player.world.refund_files)
+    outside_files = sum(registration.refundable for registration in player.snapshot.registrations) - in_files
+    if await _hand_back(player, actor) and actor.registration.refundable > outside_files:
+        return [Violation(Law.ACCOUNTS, "money in an open refund file is refunded by hand", "")]
+    return None
+
+
+async def _hand_back(player: Player, actor: Actor) -> bool:
+    amount_minor = actor.registration.refundable
+    player.say(f"{actor} refunds {euros(amount_minor)} by hand.")
+    response = await player.act(None, f"{actor.path}/payments", {"amount_minor": -amount_minor})
+    actor.purchase.handed_back_minor += amount_minor if response.ok else 0
+    return response.ok
+
+
+# Decisions and invoices
+
+
+def _awaits_decision(registration: Registration) -> bool:
+    if registration.event.cancelled:
+        return registration.undecided > 0 or registration.amount("paid") > registration.refundable
+    return registration.undecided > 0
+
+
+async def decide(player: Player, choose: Chooser):
+    actor = choose(actor for actor in player.organizer() if _awaits_decision(actor.registration))
+    await _decide(
+        player, actor, keep=choose.chance(2), all_dates=player.setup.kind == "course" and choose.chance(2)
+    )
+
+
+async def _decide(player: Player, actor: Actor, *, keep: bool, all_dates: bool = False) -> None:
+    player.say(f"{actor} decides to {'keep' if keep else 'refund'} the money{' of all dates' * all_dates}.")
+    await player.act(None, f"{actor.path}{'/dates' * all_dates}/money-returns", {"keep": keep})
+
+
+async def refund_percent(player: Player, choose: Chooser):
+    actor = choose(
+        actor
+        for actor in player.organizer()
+        if actor.registration.tickets and actor.registration.amount("paid")
+    )
+    percent = choose([10, 33, 50])
+    actor.purchase.parking_payer = None
+    player.say(f"{actor} refunds {percent} % of the price.")
+    await player.act(None, f"{actor.path}/money-returns", {"percent": percent})
+
+
+async def claim_refund(player: Player, choose: Chooser):
+    require(player.setup.kind != "event")
+    actor = choose(
+        actor
+        for actor in player.holders()
+        if actor.registration.event.cancelled and actor.registration.amount("paid")
+    )
+    player.say(f"{actor} asks for the money on their page.")
+    await player.act(actor.person, f"/r/{actor.ref}/money-back")
+
+
+async def ask_for_invoice(player: Player, choose: Chooser):
+    anybody = choose.chance(10)
+    actor = choose(actor for actor in player.holders() if anybody or actor.registration.amount("total"))
+    person, for_company = actor.person, not choose.chance(3)
+    actor.purchase.invoice_requested = True
+
+    def of_others() -> dict[str, int]:
+        return {
+            name: minor
+            for name, minor in player.snapshot.invoiced(actor.purchase).items()
+            if name != str(person)
+        }
+
+    before = of_others()
+    player.say(f"{actor} asks for an invoice{' for their company' * for_company}.")
+    await player.act(
+        person,
+        f"{actor.path}/invoices",
+        {"buyer": person.company | ({} if for_company else {"name": person.name})},
+    )
+    await player.observe()
+    if of_others() != before:
+        return [
+            Violation(
+                Law.INVOICES, "a request changes another person's invoices", f"{before} became {of_others()}"
+            )
+        ]
+    return None
+
+
+# Time
+
+
+async def wait(player: Player, choose: Chooser):
+    """Long enough for holds to expire: of online payments, or also of bank transfers."""
+    require(player.transport.can_skip_time)
+    days = choose([2, 2, 15])
+    player.say(f"{days} days pass.")
+    player.transport.skip(timedelta(days, hours=1))
+
+
+async def end_month(player: Player, choose: Chooser):
+    require(player.transport.can_skip_time and len(player.months()) < 3)
+    late_books, now = choose.chance(6), player.transport.now()
+    player.transport.skip(next_month(now) + timedelta(2, hours=10) - now)
+    player.say(f"It is {player.transport.now().date()}.")
+    if not late_books:
+        await player.settle()
+        await close_months(player, choose)
+
+
+async def close_months(player: Player, _choose: Chooser):
+    months = [month for month in player.months()[:-1] if month not in player.closed_months]
+    require(months)
+    for month in months:
+        player.say(f"The organizer makes the books of {month}.")
+        player.closed_months[month] = await player.make_books(month)
+
+
+# The end of every story
+
+
+async def settle_everything(player: Player, *, keep: bool) -> None:
+    """The organizer does all that the product lists, until nobody owes anything. `keep` is their decision
+    about cancelled tickets."""
+    for _ in range(SETTLING_ROUNDS):
+        lines = len(player.lines)
+        for chore in (_finish_open_items, partial(_decide_all, keep=keep), _send_refunds, _settle_by_hand):
+            done = len(player.lines)
+            await chore(player)
+            if len(player.lines) > done:
+                await player.observe()
+        if len(player.lines) == lines:
+            return
+
+
+async def _finish_open_items(player: Player) -> None:
+    for file in list(player.world.refund_files):
+        await _close_file(player, file)
+    for question in player.snapshot.questions.values():
+        await _record_question(player, question)
+
+
+async def _decide_all(player: Player, *, keep: bool) -> None:
+    for actor in player.organizer():
+        if _awaits_decision(actor.registration):
+            await _decide(player, actor, keep=keep and not actor.registration.event.cancelled)
+
+
+async def _send_refunds(player: Player) -> None:
+    for payment in dict.fromkeys(refund["payment"] for refund in player.snapshot.failed_refunds.values()):
+        await _compensate(player, payment)
+    for event in dict.fromkeys(
+        refund["event"] for refund in player.snapshot.bank_refunds if refund["account"]
+    ):
+        if file := await _make_file(player, event):
+            await _upload_file(player, file)
+            await _close_file(player, file)
+
+
+async def _settle_by_hand(player: Player) -> None:
+    """One registration after the other, because a payment may reach several."""
+    for registration_id in [registration.id for registration in player.snapshot.registrations]:
+        registration = player.snapshot.registration(registration_id)
+        actor = Actor(None, registration_id, registration)
+        if registration.refundable:
+            await _hand_back(player, actor)
+        elif registration.payable:
+            player.say(f"{actor} records {euros(registration.payable)}.")
+            if (await player.act(None, f"{actor.path}/payments", {"amount_minor": registration.payable})).ok:
+                _note_cash(player, registration, registration.payable)
+                await player.observe()

@@ -1,0 +1,316 @@
+"""Acts for the organizer and for people, and remembers what each person was shown."""
+
+from __future__ import annotations
+
+import email
+import json
+import re
+import uuid
+from collections import Counter
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from random import Random
+from typing import Any
+
+from tests.payment_doubles.stripe import KEY
+from tests.support.money_stories.snapshot import Books, Event, Json, Registration, Snapshot, read_snapshot
+from tests.support.money_stories.transport import Response, Transport
+from tests.support.money_stories.world import ORGANIZER_IBAN, Person, Purchase, World
+
+PRICES = {"std": 4000, "vip": 7000, "kid": 2000, "meal": 1500, "parking": 900}
+TAX_PERCENT = {"std": 19, "vip": 19, "kid": 7, "meal": 7, "parking": 19}
+TICKETS, ADDONS = ("std", "vip", "kid"), ("meal", "parking")
+REFUND_PERCENT = {"100 % refund": 100, "50 % refund": 50, "no refund terms": 0, "not returnable": 0}
+REFUND_HOURS = 24
+DISCOUNT_CODE = "SPRING-SALE"
+OCCURRENCES = 3
+PASS_VISITS, PASS_PRICE = 3, 9000
+SELLER = {
+    "name": "Example Society",
+    "street": "1 Road",
+    "postal_code": "10115",
+    "city": "Berlin",
+    "country": "DE",
+    "vat_id": "DE123456788",
+}
+LINK = re.compile(r'(?:/r/|"link":")([a-z0-9]{30,})')
+JOB_WAITS_MAX = 10
+
+
+class ServerError(Exception):
+    """A 5xx, or a refusal of something that cannot be refused, such as reading a list."""
+
+
+@dataclass(frozen=True)
+class Setup:
+    """`kind` is event, series, course or pass. `terms` is a key of `REFUND_PERCENT`."""
+
+    kind: str
+    terms: str
+    starts_in_days: int
+    transfer_days: int
+
+    def __str__(self) -> str:
+        return (
+            f"{self.kind}, {self.terms}, starts in {self.starts_in_days} days, "
+            f"{self.transfer_days} days for bank transfers"
+        )
+
+
+@dataclass
+class Actor:
+    """Acts on a registration: a person by a link, or the organizer (no `person`) by its id."""
+
+    person: Person | None
+    ref: str
+    registration: Registration
+
+    def __str__(self) -> str:
+        if self.person is None:
+            return f"The organizer, for {self.registration.holder} at {self.registration.event},"
+        return f"{self.person}, at {self.registration.event},"
+
+    @property
+    def purchase(self) -> Purchase:
+        return self.registration.holder.purchase
+
+    @property
+    def path(self) -> str:
+        return f"/v1/registrations/{self.ref}"
+
+
+@dataclass
+class Sighting:
+    """Something that a person was shown. `address` is set for a mail."""
+
+    person: Person
+    where: str
+    text: str
+    address: str = ""
+
+
+class Player:
+    """`sightings` and `introduced`, the two people of a ticket transfer, concern the present step only.
+    `link_owners` has who was shown a link first, and `views` what each working link opens in the API.
+    `paid_seats` are seats with their price that a registration had while nothing was due."""
+
+    def __init__(self, transport: Transport, setup: Setup, seed: int) -> None:
+        self.transport, self.setup = transport, setup
+        self.world = World(transport.stripe, f"{transport.organizer}.example.org")
+        self.started = transport.now()
+        self.events: list[Event] = []
+        self.pass_category = ""
+        self.snapshot = Snapshot(self.world)
+        self.sightings: list[Sighting] = []
+        self.introduced: set[Person] = set()
+        self.link_owners: dict[str, Person] = {}
+        self.ticket_owners: dict[str, Person] = {}
+        self.views: dict[str, Registration] = {}
+        self.paid_seats: set[tuple[str, int, int]] = set()
+        self.closed_months: dict[str, Books] = {}
+        self.lines: list[str] = []
+        self.responses = Counter[str]()
+        self._keys = Random(f"{transport.organizer} {seed}")
+
+    @property
+    def occurrences(self) -> list[Event]:
+        return self.events[:OCCURRENCES]
+
+    def say(self, line: str) -> None:
+        self.lines.append(line)
+
+    # Requests
+
+    async def request(self, person: Person | None, method: str, path: str, body: Any = None) -> Response:
+        """A request of a person, or of the organizer. `body` is JSON, or a bank statement."""
+        headers = {"accept-language": "en"}
+        if person is None:
+            headers["authorization"] = f"Bearer {self.transport.api_key}"
+        if method != "GET":
+            headers["idempotency-key"] = str(uuid.UUID(bytes=self._keys.randbytes(16), version=4))
+            headers["content-type"] = "text/csv" if isinstance(body, bytes) else "application/json"
+        if path.startswith("/r/"):
+            headers["content-type"] = "application/x-www-form-urlencoded"
+        content = body if isinstance(body, bytes) else b"" if body is None else json.dumps(body).encode()
+        response = await self._send(method, path, headers, content)
+        if person is not None:
+            self.show(Sighting(person, f"{method} {_route(path)}", response.content.decode()))
+        return response
+
+    async def act(self, person: Person | None, path: str, body: Any = None, method: str = "POST") -> Response:
+        """A change that the product may refuse. The refusal is added to the story's last line."""
+        response = await self.request(person, method, path, body)
+        self.responses["accepted" if response.ok else response.problem] += 1
+        if not response.ok:
+            self.lines[-1] += f" [refused: {response.problem}]"
+        return response
+
+    async def require(self, method: str, path: str, body: Any = None) -> Response:
+        response = await self.request(None, method, path, body)
+        if not response.ok:
+            raise ServerError(f"{method} {_route(path)}: {response.content.decode()[:300]}")
+        return response
+
+    async def read(self, path: str) -> Json:
+        return (await self.require("GET", path)).json
+
+    async def _send(self, method: str, path: str, headers: dict[str, str], content: bytes) -> Response:
+        response = await self.transport.request(method, path, headers, content)
+        if response.status >= 500:
+            errors = "\n".join(self.transport.new_errors())
+            raise ServerError(f"{method} {_route(path)}: {response.status} {response.problem}\n{errors}")
+        return response
+
+    def show(self, sighting: Sighting) -> None:
+        self.sightings.append(sighting)
+        for link in LINK.findall(sighting.text):
+            if link not in self.link_owners:
+                self.link_owners[link] = sighting.person
+                sighting.person.links.append(link)
+
+    # Observing
+
+    async def settle(self) -> None:
+        """Deliver Stripe's webhooks, wait until the platform is idle, and deliver its mails."""
+        stripe = self.world.stripe
+        while stripe.notices:
+            _, headers, body = stripe.notices.pop(0)
+            await self._send("POST", f"/payment-notices/stripe/{self.transport.organizer}", headers, body)
+        await self.transport.settle()
+        for address, content in await self.transport.new_mails():
+            message = email.message_from_bytes(content)
+            parts = [part for part in message.walk() if part.get_content_maintype() == "text"]
+            text = "\n".join(part.get_payload(decode=True).decode() for part in parts)
+            self.show(Sighting(self.world.named(address), f"the mail {message['subject']!r}", text, address))
+
+    async def observe(self) -> Snapshot:
+        """Settle, and read the organizer's view."""
+        await self.settle()
+        before, self.snapshot = self.snapshot, await read_snapshot(self.read, self.world, self.events)
+        paid_before = {registration.id: registration.amount("paid") for registration in before.registrations}
+        for registration in self.snapshot.registrations:
+            if registration.amount("paid") < paid_before.get(registration.id, 0):
+                self.paid_seats = {key for key in self.paid_seats if key[0] != registration.id}
+            if registration.amount("due") <= 0:
+                self.paid_seats |= {seat_key(registration, seat) for seat in registration.seats}
+        return self.snapshot
+
+    async def open_links(self) -> None:
+        """Everybody opens all their links in the API. Where a purchase has several people, who could be
+        mixed up, they also read what else the links lead to."""
+        events = {event.id: event for event in self.events}
+        for person in self.world.people:
+            for link in person.links:  # grows if a response has another link
+                response = await self.request(person, "GET", f"/v1/registrations/{link}?consistency=strong")
+                self.views.pop(link, None)
+                if response.ok:
+                    data = response.json["registration"]
+                    self.views[link] = Registration(data, events[data["event"]], person)
+                if len(person.purchase.people) > 1:
+                    await self._browse(person, link)
+
+    async def _browse(self, person: Person, link: str) -> None:
+        await self.request(person, "GET", f"/r/{link}?lang=en")
+        lists = {
+            "invoices": person.purchase.invoice_requested,
+            "dates": self.setup.kind != "event",
+            "other-dates": self.setup.kind != "event",
+            "visits": self.setup.kind == "pass",
+        }
+        for name in (name for name, relevant in lists.items() if relevant and link in self.views):
+            await self.request(person, "GET", f"/v1/registrations/{link}/{name}")
+
+    def holders(self) -> list[Actor]:
+        """Everybody with each of their working links."""
+        return [Actor(view.holder, link, view) for link, view in self.views.items()]
+
+    def organizer(self) -> list[Actor]:
+        """The organizer with each registration."""
+        return [Actor(None, registration.id, registration) for registration in self.snapshot.registrations]
+
+    async def make_books(self, month: str) -> Books:
+        job = (await self.require("POST", "/v1/invoice-books", {"month": month, "files": False})).json
+        for _ in range(JOB_WAITS_MAX):
+            if job["status"] == "done":
+                return Books(job, (await self.require("GET", f"/v1/jobs/{job['id']}/file")).content)
+            await self.transport.settle()
+            job = await self.read(f"/v1/jobs/{job['id']}")
+        raise ServerError(f"the books of {month} are {job['status']}: {job['problem']}")
+
+    def months(self) -> list[str]:
+        """All months of the story, including the present one."""
+        months, moment = [], self.started
+        while moment <= self.transport.now():
+            months.append(f"{moment:%Y-%m}")
+            moment = next_month(moment)
+        return months
+
+    # Setting up
+
+    async def set_up(self) -> None:
+        account = {"provider": "stripe", "secret": KEY, "notice_secret": self.world.stripe.signing_secret}
+        await self.require("PUT", "/v1/payment-account", account)
+        await self.require("PUT", "/v1/invoice-details", SELLER)
+        first = (await self.require("POST", "/v1/events", self._event_body())).json["id"]
+        await self.require("POST", f"/v1/events/{first}/open")
+        if self.setup.kind == "event":
+            self.events = [Event(first, "the event")]
+            return
+        body = {"event": first, "rule": f"FREQ=WEEKLY;INTERVAL=4;COUNT={OCCURRENCES}", "open": True}
+        body |= {"changeable_until": 2, "only_together": self.setup.kind == "course"}
+        series = (await self.require("POST", "/v1/series", body)).json["id"]
+        await self.settle()
+        occurrences = (await self.read(f"/v1/series/{series}/dates"))["items"]
+        self.events = [Event(item["event"], f"date {number}") for number, item in enumerate(occurrences, 1)]
+        if self.setup.kind == "pass":
+            offer = {"visits": PASS_VISITS, "months": 12, "price": {"amount_minor": PASS_PRICE}}
+            sale = (await self.require("POST", f"/v1/series/{series}/cards", offer)).json
+            self.events.append(Event(sale["event"], "the pass"))
+            self.pass_category = sale["offers"][0]["category"]
+            await self.settle()
+
+    def occurrence_start(self, event: Event) -> datetime:
+        days = self.setup.starts_in_days + 28 * self.events.index(event)
+        return (self.started + timedelta(days)).replace(hour=19, minute=0, second=0, microsecond=0)
+
+    def _event_body(self) -> Json:
+        day, percent = (
+            self.started.date() + timedelta(self.setup.starts_in_days),
+            REFUND_PERCENT[self.setup.terms],
+        )
+        categories = [
+            {"key": key, "title": key, "price": {"amount_minor": price}, "tax_percent": TAX_PERCENT[key]}
+            | {"pools": ["room"]}
+            | ({"addon_to": []} if key in ADDONS else {})
+            for key, price in PRICES.items()
+        ]
+        account = {"account_holder": SELLER["name"], "iban": ORGANIZER_IBAN, "days": self.setup.transfer_days}
+        return {
+            "slug": "evening",
+            "title": "Evening",
+            "time_zone": "UTC",
+            "starts_at": f"{day}T19:00",
+            "ends_at": f"{day}T21:00",
+            "pools": [{"key": "room", "capacity": 99}],
+            "categories": categories,
+            "access_codes": [{"code": DISCOUNT_CODE, "discount": {"percent": 17}}],
+            "payment": {"online": {"minutes": 600}, "at_door": True, "transfer": account},
+            "passing_on": True,
+            "returning": self.setup.terms != "not returnable",
+            "refund_steps": [{"hours": REFUND_HOURS, "percent": percent}] if percent else [],
+        }
+
+
+def next_month(moment: datetime) -> datetime:
+    """The first instant of the following month."""
+    first = moment.replace(day=1, hour=0, minute=0, second=0, microsecond=0)
+    return (first + timedelta(32)).replace(day=1)
+
+
+def seat_key(registration: Registration, seat: Json) -> tuple[str, int, int]:
+    return registration.id, seat["number"], seat["price"]["amount_minor"]
+
+
+def _route(path: str) -> str:
+    """A path without ids, links and query."""
+    return re.sub(r"[\w-]{20,}(?<!-problems)", "…", path.partition("?")[0])

@@ -1,0 +1,20 @@
+"""Reduces a failing story to the steps that its failure needs."""
+
+from collections.abc import Callable, Sequence
+
+from tests.support.money_stories.laws import Law
+from tests.support.money_stories.steps import Step
+from tests.support.money_stories.story import Story
+
+
+def shrink(story: Story, kind: tuple[Law, str], replay: Callable[[Sequence[Step]], Story]) -> Story:
+    """Remove one step after the other, the latest first, as long as this kind of violation remains. Then
+    begin again, because fewer steps may make others needless."""
+    length = None
+    while length != len(story.steps):
+        length = position = len(story.steps)
+        while (position := min(position, len(story.steps)) - 1) >= 0:
+            shorter = replay(story.steps[:position] + story.steps[position + 1 :])
+            if any(violation.kind == kind for violation in shorter.violations):
+                story = shorter
+    return story

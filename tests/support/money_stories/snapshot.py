@@ -1,0 +1,178 @@
+"""What the product tells the organizer about money, read through the API while it is idle."""
+
+from __future__ import annotations
+
+import io
+from collections import Counter
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass, field
+from operator import itemgetter
+from typing import Any
+
+from python_calamine import CalamineWorkbook
+
+from tests.support.money_stories.world import Person, Purchase, World
+
+Json = dict[str, Any]
+ACTIVE = ("held", "confirmed")
+
+
+@dataclass(eq=False)
+class Event:
+    id: str
+    label: str
+    cancelled: bool = False
+
+    def __str__(self) -> str:
+        return self.label
+
+
+@dataclass(eq=False)
+class Registration:
+    """A registration as the organizer or the owner of a link reads it."""
+
+    data: Json
+    event: Event
+    holder: Person
+
+    @property
+    def id(self) -> str:
+        return self.data["id"]
+
+    @property
+    def active(self) -> bool:
+        return self.data["status"] in ACTIVE
+
+    @property
+    def seats(self) -> list[Json]:
+        """Its tickets and add-ons that are valid or held."""
+        seats = self.data["seats"] if self.active else ()
+        return [seat for seat in seats if seat["status"] in ("active", "held")]
+
+    @property
+    def tickets(self) -> list[Json]:
+        return [seat for seat in self.seats if "addon_to" not in seat]
+
+    def amount(self, name: str) -> int:
+        """`total`, `paid`, `due`, `undecided` or `promised`, in minor units."""
+        return self.data.get("payment", {}).get(f"{name}_minor", 0)
+
+    @property
+    def payable(self) -> int:
+        return 0 if self.event.cancelled else max(0, self.amount("due"))
+
+    @property
+    def refundable(self) -> int:
+        """What is to be refunded, whether that is decided or not."""
+        return max(0, -self.amount("due"))
+
+    @property
+    def undecided(self) -> int:
+        return self.amount("undecided") - self.amount("promised")
+
+
+@dataclass
+class Snapshot:
+    """`invoices` has invoices and credit notes by number, `questions` the unclear bank transfers by id.
+    Questions, failed refunds and bank refunds also have the `event` that lists them. `online` has the sums
+    of all events' online payments."""
+
+    world: World
+    registrations: list[Registration] = field(default_factory=list)
+    invoices: dict[str, Json] = field(default_factory=dict)
+    questions: dict[str, Json] = field(default_factory=dict)
+    failed_refunds: dict[str, Json] = field(default_factory=dict)
+    bank_refunds: list[Json] = field(default_factory=list)
+    online: Counter[str] = field(default_factory=Counter)
+
+    def of(self, purchase: Purchase) -> list[Registration]:
+        return [entry for entry in self.registrations if entry.holder.purchase is purchase]
+
+    def registration(self, registration_id: str) -> Registration:
+        return next(entry for entry in self.registrations if entry.id == registration_id)
+
+    def amount(self, purchase: Purchase, name: str) -> int:
+        return sum(registration.amount(name) for registration in self.of(purchase))
+
+    def recipient(self, invoice: Json) -> Person:
+        return self.world.named(invoice["buyer"]["name"])
+
+    def invoiced(self, purchase: Purchase) -> dict[str, int]:
+        """Invoices less credit notes, by the first name of their recipient."""
+        totals = dict[str, int]()
+        for invoice in self.invoices.values():
+            if (recipient := self.recipient(invoice)).purchase is purchase:
+                signed = abs(invoice["total_minor"]) * (-1 if invoice["cancels"] else 1)
+                totals[str(recipient)] = totals.get(str(recipient), 0) + signed
+        return totals
+
+    def decided_refunds(self, purchase: Purchase) -> int:
+        """What is owed and decided, and not recorded as sent."""
+        return sum(max(0, entry.refundable - entry.undecided) for entry in self.of(purchase))
+
+
+async def read_snapshot(
+    read: Callable[[str], Awaitable[Json]], world: World, events: list[Event]
+) -> Snapshot:
+    """Lists that nothing in the world can have filled yet are not read."""
+    snapshot = Snapshot(world)
+    for event in events:
+        path = f"/v1/events/{event.id}"
+        listed = (await read(f"{path}/registrations?consistency=strong"))["items"]
+        snapshot.registrations += [
+            Registration(data, event, world.named(data["contact"]["name"])) for data in listed
+        ]
+        if listed and world.cards:
+            await _read_online_payments(read, snapshot, event)
+        if listed and world.bank.incoming:
+            for question in (await read(f"{path}/payment-questions"))["items"]:
+                snapshot.questions.setdefault(question["id"], question | {"event": event})
+        if any(data.get("payment", {}).get("paid_minor") for data in listed):
+            refunds = (await read(f"{path}/transfer-refunds"))["items"]
+            snapshot.bank_refunds += [refund | {"event": event} for refund in refunds]
+    for registration in snapshot.registrations:
+        if registration.holder.purchase.invoice_requested:
+            for invoice in (await read(f"/v1/registrations/{registration.id}/invoices"))["items"]:
+                # A transferred ticket's registration may list its own share under the invoice's number.
+                known = snapshot.invoices.get(invoice["number"], invoice)
+                snapshot.invoices[invoice["number"]] = max(known, invoice, key=itemgetter("total_minor"))
+    return snapshot
+
+
+async def _read_online_payments(
+    read: Callable[[str], Awaitable[Json]], snapshot: Snapshot, event: Event
+) -> None:
+    for sums in (await read(f"/v1/events/{event.id}/payment-books"))["items"]:
+        snapshot.online.update(paid=sums["paid_minor"], refunded=sums["refunded_minor"])
+    for payment in (await read(f"/v1/events/{event.id}/online-payment-problems"))["items"]:
+        for refund in payment["refunds"]:
+            if refund["owed"]:
+                snapshot.failed_refunds[refund["id"]] = refund | {"payment": payment["id"], "event": event}
+
+
+@dataclass
+class Books:
+    """The books of a month: the job's result, and the workbook's rows by sheet."""
+
+    job: Json
+    workbook: bytes
+
+    @property
+    def sales_minor(self) -> int:
+        return sum(rate["total_minor"] for rate in self.job.get("taxes_together", ()))
+
+    def parts(self) -> dict[str, list[str]]:
+        """Everything that must stay the same once the month is closed, in any order of rows."""
+        workbook = CalamineWorkbook.from_filelike(io.BytesIO(self.workbook))
+        sheets = {
+            f"sheet {name}": workbook.get_sheet_by_name(name).to_python() for name in workbook.sheet_names
+        }
+        sums = {
+            name: self.job.get(name, ())
+            for name in ("taxes_together", "taxes", "taxes_uninvoiced", "open_invoices")
+        }
+        return {name: sorted(map(_row_text, rows)) for name, rows in (sums | sheets).items()}
+
+
+def _row_text(row: Json | list[Any]) -> str:
+    return " | ".join(map(str, row.values() if isinstance(row, dict) else row))

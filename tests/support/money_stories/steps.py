@@ -1,0 +1,60 @@
+"""What steps are made of. A step is a function that chooses among what is possible now, acts, and may report
+violations of laws that concern only it. Its choices are recorded, so that it can be played again after
+earlier steps were removed."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Awaitable, Callable, Iterable, Iterator
+from dataclasses import dataclass
+from random import Random
+from typing import TypeVar
+
+from tests.support.money_stories.laws import Violation
+from tests.support.money_stories.player import Player
+
+T = TypeVar("T")
+
+
+class Impossible(Exception):
+    """A step has nothing to choose from. Steps make all choices before they change anything."""
+
+
+@dataclass(frozen=True)
+class Step:
+    action: str
+    choices: tuple[str, ...]
+
+
+class Chooser:
+    """Draws choices at random, or repeats recorded ones. An option is known by its `label`."""
+
+    def __init__(self, source: Random | Iterator[str]) -> None:
+        self._source = source
+        self.choices: list[str] = []
+
+    def __call__(self, options: Iterable[T], label: Callable[[T], object] = str) -> T:
+        labelled, repeats = dict[str, T](), Counter[str]()
+        for option in options:
+            name = str(label(option))
+            repeats[name] += 1
+            labelled[name if repeats[name] == 1 else f"{name} #{repeats[name]}"] = option
+        if isinstance(self._source, Random):
+            choice = self._source.choice(list(labelled)) if labelled else None
+        else:
+            choice = next(self._source, None)
+        if choice not in labelled:
+            raise Impossible
+        self.choices.append(choice)
+        return labelled[choice]
+
+    def chance(self, one_in: int) -> bool:
+        return self([True, *[False] * (one_in - 1)])
+
+
+Action = Callable[[Player, Chooser], Awaitable[Iterable[Violation] | None]]
+
+
+def require(condition: object) -> None:
+    if not condition:
+        raise Impossible

@@ -1,0 +1,161 @@
+"""Plays stories: draws their steps from a seed or repeats recorded ones, and checks the laws after each."""
+
+from __future__ import annotations
+
+import traceback
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+from random import Random
+
+from tests.support.money_stories import laws, money_steps, ticket_steps
+from tests.support.money_stories.laws import Law, Violation
+from tests.support.money_stories.player import REFUND_PERCENT, Player, ServerError, Setup
+from tests.support.money_stories.steps import Action, Chooser, Impossible, Step
+from tests.support.money_stories.transport import Transport
+
+WEIGHTS: dict[Action, float] = {
+    ticket_steps.order: 4,
+    ticket_steps.add_meal: 2,
+    ticket_steps.add_ticket: 0.5,
+    ticket_steps.change_ticket: 2.5,
+    ticket_steps.cancel: 5,
+    ticket_steps.cancel_parking: 5,
+    ticket_steps.cancel_event: 1,
+    ticket_steps.transfer: 4,
+    ticket_steps.rebook: 7,
+    ticket_steps.book_visit: 10,
+    ticket_steps.withdraw: 1.5,
+    ticket_steps.change_address: 0.3,
+    ticket_steps.correct_address: 0.7,
+    ticket_steps.stranger_cancels: 1,
+    money_steps.pay_online: 10,
+    money_steps.pay_open_page: 4,
+    money_steps.buy_parking: 6,
+    money_steps.refund_card: 1,
+    money_steps.fail_refund: 8,
+    money_steps.handle_failed_refund: 5,
+    money_steps.pay_by_bank: 8,
+    money_steps.answer_question: 8,
+    money_steps.enter_account: 2,
+    money_steps.make_refund_file: 8,
+    money_steps.finish_refund_file: 5,
+    money_steps.pay_at_door: 1.5,
+    money_steps.record_payment: 4,
+    money_steps.undo_mistake: 1,
+    money_steps.refund_by_hand: 1.5,
+    money_steps.decide: 5,
+    money_steps.refund_percent: 1,
+    money_steps.claim_refund: 3,
+    money_steps.ask_for_invoice: 2,
+    money_steps.wait: 0.7,
+    money_steps.end_month: 2,
+    money_steps.close_months: 3,
+}
+"""How often a step is drawn among those that are possible."""
+THEMES = {
+    "holders": ("transfer", "rebook", "buy_parking", "cancel_parking", "ask_for_invoice"),
+    "refunds": ("pay_online", "cancel", "fail_refund", "handle_failed_refund", "rebook", "decide"),
+    "bank": ("pay_by_bank", "cancel", "make_refund_file", "enter_account", "rebook", "stranger_cancels"),
+    "months": ("end_month", "record_payment", "add_meal", "transfer", "undo_mistake"),
+    "passes": ("pay_online", "book_visit", "transfer", "withdraw", "wait"),
+}
+"""Steps that meet in faults. A story has one theme, whose steps it draws more often."""
+THEME_FACTOR = 4
+ACTIONS = {action.__name__: action for action in WEIGHTS}
+KINDS = ("event", "event", "series", "series", "series", "series", "course", "pass", "pass")
+DRAWS_MAX = 300
+
+
+@dataclass
+class Story:
+    """A story that was played, up to the first step that broke a law. `responses` counts how the product
+    answered each action: accepted, or with which problem."""
+
+    seed: int
+    setup: Setup
+    steps: list[Step] = field(default_factory=list)
+    lines: list[str] = field(default_factory=list)
+    violations: list[Violation] = field(default_factory=list)
+    responses: Counter[tuple[str, str]] = field(default_factory=Counter)
+
+    def __str__(self) -> str:
+        broken = [
+            f"  ✗ {entry.law}: {entry.symptom}. {entry.detail}" for entry in dict.fromkeys(self.violations)
+        ]
+        return "\n".join([f"Seed {self.seed}: {self.setup}", *(f"  {line}" for line in self.lines), *broken])
+
+
+def setup_of(seed: int) -> Setup:
+    random = Random(f"setup {seed}")
+    kind, terms = random.choice(KINDS), random.choice(["100 % refund", "50 % refund", *REFUND_PERCENT])
+    starts_soon = random.random() < (0.5 if kind == "pass" else 0.1)
+    return Setup(kind, terms, 12 if starts_soon else 120, random.choice([14, 45, 45]))
+
+
+async def play(transport: Transport, seed: int, steps: Sequence[Step] | None = None) -> Story:
+    """Play the story of a seed, or these steps with its setup. Steps that are impossible are left out."""
+    story = Story(seed, setup_of(seed))
+    player = Player(transport, story.setup, seed)
+    story.lines = player.lines
+    try:
+        await player.set_up()
+        if steps is None:
+            attempts = _draw(Random(f"steps {seed}"), story)
+        else:
+            attempts = ((ACTIONS[step.action], Chooser(iter(step.choices))) for step in steps)
+        for action, choose in attempts:
+            await _play_step(player, story, action, choose)
+            if story.violations:
+                return story
+        player.say("-- The organizer settles everything.")
+        await money_steps.settle_everything(player, keep=seed % 2 == 0)
+        story.violations = await _check(player)
+        story.violations = story.violations or [entry async for entry in laws.sales_equal_money_kept(player)]
+    except ServerError as error:
+        story.violations.append(Violation(Law.NO_ERRORS, str(error).partition(":")[0], str(error)))
+    except Exception as error:  # an unexpected response, or a bug in the player: other stories go on
+        symptom = f"the player raises {type(error).__name__}"
+        story.violations.append(Violation(Law.NO_ERRORS, symptom, traceback.format_exc()))
+    return story
+
+
+def _draw(random: Random, story: Story) -> Iterator[tuple[Action, Chooser]]:
+    length = random.randint(9, 15)
+    themes = [name for name in THEMES if name != "passes"]
+    theme = "passes" if story.setup.kind == "pass" and random.random() < 0.7 else random.choice(themes)
+    favourites = [ACTIONS[name] for name in THEMES[theme]]
+    weights = [
+        weight * (THEME_FACTOR if action in favourites else random.choice([0.2, 1, 1, 2]))
+        for action, weight in WEIGHTS.items()
+    ]
+    yield ticket_steps.order, Chooser(random)
+    for action in random.choices(list(WEIGHTS), weights, k=DRAWS_MAX):
+        if len(story.steps) < length:
+            yield action, Chooser(random)
+
+
+async def _play_step(player: Player, story: Story, action: Action, choose: Chooser) -> None:
+    before = player.snapshot
+    player.responses.clear()
+    try:
+        violations: Iterable[Violation] = await action(player, choose) or ()
+    except Impossible:
+        return
+    except Exception:
+        story.steps.append(Step(action.__name__, tuple(choose.choices)))
+        raise
+    story.steps.append(Step(action.__name__, tuple(choose.choices)))
+    story.responses.update({(action.__name__, result): count for result, count in player.responses.items()})
+    if player.snapshot is before:  # otherwise the step has ended by observing
+        await player.observe()
+    story.violations = [*violations, *await _check(player)]
+
+
+async def _check(player: Player) -> list[Violation]:
+    await player.open_links()
+    violations = [violation async for violation in laws.closed_months_stay(player)]
+    violations += [violation for law in laws.STANDING_LAWS for violation in law(player)]
+    player.sightings.clear()
+    player.introduced = set()
+    return violations

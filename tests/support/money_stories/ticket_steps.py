@@ -1,0 +1,311 @@
+"""Steps that change tickets and their holders: ordering, cancelling, transferring, rebooking and passes."""
+
+import re
+
+from tests.support.money_stories.laws import Law, Violation, money_position, position_is_unchanged
+from tests.support.money_stories.player import (
+    DISCOUNT_CODE,
+    PRICES,
+    REFUND_PERCENT,
+    TICKETS,
+    Actor,
+    Player,
+    seat_key,
+)
+from tests.support.money_stories.snapshot import Json
+from tests.support.money_stories.steps import Chooser, require
+from tests.support.money_stories.world import STRANGER_IBAN, Person, euros
+
+PURCHASES_MAX = 3
+BASKETS = ("std", "std", "std, std", "std, std", "std+meal", "vip", "kid, std+meal", "vip, std, kid")
+
+
+async def order(player: Player, choose: Chooser):
+    """Registers for one event, books several occurrences, or buys a pass."""
+    require(len(player.world.purchases) < PURCHASES_MAX)
+    require(not any(entry.tickets for entry in player.snapshot.registrations) or choose.chance(10))
+    kind, name = player.setup.kind, choose(player.world.unused_names()[:1])
+    if kind == "pass":
+        events, basket = player.events[-1:], player.pass_category
+    else:
+        count = choose([1, 1, 1, 2, 2]) if kind == "series" else len(player.events)
+        events, basket = player.events[:count], choose(BASKETS)
+    methods = ["online"]
+    methods += ["at_door"] * (kind != "pass") + ["transfer"] * (kind != "series" or len(events) == 1)
+    method = choose(methods)
+    with_invoice, with_code = choose.chance(3), kind in ("event", "series") and choose.chance(6)
+
+    buyer = player.world.add_person(name)
+    buyer.purchase.invoice_requested = with_invoice
+    seats = [
+        {"category": key, "addons": addons} for key, *addons in (t.split("+") for t in basket.split(", "))
+    ]
+    dates: list[Json] = [{"event": event.id, "seats": seats} for event in events]
+    if with_code:
+        dates[0]["access_code"] = DISCOUNT_CODE
+    body = {"contact": buyer.contact, "payment": method} | (
+        {"invoice": buyer.company} if with_invoice else {}
+    )
+    if kind == "pass":
+        body["answers"] = {"begin": True}  # before the time for a withdrawal is over
+    extras = ", with an invoice" * with_invoice + ", with a code" * with_code
+    player.say(f"{buyer} orders {basket} at {' and '.join(map(str, events))}, to pay {method}{extras}.")
+    if len(dates) > 1:
+        await player.act(buyer, "/v1/bookings", body | {"dates": dates})
+    else:
+        await player.act(buyer, f"/v1/events/{dates[0].pop('event')}/registrations", body | dates[0])
+
+
+def _with_tickets(player: Player, choose: Chooser, *, of_cancelled_events: bool = False) -> Actor:
+    """Somebody who acts on a registration with tickets: mostly its holder."""
+    actors = player.organizer() if choose.chance(3) else player.holders()
+    return choose(
+        actor
+        for actor in actors
+        if actor.registration.tickets and (of_cancelled_events or not actor.registration.event.cancelled)
+    )
+
+
+def _seat(choose: Chooser, seats: list[Json]) -> Json:
+    return choose(seats, lambda seat: seat["category"])
+
+
+def _note_addition(actor: Actor) -> None:
+    """What a new holder adds is their own order."""
+    actor.purchase.one_order &= actor.registration.holder is actor.purchase.people[0]
+
+
+async def add_meal(player: Player, choose: Chooser):
+    require(player.setup.kind != "pass")
+    actor = _with_tickets(player, choose)
+    ticket = _seat(choose, actor.registration.tickets)
+    _note_addition(actor)
+    player.say(f"{actor} adds a meal to a {ticket['category']} ticket.")
+    await player.act(actor.person, f"{actor.path}/addons", {"seat": ticket["number"], "category": "meal"})
+
+
+async def add_ticket(player: Player, choose: Chooser):
+    require(player.setup.kind != "pass")
+    actor = choose(actor for actor in player.organizer() if actor.registration.tickets)
+    _note_addition(actor)
+    player.say(f"{actor} adds a kid ticket.")
+    await player.act(None, f"{actor.path}/seats", {"category": "kid"})
+
+
+async def change_ticket(player: Player, choose: Chooser):
+    require(player.setup.kind != "pass")
+    actor = _with_tickets(player, choose)
+    ticket = _seat(choose, actor.registration.tickets)
+    category = choose(key for key in TICKETS if key != ticket["category"])
+    _note_addition(actor)
+    released = _released(player, actor)
+    player.say(f"{actor} changes a {ticket['category']} ticket to {category}.")
+    await player.act(actor.person, f"{actor.path}/move", {"seat": ticket["number"], "category": category})
+    if actor.person is None or actor.registration.amount("due"):
+        return None
+    seats = (await player.observe()).registration(actor.registration.id).seats
+    prices = {seat["number"]: seat["price"]["amount_minor"] for seat in seats}
+    difference = max(0, ticket["price"]["amount_minor"] - prices.get(ticket["number"], PRICES[category]))
+    promised = difference * REFUND_PERCENT[player.setup.terms] // 100
+    if (refunded := _released(player, actor) - released) > promised + 1:
+        detail = f"{euros(refunded)} is refunded, {euros(promised)} was promised"
+        return [Violation(Law.DECISIONS, "a cheaper ticket ignores the refund terms", detail)]
+    return None
+
+
+def _released(player: Player, actor: Actor) -> int:
+    return player.world.refunded_for(actor.purchase) + player.snapshot.decided_refunds(actor.purchase)
+
+
+async def cancel(player: Player, choose: Chooser):
+    actor = _with_tickets(player, choose)
+    if len(actor.registration.seats) > 1 and not choose.chance(4):
+        seat = _seat(choose, actor.registration.seats)
+        player.say(f"{actor} cancels a {seat['category']}.")
+        await player.act(actor.person, f"{actor.path}/cancel", {"seat": seat["number"]})
+    elif player.setup.kind == "course" or (player.setup.kind == "series" and choose.chance(4)):
+        player.say(f"{actor} cancels all dates.")
+        await player.act(actor.person, f"{actor.path}/dates/cancel")
+    else:
+        player.say(f"{actor} cancels.")
+        await player.act(actor.person, f"{actor.path}/cancel", {})
+
+
+async def cancel_parking(player: Player, choose: Chooser):
+    """The parking space was paid by one person alone, so only they may be refunded."""
+    actor, seat = choose(
+        (
+            (actor, seat)
+            for actor in player.holders()
+            for seat in actor.registration.seats
+            if seat["category"] == "parking" and actor.purchase.parking_payer
+        ),
+        lambda option: option[0],
+    )
+    payer = actor.purchase.parking_payer
+    require(not player.world.refunded_to(payer) and not actor.purchase.handed_back_minor)
+    require(all(registration.amount("due") == 0 for registration in player.snapshot.of(actor.purchase)))
+    others = [person for person in actor.purchase.people if person is not payer]
+    before = player.world.refunded_to(*others)
+    player.say(f"{actor} cancels the parking space.")
+    await player.act(actor.person, f"{actor.path}/cancel", {"seat": seat["number"]})
+    await player.observe()
+    if (refunded := player.world.refunded_to(*others) - before) > 0:
+        detail = f"{payer} paid for it, and others get {euros(refunded)}"
+        return [Violation(Law.PAYERS, "an add-on is refunded to somebody else", detail)]
+    return None
+
+
+async def cancel_event(player: Player, choose: Chooser):
+    booked = {registration.event for registration in player.snapshot.registrations if registration.tickets}
+    event = choose(event for event in player.occurrences if event in booked and not event.cancelled)
+    refund_all = choose.chance(3)
+    player.say(f"The organizer cancels {event}{', and refunds everybody' * refund_all}.")
+    event.cancelled = (await player.act(None, f"/v1/events/{event.id}/cancel")).ok
+    if event.cancelled and refund_all:
+        await player.act(None, f"/v1/events/{event.id}/actions", {"action": "return_money", "at_once": True})
+
+
+async def transfer(player: Player, choose: Chooser):
+    """Passes on all tickets, one seat, or one seat through an offer."""
+    actor = _with_tickets(player, choose, of_cancelled_events=choose.chance(8))
+    # Holders are refused for a pass, so they seldom try.
+    require(actor.person is None or "card" not in actor.registration.data or choose.chance(5))
+    way = choose(["all tickets", "one seat", "an offer"])
+    ticket = _seat(choose, actor.registration.tickets) if way != "all tickets" else None
+    name = choose(player.world.unused_names())
+    registration, purchase = actor.registration, actor.purchase
+    before = money_position(player.snapshot, purchase)
+    purchase.one_order &= any(player.snapshot.invoiced(purchase).values())
+    seats = [
+        seat
+        for seat in registration.seats
+        if ticket and ticket["number"] in (seat["number"], seat.get("addon_to"))
+    ]
+    was_paid = bool(seats) and all(seat_key(registration, seat) in player.paid_seats for seat in seats)
+
+    new_holder = player.world.add_person(name, purchase)
+    player.introduced = {registration.holder, new_holder}
+    what = f"a {ticket['category']} ticket ({way})" if ticket else way
+    player.say(f"{actor} passes {what} on to {new_holder}.")
+    body = {"contact": new_holder.contact}
+    if way != "an offer":
+        await player.act(
+            actor.person, f"{actor.path}/transfer", body | ({"seat": ticket["number"]} if ticket else {})
+        )
+    elif (offer := await player.act(actor.person, f"{actor.path}/offers", {"seat": ticket["number"]})).ok:
+        await player.act(new_holder, f"/v1/offers/{offer.json['offer']}/accept", body)
+
+    snapshot = await player.observe()
+    violations = list(position_is_unchanged("passing on", before, money_position(snapshot, purchase)))
+    if was_paid and (
+        due := sum(entry.payable for entry in snapshot.of(purchase) if entry.holder is new_holder)
+    ):
+        violations.append(Violation(Law.NEUTRAL, "a paid ticket takes a debt along", f"{euros(due)} is due"))
+    return violations
+
+
+async def rebook(player: Player, choose: Chooser):
+    require(player.setup.kind in ("series", "course"))
+    actor = _with_tickets(player, choose, of_cancelled_events=True)
+    offers = await player.request(actor.person, "GET", f"{actor.path}/other-dates")
+    offered = [item["event"] for item in offers.json["items"]] if offers.ok else []
+    target = choose(event for event in player.events if event.id in offered)
+    before = money_position(player.snapshot, actor.purchase)
+    if actor.registration.event.cancelled:  # its money was refundable, and pays for a ticket again
+        before = {name: before[name] for name in ("the refunds", "the amount paid")}
+    player.say(f"{actor} takes {target} instead.")
+    await player.act(actor.person, f"{actor.path}/other-dates", {"event": target.id})
+    return position_is_unchanged("rebooking", before, money_position(await player.observe(), actor.purchase))
+
+
+def _pass_holder(player: Player, choose: Chooser) -> Actor:
+    return choose(
+        actor
+        for actor in player.holders()
+        if actor.registration.tickets and "card" in actor.registration.data
+    )
+
+
+async def book_visit(player: Player, choose: Chooser):
+    actor = _pass_holder(player, choose)
+    require(actor.registration.data["status"] == "confirmed" and actor.registration.data["card"]["left"])
+    event = choose(event for event in player.occurrences if not event.cancelled)
+    player.say(f"{actor} books a visit at {event}.")
+    await player.act(actor.person, f"{actor.path}/visits", {"event": event.id})
+
+
+async def withdraw(player: Player, choose: Chooser):
+    actor = _pass_holder(player, choose)
+    player.say(f"{actor} withdraws from the contract.")
+    await player.act(actor.person, f"{actor.path}/withdraw", {})
+
+
+async def change_address(player: Player, choose: Chooser):
+    actor = choose(actor for actor in player.holders() if actor.registration.tickets)
+    person, address = actor.person, _next_address(actor.person)
+    player.say(f"{actor} changes their e-mail address.")
+    if not (await player.act(person, f"{actor.path}/address", {"email": address})).ok:
+        return
+    await player.settle()
+    mails = "".join(sighting.text for sighting in player.sightings if sighting.address == address)
+    proof = re.search(r"/a/([\w.~-]+\w)", mails)
+    if proof and (await player.act(person, f"/v1/addresses/{proof[1]}/confirm")).ok:
+        person.addresses.append(address)
+
+
+def _with_first_address(player: Player) -> list[Actor]:
+    return [
+        actor
+        for actor in player.holders()
+        if actor.registration.tickets
+        and len(actor.person.addresses) == 1
+        and player.snapshot.registration(actor.registration.id).holder is actor.person
+    ]
+
+
+async def correct_address(player: Player, choose: Chooser):
+    """A person's address turns out to be that of a stranger, who has all their links."""
+    return await _correct_address(player, choose(_with_first_address(player)))
+
+
+async def stranger_cancels(player: Player, choose: Chooser):
+    """The owner of a mistyped address tries to get the refund of a bank transfer, and the buyer complains."""
+    actor = choose(_with_first_address(player))
+    person, registration, world = actor.person, actor.registration, player.world
+    paid_by_bank = sum(row.amount_minor for row in world.bank.incoming if row.payer is person)
+    require(paid_by_bank == world.paid_by(*person.purchase.people))
+    require(
+        registration.amount("paid") and not registration.amount("due") and not registration.event.cancelled
+    )
+    player.say(f"A stranger with {person}'s link cancels at {registration.event}, and enters their account.")
+    await player.act(person, f"{actor.path}/cancel", {})
+    account = {"account_holder": person.name, "iban": STRANGER_IBAN}
+    await player.act(person, f"{actor.path}/refund-account", account, "PUT")
+    await player.settle()
+    return await _correct_address(player, actor)
+
+
+async def _correct_address(player: Player, actor: Actor) -> list[Violation] | None:
+    person, registration, world = actor.person, actor.registration, player.world
+    links, address = list(person.links), _next_address(person)
+    player.say(f"The organizer corrects {person}'s mistyped address at {registration.event}.")
+    if not (
+        await player.act(
+            None, f"/v1/registrations/{registration.id}", {"contact": {"email": address}}, "PATCH"
+        )
+    ).ok:
+        return None
+    player.sightings.clear()  # those mails were sent before anybody knew
+    world.mistyped.add(person.addresses[-1])
+    person.addresses.append(address)
+    await player.settle()
+    working = [
+        link for link in links if (await player.request(person, "GET", f"/v1/registrations/{link}")).ok
+    ]
+    detail = f"{len(working)} of {len(links)}"
+    return [Violation(Law.PRIVACY, "a stranger's link survives the correction", detail)] if working else None
+
+
+def _next_address(person: Person) -> str:
+    return person.addresses[0].replace("@", f".{len(person.addresses) + 1}@")

@@ -1,0 +1,60 @@
+"""All that a story needs of a running Veltrix, whether that is in this process or a cluster."""
+
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from functools import cached_property
+from typing import Any, Protocol
+
+from tests.payment_doubles.stripe import StripeDouble
+
+
+@dataclass
+class Response:
+    status: int
+    content: bytes
+
+    @property
+    def ok(self) -> bool:
+        return self.status < 400
+
+    @cached_property
+    def json(self) -> Any:
+        return json.loads(self.content)
+
+    @property
+    def problem(self) -> str:
+        """The problem's code, or the status if the response is a page."""
+        return self.json["type"].rpartition(":")[2] if self.content.startswith(b"{") else str(self.status)
+
+
+class Transport(Protocol):
+    """A platform with an organizer that only this story uses.
+
+    `api_key` has all scopes. The platform reaches Stripe at `stripe`, whose webhooks the player delivers.
+    """
+
+    organizer: str
+    api_key: str
+    stripe: StripeDouble
+    can_skip_time: bool
+
+    async def request(self, method: str, path: str, headers: Mapping[str, str], body: bytes) -> Response:
+        """The final response. Where processes may die, repeat the request until it is decided: each change
+        has an Idempotency-Key."""
+
+    async def settle(self) -> None:
+        """Return when jobs, workers and mails are idle, including work that waits for a quiet period."""
+
+    async def new_mails(self) -> list[tuple[str, bytes]]:
+        """Recipient and content of the mails that were sent since the last call."""
+
+    def new_errors(self) -> list[str]:
+        """Errors that the platform has logged since the last call."""
+
+    def now(self) -> datetime:
+        """The platform's time, in UTC."""
+
+    def skip(self, duration: timedelta) -> None:
+        """Move the clock forward. Called only if `can_skip_time`."""

@@ -1,0 +1,230 @@
+"""The world outside Veltrix: people, their cards, the bank and cash. It is the truth that the laws compare
+the product with."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from datetime import date
+from decimal import Decimal
+from xml.etree import ElementTree
+
+from tests.payment_doubles.double import Payment
+from tests.payment_doubles.stripe import StripeDouble
+
+SURNAMES = {
+    "Ada": "Quillfeather",
+    "Bob": "Ravensworth",
+    "Cleo": "Thistlewood",
+    "Dan": "Underbough",
+    "Eve": "Wintergreen",
+    "Finn": "Yarrowdale",
+    "Gus": "Zimmerholt",
+    "Hana": "Pemberlake",
+}
+"""No page or mail has these words by chance."""
+
+
+def iban(account: int) -> str:
+    digits = f"37040044{account:010d}"
+    return f"DE{98 - int(digits + '131400') % 97:02d}{digits}"
+
+
+ORGANIZER_IBAN, STRANGER_IBAN = iban(1), iban(666)
+
+
+def euros(amount_minor: int) -> str:
+    return f"{amount_minor / 100:.2f}"
+
+
+@dataclass(eq=False)
+class Purchase:
+    """What one buyer ordered, and all that became of it through transfers and rebookings.
+
+    `one_order` is false once a new holder may have an order of their own. `handed_back_minor` are refunds by
+    hand, whose recipient the API does not name. `parking_payer` added and paid the only parking space.
+    """
+
+    people: list[Person] = field(default_factory=list)
+    one_order: bool = True
+    invoice_requested: bool = False
+    handed_back_minor: int = 0
+    parking_payer: Person | None = None
+
+    def __str__(self) -> str:
+        return f"{self.people[0]}'s purchase"
+
+
+@dataclass(eq=False)
+class Person:
+    """A buyer or a later holder. `links` are those that they were given and that may still work."""
+
+    first_name: str
+    purchase: Purchase
+    addresses: list[str]
+    links: list[str] = field(default_factory=list)
+
+    def __str__(self) -> str:
+        return self.first_name
+
+    @property
+    def surname(self) -> str:
+        return SURNAMES[self.first_name]
+
+    @property
+    def name(self) -> str:
+        return f"{self.first_name} {self.surname}"
+
+    @property
+    def contact(self) -> dict[str, str]:
+        return {"name": self.name, "email": self.addresses[-1]}
+
+    @property
+    def accounts(self) -> tuple[str, str]:
+        """Their own account, and one that they share with a partner."""
+        number = 100 + 2 * list(SURNAMES).index(self.first_name)
+        return iban(number), iban(number + 1)
+
+    @property
+    def company(self) -> dict[str, str]:
+        address = {"street": "2 Road", "postal_code": "10115", "city": "Berlin", "country": "DE"}
+        return {"name": f"{self.surname} Ltd", **address}
+
+
+@dataclass(frozen=True)
+class BankTransfer:
+    payer: Person
+    account_name: str
+    account: str
+    day: date
+    amount_minor: int
+    text: str
+
+
+@dataclass(eq=False)
+class RefundFile:
+    """A SEPA file that is not marked as sent. `transfers` are known once the bank has executed it."""
+
+    event: str
+    id: str
+    amount_minor: int
+    transfers: list[tuple[str, int]] = field(default_factory=list)
+
+    @property
+    def path(self) -> str:
+        return f"/v1/events/{self.event}/refund-files/{self.id}"
+
+
+@dataclass
+class Bank:
+    """The organizer's account. `outgoing` has the recipient's IBAN and the amount."""
+
+    incoming: list[BankTransfer] = field(default_factory=list)
+    outgoing: list[tuple[str, int]] = field(default_factory=list)
+
+    def statement(self, rows: int) -> bytes:
+        """The latest incoming transfers as CSV."""
+        lines = [
+            f"{row.day},{euros(row.amount_minor)},EUR,{row.account_name},{row.account},{row.text}"
+            for row in self.incoming[-rows:]
+        ]
+        return "\n".join(["Date,Amount,Currency,Name,IBAN,Purpose", *lines, ""]).encode()
+
+    def execute(self, sepa_file: bytes) -> list[tuple[str, int]]:
+        transfers = [
+            (node.findtext("{*}CdtrAcct/{*}Id/{*}IBAN"), int(Decimal(node.findtext("{*}Amt/*")) * 100))
+            for node in ElementTree.fromstring(sepa_file).iterfind(".//{*}CdtTrfTxInf")
+        ]
+        self.outgoing += transfers
+        return transfers
+
+
+@dataclass(eq=False)
+class CashPayment:
+    """Money that the organizer or a helper recorded. Nothing tells the product which of the `payers`, the
+    people of the purchase at that time, handed it over. `refunded_minor` is what the purchase had got back
+    by then."""
+
+    payers: tuple[Person, ...]
+    registration: str
+    amount_minor: int
+    refunded_minor: int
+
+
+@dataclass
+class World:
+    """`cards` has the payer of each completed Stripe session, and `open_pages` who has one before them.
+    `compensations` are failed refunds that the organizer paid out in another way. `mistyped` are addresses
+    that turned out to be a stranger's."""
+
+    stripe: StripeDouble
+    domain: str
+    purchases: list[Purchase] = field(default_factory=list)
+    bank: Bank = field(default_factory=Bank)
+    refund_files: list[RefundFile] = field(default_factory=list)
+    cash: list[CashPayment] = field(default_factory=list)
+    cards: dict[str, Person] = field(default_factory=dict)
+    open_pages: dict[str, Person] = field(default_factory=dict)
+    compensations: list[tuple[Person, int]] = field(default_factory=list)
+    mistyped: set[str] = field(default_factory=set)
+
+    @property
+    def people(self) -> list[Person]:
+        return [person for purchase in self.purchases for person in purchase.people]
+
+    def unused_names(self) -> list[str]:
+        used = {person.first_name for person in self.people}
+        return [name for name in SURNAMES if name not in used]
+
+    def add_person(self, first_name: str, purchase: Purchase | None = None) -> Person:
+        """A new holder within a purchase, or without one a buyer."""
+        if purchase is None:
+            self.purchases.append(purchase := Purchase())
+        person = Person(first_name, purchase, [f"{SURNAMES[first_name].lower()}@{self.domain}"])
+        purchase.people.append(person)
+        return person
+
+    def named(self, text: str) -> Person:
+        """The person with this name, company or e-mail address."""
+        (person,) = (person for person in self.people if person.surname.lower() in text.lower())
+        return person
+
+    def account_owner(self, account: str) -> Person | None:
+        return next((person for person in self.people if account in person.accounts), None)
+
+    def card_payments(self, *people: Person) -> Iterator[Payment]:
+        return (self.stripe.payments[session] for session, payer in self.cards.items() if payer in people)
+
+    def card_payer(self, payment_id: str) -> Person:
+        """Who made the online payment with this id of the product."""
+        payers = {
+            self.stripe.payments[session].sent["client_reference_id"]: payer
+            for session, payer in self.cards.items()
+        }
+        return payers[payment_id]
+
+    def paid_by_card(self, *people: Person) -> int:
+        payments = self.card_payments(*people)
+        return sum(int(payment.sent["line_items[0][price_data][unit_amount]"]) for payment in payments)
+
+    def refunded_to_card(self, *people: Person) -> int:
+        return sum(payment.refunded for payment in self.card_payments(*people))
+
+    def paid_by(self, *people: Person) -> int:
+        """Includes all cash that may have been theirs."""
+        by_bank = sum(row.amount_minor for row in self.bank.incoming if row.payer in people)
+        in_cash = sum(payment.amount_minor for payment in self.cash if set(payment.payers) & set(people))
+        return self.paid_by_card(*people) + by_bank + in_cash
+
+    def refunded_to(self, *people: Person) -> int:
+        """Without refunds by hand."""
+        by_bank = sum(minor for account, minor in self.bank.outgoing if self.account_owner(account) in people)
+        compensated = sum(minor for payer, minor in self.compensations if payer in people)
+        return self.refunded_to_card(*people) + by_bank + compensated
+
+    def refunded_for(self, purchase: Purchase) -> int:
+        return self.refunded_to(*purchase.people) + purchase.handed_back_minor
+
+    def kept_for(self, purchase: Purchase) -> int:
+        """What the organizer really has."""
+        return self.paid_by(*purchase.people) - self.refunded_for(purchase)
