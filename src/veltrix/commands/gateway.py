@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from heapq import heapify, heappop, heappush
 from typing import Final
 
@@ -21,6 +21,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Envelope, Register
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.outcomes import Decision, Outcome
+from veltrix.domain.rules.bridge.commands import JOURNAL_RULES, for_old_rules, needs_translation
 from veltrix.encoding.wire import encode_command
 from veltrix.observability.logging import get_logger
 from veltrix.observability.tracing import Tracer
@@ -141,6 +142,8 @@ class CommandGateway:
         """
         progress = self.progress[partition]
         self.admit(partition, envelope.event, newcomer=type(envelope.body) is Register)
+        if not progress.has_journal and needs_translation(envelope.body):
+            envelope = await self._for_rules_of(progress, envelope)
         record = Record(encode_command(envelope), trace, self._replies.address)
         if len(record.value) > limits.RECORD_MAX_BYTES:  # some short bodies make long commands
             raise Problem("body_too_large", params={"most_bytes": limits.BODY_MAX_BYTES})
@@ -184,6 +187,19 @@ class CommandGateway:
         if decision.outcome in _DECIDED_BEFORE:
             return await self._resolve_duplicate(envelope, decision, progress, offset)
         return DecidedCommand(decision, reply.own, decision.offset != offset)
+
+    async def has_journal(self, partition: int) -> bool:
+        """Whether the partition has adopted the rules with a journal. Until it has, this reads the ledger."""
+        progress = self.progress[partition]
+        if not progress.has_journal:
+            head = await self._queries.head(partition)
+            progress.has_journal = head is not None and head.rules_version >= JOURNAL_RULES
+        return progress.has_journal
+
+    async def _for_rules_of(self, progress: PartitionProgress, envelope: Envelope) -> Envelope:
+        if await self.has_journal(progress.partition):
+            return envelope
+        return replace(envelope, body=for_old_rules(envelope.body))
 
     def _trace_wait(self, trace: str, began_s: float, ended_s: float, *, decided: bool) -> None:
         if (span_parent := self._tracer.place(trace)) is not None:

@@ -54,6 +54,7 @@ class PartitionProgress:
         "_steady_since",
         "appending",
         "end_offset",
+        "has_journal",
         "next_offset",
         "oldest_s",
         "partition",
@@ -66,6 +67,7 @@ class PartitionProgress:
         self.next_offset = 0
         self.end_offset = 0
         self.appending = 0
+        self.has_journal = False
         self.rate_per_s = 0.0
         self.oldest_s = 0.0
         self.stands_s = 0.0

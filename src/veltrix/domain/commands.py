@@ -11,6 +11,7 @@ from enum import StrEnum
 
 from msgspec import UNSET, UnsetType
 
+from veltrix.domain.account import Handover, RefundStatus
 from veltrix.domain.event import EventSpec
 from veltrix.domain.registration import (
     CardVisit,
@@ -120,6 +121,8 @@ class Register:
     visit: CardVisit | UnsetType = UNSET
     lead_ms: int | UnsetType = UNSET
     course: bool | UnsetType = UNSET
+    order: str | UnsetType = UNSET
+    """The order that it continues, if it replaces a registration for another occurrence."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -189,6 +192,8 @@ class Transfer:
     corrects: bool | UnsetType = UNSET
     friends: tuple[int, ...] | UnsetType = UNSET
     follows: bool | UnsetType = UNSET
+    invoiced: bool | UnsetType = UNSET
+    """The order has an invoice, which another of its registrations holds."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -273,15 +278,16 @@ class AddTicket:
 
 @dataclass(frozen=True, slots=True)
 class RecordPayment:
-    """Record money that arrived, or a refund as a negative amount.
+    """Record money that arrived.
 
     `person` is the registration's contact, because a late payment may seat them again. `reference` is the
-    bank's, or the payment provider's. `accept_less`: what is still missing then is let off. `question` is the
-    one that this payment answers, see `QuestionPayment`. `refund_failed`: it is money that was to be given
-    back, and could not be. `practice`: no money moved. `mistaken`: it takes back what was recorded by
-    mistake. `moved`: it goes along to another date that the person takes, or comes from there. `day` is the
-    local date on which it moved, if that was earlier. `told`: one mail about several dates says already that
-    it goes back. `of_giver`: see `Money`.
+    bank's or the provider's. `accept_less`: what is still unpaid then is waived. `question` is the one that
+    this payment answers, see `QuestionPayment`. `practice`: no money moved. `moved`: one mail about several
+    occurrences announces it. `day` is the local date on which it moved, if that was earlier. `payment` is the
+    id that the shares of one payment for several occurrences have in common. `payer` names their order.
+
+    Negative amounts, `refund_failed`, `mistaken`, `told` and `of_giver` are for rules 10 and earlier. Only the
+    bridge writes and reads them.
     """
 
     registration: str
@@ -298,6 +304,106 @@ class RecordPayment:
     day: str | UnsetType = UNSET
     told: bool | UnsetType = UNSET
     of_giver: bool | UnsetType = UNSET
+    payment: str | UnsetType = UNSET
+    payer: str | UnsetType = UNSET
+
+
+@dataclass(frozen=True, slots=True)
+class ReversePayment:
+    """Take back money that was recorded by mistake. `announced`: another mail tells the contact."""
+
+    registration: str
+    person: str
+    amount_minor: int
+    source: MoneySource
+    reference: str = ""
+    announced: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class RecordRefund:
+    """Record a refund that the organizer has made, of these `payments` only if any are named.
+
+    A payment with the same `reference` is refunded first. With `accept_less`, seats that stay valid cost that
+    much less. `day` is the local date on which it moved, if that was earlier.
+    """
+
+    registration: str
+    person: str
+    amount_minor: int
+    source: MoneySource
+    reference: str = ""
+    payments: tuple[str, ...] = ()
+    accept_less: bool = False
+    day: str = ""
+    announced: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class BeginRefund:
+    """Set money of these `payments` aside, before a provider or a bank is told to send it.
+
+    `refund` is the sender's id for it. An online refund has the payment's id as its `reference`. Without
+    `owed_only`, it may take money that pays for seats, like `RecordRefund`.
+    """
+
+    registration: str
+    person: str
+    refund: str
+    amount_minor: int
+    source: MoneySource
+    reference: str
+    payments: tuple[str, ...]
+    owed_only: bool = True
+    accept_less: bool = False
+    announced: bool = False
+    practice: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class EndRefund:
+    """Record what became of a refund. It repeats amount, source and reference, which old rules need."""
+
+    registration: str
+    person: str
+    refund: str
+    status: RefundStatus
+    amount_minor: int
+    source: MoneySource
+    reference: str
+    announced: bool = False
+    practice: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class SettleAccount:
+    """Remove the unpaid charges of a registration whose event was cancelled."""
+
+    registration: str
+
+
+@dataclass(frozen=True, slots=True)
+class LeaveOccurrence:
+    """End a registration that `to` replaces. `seats` must be its active seats, in any order."""
+
+    registration: str
+    person: str
+    to: str
+    seats: tuple[int, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class JoinOccurrence:
+    """Take over what `LeaveOccurrence` handed over. `seats` correspond to that command's, one by one.
+
+    `confirm`: the hold is confirmed even if it is not paid, as the old registration was.
+    """
+
+    registration: str
+    person: str
+    seats: tuple[int, ...]
+    handover: Handover
+    confirm: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -361,6 +467,7 @@ class IssueInvoice:
     others: tuple[InvoiceLine, ...] | UnsetType = UNSET
     others_paid_minor: int | UnsetType = UNSET
     elsewhere: tuple[int, ...] | UnsetType = UNSET
+    order: str | UnsetType = UNSET
 
 
 @dataclass(frozen=True, slots=True)
@@ -478,6 +585,13 @@ Command = (
     | ReturnVisit
     | CorrectCard
     | Withdraw
+    | ReversePayment
+    | RecordRefund
+    | BeginRefund
+    | EndRefund
+    | SettleAccount
+    | LeaveOccurrence
+    | JoinOccurrence
 )
 
 # Names in records, metrics and logs. Add new ones, but never change existing ones.
@@ -520,6 +634,13 @@ KINDS: dict[str, type[Command]] = {
     "return_visit": ReturnVisit,
     "correct_card": CorrectCard,
     "withdraw": Withdraw,
+    "reverse_payment": ReversePayment,
+    "record_refund": RecordRefund,
+    "begin_refund": BeginRefund,
+    "end_refund": EndRefund,
+    "settle_account": SettleAccount,
+    "leave_occurrence": LeaveOccurrence,
+    "join_occurrence": JoinOccurrence,
 }
 KIND_OF: dict[type[Command], str] = {command: kind for kind, command in KINDS.items()}
 

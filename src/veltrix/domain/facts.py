@@ -11,6 +11,7 @@ from enum import StrEnum
 from typing import Final
 
 from veltrix.domain.event import Event
+from veltrix.domain.journal import Charge, Entry
 from veltrix.domain.registration import Registration
 
 
@@ -90,6 +91,12 @@ DATE_CHANGED: Final = "date_changed"
 """The reason of what happens because somebody takes another date, or to several dates at once: their money
 goes along or back, and they give up the first ones. The contact has one notice about everything."""
 
+REFUND_PROGRESS: Final = "refund_progress"
+"""The reason of a change by which a refund began or was cancelled. It leads to no notice."""
+
+ACCOUNT_SETTLED: Final = "account_settled"
+"""The reason of a change that removed the unpaid charges for a cancelled event. It leads to no notice."""
+
 REFUND_FAILED: Final = "refund_failed"
 """The reason of a recorded payment: money that was to go back could not be returned."""
 
@@ -142,6 +149,7 @@ class Fact:
 
     `skipped` names up to `limits.SKIPPED_SHOWN` parties that a promotion skipped, one for each party size.
     `seat` is the seat concerned. `previous_person` is set by a transfer, so that both people are notified.
+    `charges` and `entries` are its rows of the journal.
     """
 
     kind: FactKind
@@ -156,6 +164,8 @@ class Fact:
     scan_id: str | None = None
     skipped: tuple[Skipped, ...] = ()
     rules_version: int | None = None
+    charges: tuple[Charge, ...] = ()
+    entries: tuple[Entry, ...] = ()
 
 
 @dataclass(slots=True)

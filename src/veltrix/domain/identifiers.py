@@ -20,6 +20,9 @@ NOTICE: Final = "ntc_"
 ENDPOINT: Final = "ep_"
 SIGNING: Final = "sgn_"
 SERIES: Final = "srs_"
+ORDER: Final = "ord_"
+PAYMENT: Final = "pay_"
+REFUND: Final = "rfd_"
 
 _ENTITY_DIGESTS: Final = {
     prefix: hashlib.blake2b(digest_size=8, person=prefix.encode()) for prefix in (EVENT, REGISTRATION)

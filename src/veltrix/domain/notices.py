@@ -20,6 +20,7 @@ from msgspec import UNSET
 from veltrix.domain import limits
 from veltrix.domain.event import EventSpec, EventStatus, Told
 from veltrix.domain.facts import (
+    ACCOUNT_SETTLED,
     ADDRESS_CORRECTED,
     CALLED_OFF,
     CARD_CORRECTED,
@@ -38,6 +39,7 @@ from veltrix.domain.facts import (
     REFUND,
     REFUND_FAILED,
     REFUND_OWED,
+    REFUND_PROGRESS,
     TICKET_ADDED,
     TICKET_CLAIMED,
     WITHDRAWN,
@@ -167,6 +169,8 @@ _SILENT: Final = frozenset(
         KEPT_TOGETHER,
         CARD_USED,
         CARD_CORRECTED,
+        REFUND_PROGRESS,
+        ACCOUNT_SETTLED,
     }
 )
 _WHILE_BOOKING: Final = frozenset({FactKind.REGISTRATION_HELD, FactKind.REGISTRATION_RELEASED})
@@ -333,7 +337,7 @@ def awaits_transfer(registration: Registration) -> bool:
         and payment.method is PaymentMethod.TRANSFER
         and registration.status in SEATED
         and registration.hold_deadline_ms is not None
-        and registration.total_minor() > payment.paid_minor
+        and registration.payment_state() is PaymentState.DUE
     )
 
 

@@ -16,6 +16,9 @@ from typing import Final
 
 from msgspec import UNSET, UnsetType
 
+from veltrix.domain.account import Account, Pot
+from veltrix.domain.account import MoneySource as MoneySource  # noqa: PLC0414 - re-exported
+
 
 class RegistrationStatus(StrEnum):
     """The status of a registration. Held and confirmed ones have seats; waitlisted ones wait for them.
@@ -94,15 +97,6 @@ class PaymentState(StrEnum):
     REFUND_OWED = "refund_owed"
 
 
-class MoneySource(StrEnum):
-    """How money arrived. `provider` is a service for online payment; refunds go back the same way."""
-
-    TRANSFER = "transfer"
-    BY_HAND = "by_hand"
-    AT_DOOR = "at_door"
-    PROVIDER = "provider"
-
-
 @dataclass(frozen=True, slots=True)
 class Money:
     """What is left of one payment. `reference` is the bank's, or the provider's id of the payment. `at_ms` is
@@ -131,14 +125,15 @@ class PromisedRefund:
 class OpenedPayment:
     """An online payment that somebody may still complete, and its amount. With `closing_until_ms`, the hold's
     time is over: its places stay held only until the provider has closed it, and at most until then.
-    `of_giver`: somebody else has the places now. `not_for` are the seats that had been passed on when it
-    began."""
+    `not_for` are the seats that had been transferred when it began. `payer` is set if a previous holder began
+    it; rules 10 and earlier set `of_giver` instead."""
 
     id: str
     amount_minor: int
     closing_until_ms: int | UnsetType = UNSET
     of_giver: bool | UnsetType = UNSET
     not_for: tuple[int, ...] | UnsetType = UNSET
+    payer: str | UnsetType = UNSET
 
 
 @dataclass(frozen=True, slots=True)
@@ -165,17 +160,6 @@ class Payment:
     practice: bool | UnsetType = UNSET
     bought_ms: int | UnsetType = UNSET
     lead_ms: int | UnsetType = UNSET
-
-    def passed_on(self, paid_minor: int, money: tuple[Money, ...]) -> Payment:
-        """The payment of a ticket that takes this money along to somebody else, on the same terms."""
-        return Payment(
-            self.method,
-            paid_minor,
-            money or UNSET,
-            promised=self.promised,
-            practice=self.practice,
-            lead_ms=self.lead_ms,
-        )
 
     def last_cash_minor(self) -> int:
         """The cash that was recorded at the door last. Only that can be taken back as a mistake: money is
@@ -258,6 +242,14 @@ class Seat:
     promised_minor: int | UnsetType = UNSET
     renewed: tuple[int, ...] | UnsetType = UNSET
     paid_by: tuple[Money, ...] | UnsetType = UNSET
+    downgrade_fee_minor: int | UnsetType = UNSET
+    """What is retained of the difference after a change to a cheaper category."""
+    downgrade_minor: int | UnsetType = UNSET
+    """The part of that difference which the organizer has yet to decide about."""
+
+    @property
+    def fee_minor(self) -> int:
+        return (self.kept_minor or 0) + (self.downgrade_fee_minor or 0)
 
     def link_holders(self) -> list[int]:
         """The holder versions whose links to this ticket are valid, the present one first."""
@@ -351,6 +343,7 @@ class Invoice:
     version: int = 0
     others_paid_minor: int | UnsetType = UNSET
     partly: bool | UnsetType = UNSET
+    order: str | UnsetType = UNSET
 
     @property
     def name(self) -> str:
@@ -408,6 +401,16 @@ class CardVisit:
     spent: bool | UnsetType = UNSET
 
 
+@dataclass(frozen=True, slots=True)
+class FormerHolder:
+    """Somebody who transferred the whole registration, and keeps their order. `holder` was their version."""
+
+    order: str
+    holder: int
+    person: str
+    box: EncryptedPayload
+
+
 @dataclass(slots=True)
 class Registration:
     """The state of one registration after a fact; `version` counts its facts, from 1.
@@ -446,6 +449,9 @@ class Registration:
     visit: CardVisit | UnsetType = UNSET
     corrected: tuple[int, ...] | UnsetType = UNSET
     from_booking: str | UnsetType = UNSET
+    account: Account | UnsetType = UNSET
+    """Unset if it is free, or rules 10 or earlier changed it last. Read it through `domain/statement.py`."""
+    former_holders: tuple[FormerHolder, ...] | UnsetType = UNSET
 
     def held_since(self, holder: int) -> int:
         """The first holder version of the person who had this one: 1 for the buyer."""
@@ -543,28 +549,48 @@ class Registration:
         return self.payment is not UNSET and self.payment.practice is True
 
     def total_minor(self) -> int:
-        """What its places cost, in minor units, and what is kept of those that were given back. Nothing else
-        is owed for a place that it does not have."""
+        """The prices of the seats that it has, and the fees for those that it had."""
         seated = self.status in SEATED
         return sum(
-            seat.kept_minor if seat.kept_minor is not UNSET else seat.price_minor
+            seat.fee_minor
+            + (seat.price_minor if seated and seat.has_place and seat.kept_minor is UNSET else 0)
             for seat in self.seats
-            if seat.kept_minor is not UNSET or (seated and seat.has_place)
         )
 
+    def has_price(self) -> bool:
+        """Whether any of its seats costs something, or did."""
+        for seat in self.seats:  # noqa: SIM110 - `any` takes three times as long, and every fact asks
+            if seat.price_minor:
+                return True
+        return False
+
     def kept_minor(self) -> int:
-        """What the organizer keeps of places that were given back, in minor units."""
-        return sum(seat.kept_minor for seat in self.seats if seat.kept_minor is not UNSET)
+        """The sum of its cancellation fees."""
+        return sum(seat.fee_minor for seat in self.seats)
+
+    def spendable_minor(self) -> int:
+        """The money that pays for its seats and fees, or could."""
+        if self.account is not UNSET:
+            return self.account.spendable_minor()
+        return 0 if self.payment is UNSET else self.payment.paid_minor
+
+    def payment_states(self) -> tuple[PaymentState, ...]:
+        """Empty if there was nothing to pay, or if the event had no payment terms. Money can be due while a
+        refund is owed to a previous holder, or is being sent."""
+        if self.payment is UNSET:
+            return ()
+        if self.account is UNSET:
+            total_minor = self.total_minor()
+            is_due, is_owed = self.payment.paid_minor < total_minor, self.payment.paid_minor > total_minor
+        else:
+            total_minor, is_due = self.account.total_minor(), self.account.due_minor() > 0
+            is_owed = self.account.funds_minor(Pot.UNDECIDED, Pot.OWED, Pot.SENDING) > 0
+        states = (PaymentState.DUE,) * is_due + (PaymentState.REFUND_OWED,) * is_owed
+        return states or (PaymentState.PAID,) * bool(total_minor)
 
     def payment_state(self) -> PaymentState | None:
-        """What was paid compared with what its places cost. None if there was nothing to pay, or if the event
-        had no payment terms."""
-        if self.payment is UNSET:
-            return None
-        total_minor, paid_minor = self.total_minor(), self.payment.paid_minor
-        if paid_minor != total_minor:
-            return PaymentState.DUE if paid_minor < total_minor else PaymentState.REFUND_OWED
-        return PaymentState.PAID if total_minor else None
+        """The most urgent of `payment_states`."""
+        return next(iter(self.payment_states()), None)
 
     def following(self, at_ms: int) -> Registration:
         """A copy with the next version, for the caller to change. `replace` takes four times as long."""
@@ -593,4 +619,6 @@ class Registration:
             self.visit,
             self.corrected,
             self.from_booking,
+            self.account,
+            self.former_holders,
         )

@@ -109,7 +109,7 @@ def hold_s(
         ttl_s = minutes * limits.PAYMENT_MINUTE_S
     else:
         return None
-    is_paid = registration.total_minor() + extra_minor <= payment.paid_minor
+    is_paid = registration.total_minor() + extra_minor <= registration.spendable_minor()
     return None if is_paid else ttl_s
 
 

@@ -14,7 +14,15 @@ from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.codes import count_use, locked_categories
-from veltrix.domain.commands import CheckIn, CreateEvent, Envelope, RecordPayment, Register, Transfer
+from veltrix.domain.commands import (
+    CheckIn,
+    CreateEvent,
+    Envelope,
+    JoinOccurrence,
+    RecordPayment,
+    Register,
+    Transfer,
+)
 from veltrix.domain.event import Event, EventSpec
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.outcomes import Decision
@@ -202,7 +210,7 @@ def collect_needs(envelope: Envelope, needs: Needs) -> None:
         needs.seats.add((envelope.event, body.seat))
     elif hasattr(body, "registration"):
         needs.registrations.add(body.registration)
-        if isinstance(body, Transfer | RecordPayment):
+        if isinstance(body, Transfer | RecordPayment | JoinOccurrence):
             needs.people.add((envelope.event, body.person))
 
 

@@ -44,6 +44,7 @@ from veltrix.domain.event import (
 )
 from veltrix.domain.facts import Fact, FactKind, NumberedFact, Skipped
 from veltrix.domain.identifiers import COMMAND
+from veltrix.domain.journal import Charge, Entry
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import Registration
 
@@ -103,6 +104,8 @@ class _FactData(msgspec.Struct, omit_defaults=True):
     scan_id: str | None = None
     skipped: tuple[Skipped, ...] = ()
     rules_version: int | None = None
+    charges: tuple[Charge, ...] = ()
+    entries: tuple[Entry, ...] = ()
 
 
 class _CloudEvent(msgspec.Struct, omit_defaults=True):
@@ -407,6 +410,8 @@ def encode_fact(numbered: NumberedFact, registered: str | bytes = b"") -> bytes:
                 fact.scan_id,
                 fact.skipped,
                 fact.rules_version,
+                fact.charges,
+                fact.entries,
             ),
         )
     )
@@ -441,6 +446,8 @@ def decode_fact(value: bytes) -> NumberedFact:
         data.scan_id,
         data.skipped,
         data.rules_version,
+        data.charges,
+        data.entries,
     )
     return NumberedFact(*numbers, event.command, log_time_ms, event.traceparent, fact)
 

@@ -73,7 +73,7 @@ class Filter:
             and (self.statuses is None or registration.status in self.statuses)
             and (self.person is None or registration.person == self.person)
             and (self.guest is None or any(seat.person == self.guest for seat in registration.seats))
-            and (self.payments is None or registration.payment_state() in self.payments)
+            and (self.payments is None or not self.payments.isdisjoint(registration.payment_states()))
             and (self.category is None or self.category in [s.category for s in registration.active_seats()])
             and (self.addon is None or self.addon in [s.category for s in registration.active_seats()])
             and (self.checked_in is None or self.checked_in == registration.checked_in())

@@ -202,7 +202,7 @@ def _crowded_registration(rules_version: int) -> Log:
         ),
         *(
             commands.RecordPayment(registration, "payer", 100, f"transfer-{number}")
-            for number in range(limits.MONEY_SOURCES_MAX + 1)
+            for number in range(limits.PAYMENTS_MAX + 1)
         ),
         *[commands.IssueInvoice(registration, "INV", "en", sealed("cmd_invoice"))]
         * (limits.INVOICES_ASKED_MAX + 1),

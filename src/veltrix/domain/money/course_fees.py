@@ -32,7 +32,7 @@ def course_fees(dates: Sequence[tuple[EventSpec, Registration]], now_ms: int) ->
         back_minor = refund_minor(prices[percent, currency], percent, currency) - backs[percent, currency]
         backs[percent, currency] += back_minor
         rounded_minor += sum(refund_minor(seat.price_minor, percent, currency) for seat in places)
-        paid_minor = max(0, min(price_minor, found.payment.paid_minor - found.kept_minor()))
+        paid_minor = max(0, min(price_minor, found.spendable_minor() - found.kept_minor()))
         fees[found.id] = fee_minor = price_minor - back_minor
         spare[found.id], missing[found.id] = max(0, paid_minor - fee_minor), max(0, fee_minor - paid_minor)
     if not any(missing.values()) and rounded_minor == backs.total():
@@ -49,8 +49,7 @@ def course_fees(dates: Sequence[tuple[EventSpec, Registration]], now_ms: int) ->
 def with_fee(found: Registration, fee_minor: int, *, decides: bool) -> tuple[Seat, ...]:
     """The seats after a date is cancelled that bears this part of the fee. If it `decides`, the fee is kept
     as far as it is paid. Otherwise the organizer can keep it. The rest of the price is promised."""
-    paid_minor = 0 if found.payment is UNSET else found.payment.paid_minor
-    left_minor, places, seats = max(0, paid_minor - found.kept_minor()), _places(found), []
+    left_minor, places, seats = max(0, found.spendable_minor() - found.kept_minor()), _places(found), []
     for seat in found.seats:
         if seat not in places:
             seats.append(seat)

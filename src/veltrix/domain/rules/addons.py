@@ -67,7 +67,7 @@ def _new_addon(
     reusable = (
         seat.number
         for seat in registration.seats
-        if is_addon_to(seat, ticket.number) and seat.category == key and not seat.kept_minor
+        if is_addon_to(seat, ticket.number) and seat.category == key and not seat.fee_minor
     )
     addon = Seat(next(reusable, context.event.next_seat), key, price_with(code, category), category.currency)
     if code is not None and code.opens((key,)):

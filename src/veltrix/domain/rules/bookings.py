@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from msgspec import UNSET
 
-from veltrix.domain.registration import PaymentMethod, Registration, RegistrationStatus
+from veltrix.domain.registration import PaymentMethod, PaymentState, Registration, RegistrationStatus
 
 
 def is_incomplete(registration: Registration) -> bool:
@@ -23,5 +23,5 @@ def awaits_payment(registration: Registration) -> bool:
         registration.status is RegistrationStatus.HELD
         and payment is not UNSET
         and payment.method is PaymentMethod.ONLINE
-        and registration.total_minor() > payment.paid_minor
+        and registration.payment_state() is PaymentState.DUE
     )

@@ -8,8 +8,10 @@ from msgspec import UNSET
 
 from veltrix.domain.commands import Cancel
 from veltrix.domain.facts import DATE_CHANGED, FactKind
+from veltrix.domain.money.allocation import settle
 from veltrix.domain.money.course_fees import with_fee
-from veltrix.domain.money.refunds import may_return, set_kept, set_promised
+from veltrix.domain.money.fees import charge_cancellation_fees, promise_refunds
+from veltrix.domain.money.refunds import may_return
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.passes import cards_of, is_late
 from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus, Seat
@@ -56,9 +58,10 @@ def cancel(context: Context, body: Cancel) -> Decided:
             replace(seat, active=False) if seat.number in numbers else seat for seat in registration.seats
         )
     _apply_refund_terms(context, registration, after, numbers)
-    grant_paid_addons(context, after)
-    if body.fee_minor is not UNSET and body.seat is None:
+    if body.fee_minor is not UNSET and after.status is RegistrationStatus.CANCELLED:
         _apply_course_fee(context, registration, after, body.fee_minor)
+    settle(context.event.event, after)
+    grant_paid_addons(context, after)
     reason = DATE_CHANGED if body.moved else None
     fact = context.fact(kind, after, seat=seat_number, reason=reason)
     return accepted(fact, *confirm_if_paid(context, after, reason))
@@ -123,12 +126,12 @@ def _apply_refund_terms(
     """
     spec, now_ms = context.event.event.spec, context.now_ms
     if context.by_registrant:
-        set_kept(spec, before, after, numbers, now_ms)
+        charge_cancellation_fees(context.event.event, before, after, numbers, now_ms)
         was_confirmed = before.status is RegistrationStatus.CONFIRMED
         if before.visit is not UNSET and was_confirmed and is_late(spec, before, now_ms):
             after.visit = replace(before.visit, spent=True)
     elif not cards_of(spec, before):
-        set_promised(spec, before, after, numbers, now_ms)
+        promise_refunds(context.event.event, before, after, numbers, now_ms)
 
 
 def _apply_course_fee(context: Context, before: Registration, after: Registration, fee_minor: int) -> None:

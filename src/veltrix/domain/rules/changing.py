@@ -11,6 +11,8 @@ from veltrix.domain.codes import price_with
 from veltrix.domain.commands import AddTicket, ChangeAnswers, Move
 from veltrix.domain.event import AccessCode
 from veltrix.domain.facts import TICKET_ADDED, TICKET_CLAIMED, FactKind
+from veltrix.domain.money.allocation import settle
+from veltrix.domain.money.fees import charge_downgrade_fee
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.passes import cards_of
 from veltrix.domain.registration import SEATED, Registration, RegistrationStatus, Seat
@@ -54,6 +56,9 @@ def move(context: Context, body: Move) -> Decided:
     if context.by_registrant and (registration.visit is not UNSET or cards_of(spec, registration)):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a card is for one kind of ticket")
     after = next_version(context, registration, seats=seats_with(registration, moved))
+    if context.by_registrant:
+        charge_downgrade_fee(context.event.event, registration, after, seat.number, context.now_ms)
+    settle(context.event.event, after)
     grant_paid_addons(context, after)
     fact = context.fact(FactKind.REGISTRATION_MOVED, after, seat=body.seat)
     return accepted(fact, *confirm_if_paid(context, after))
@@ -75,6 +80,8 @@ def _moved_seat(
             moved.addon = replace(seat.addon, arrival=context.arrival)
         return moved
     extra_minor = moved.price_minor - seat.price_minor
+    if seat.downgrade_minor and extra_minor > 0:  # the undecided difference pays the higher price again
+        moved.downgrade_minor = max(0, seat.downgrade_minor - extra_minor) or UNSET
     if (
         context.by_registrant
         and seat.addon is UNSET

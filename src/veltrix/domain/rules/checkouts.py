@@ -17,6 +17,7 @@ from veltrix.domain.money.invoicing import passed_seats
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.registration import OpenedPayment, Registration
 from veltrix.domain.rules.bookings import is_incomplete
+from veltrix.domain.rules.bridge.accounts import account_of
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.deadlines import set_next_deadline
 from veltrix.domain.rules.lookup import find_for_bookkeeping, find_registration, next_version, payment_of
@@ -50,7 +51,7 @@ def open_payment(context: Context, body: OpenPayment) -> Decided:
             return refused(Refusal.PAYMENT_REFUSED, f"{payment.opened.id} can still be paid")
         by_system = context.envelope.actor is Actor.SYSTEM
         return _give_time_to_pay(context, registration, payment.opened) if by_system else accepted()
-    due_minor = registration.total_minor() - payment.paid_minor
+    due_minor = account_of(context.event.event.spec, registration).due_minor()
     if due_minor <= 0:
         return refused(Refusal.PAYMENT_REFUSED, "nothing is owed")
     if registration.hold_deadline_ms is not None and registration.hold_deadline_ms <= context.now_ms:

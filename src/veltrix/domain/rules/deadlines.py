@@ -55,7 +55,7 @@ def overdue_until_ms(context: Context, registration: Registration, addon: Seat |
     if payment.questions:
         return spec.ends_ms()
     if registration.status is RegistrationStatus.HELD:
-        nearly_paid = _is_nearly_paid(payment.paid_minor, firm_total_minor(registration))
+        nearly_paid = _is_nearly_paid(registration.spendable_minor(), firm_total_minor(registration))
     else:
         numbers = _nearly_paid_addons(registration)
         nearly_paid = bool(numbers) if addon is None else addon.number in numbers
@@ -68,7 +68,7 @@ def _is_nearly_paid(paid_minor: int, price_minor: int) -> bool:
 
 def _nearly_paid_addons(registration: Registration) -> set[int]:
     """The seat numbers of the held add-ons that are nearly paid."""
-    spare_minor = payment_of(registration).paid_minor - firm_total_minor(registration)
+    spare_minor = registration.spendable_minor() - firm_total_minor(registration)
     numbers: set[int] = set()
     for seat in registration.seats:
         if seat.held_until_ms is not None and _is_nearly_paid(spare_minor, seat.price_minor):

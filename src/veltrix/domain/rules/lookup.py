@@ -8,6 +8,7 @@ from veltrix.domain.commands import Actor
 from veltrix.domain.event import EventStatus
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.registration import ACTIVE, Payment, PaymentMethod, Registration, RegistrationStatus, Seat
+from veltrix.domain.rules.bridge.accounts import open_account
 from veltrix.domain.rules.context import Context, refused
 
 
@@ -55,6 +56,14 @@ def find_for_bookkeeping(context: Context, registration_id: str, detail: str) ->
     return refused(Refusal.ORGANIZER_MUST_CONFIRM, detail) if context.by_registrant else registration
 
 
+def find_for_payment(context: Context, registration_id: str) -> Registration | Decided:
+    """Like `find_for_bookkeeping`, but a deleted registration has no money."""
+    registration = context.event.registrations.get(registration_id)
+    if registration is not None and registration.status is RegistrationStatus.DELETED:
+        return unknown_registration(registration_id)
+    return find_for_bookkeeping(context, registration_id, "only the organizer records payments")
+
+
 def unknown_registration(registration_id: str) -> Decided:
     return refused(Refusal.UNKNOWN_REGISTRATION, f"there is no registration {registration_id}")
 
@@ -97,4 +106,5 @@ def next_version(context: Context, registration: Registration, **changes: object
     after = registration.following(context.now_ms)
     for name, value in changes.items():
         setattr(after, name, value)
+    open_account(context.event.event.spec, registration, after)
     return after

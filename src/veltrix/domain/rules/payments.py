@@ -1,249 +1,193 @@
-"""Rules for recording payments and refunds, and for payments that wait for the organizer's decision.
+"""Rules for money that arrives, for reversing a mistake, and for payments that wait for a decision.
 
-This is the bookkeeping. What a new balance means for seats and holds is in `settlement` and `deadlines`.
+What a new balance means for seats and holds is in `settlement` and `deadlines`.
 """
 
 from __future__ import annotations
 
+from collections.abc import Container
 from dataclasses import replace
 from functools import partial
 
 from msgspec import UNSET
+from msgspec.structs import replace as replace_fields
 
 from veltrix.domain import limits
-from veltrix.domain.commands import QuestionPayment, RecordPayment
+from veltrix.domain.account import MoneySource, ReceivedPayment
+from veltrix.domain.commands import QuestionPayment, RecordPayment, ReversePayment, SettleAccount
 from veltrix.domain.event import EventStatus
 from veltrix.domain.facts import (
-    CALLED_OFF,
+    ACCOUNT_SETTLED,
     DATE_CHANGED,
     MISTAKEN,
     PASSED_ON,
     PAYMENT_QUESTION,
-    REFUND,
-    REFUND_FAILED,
     FactKind,
 )
+from veltrix.domain.identifiers import PAYMENT, is_id
+from veltrix.domain.money.allocation import bookkeeper_of, settle
+from veltrix.domain.money.bookkeeper import Bookkeeper
 from veltrix.domain.money.course_fees import with_fee_open
-from veltrix.domain.money.payers import follows_seats, going_back, sum_minor
-from veltrix.domain.money.refunds import percent_back, refund_minor
+from veltrix.domain.money.orders import payment_id
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import (
-    SEATED,
-    Money,
-    MoneySource,
-    Payment,
-    Registration,
-    RegistrationStatus,
-    Seat,
-)
+from veltrix.domain.registration import Payment, Registration, RegistrationStatus
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.deadlines import review_overdue_hold
-from veltrix.domain.rules.lookup import find_for_bookkeeping, next_version, payment_of, unknown_registration
-from veltrix.domain.rules.payment_parts import (
-    seats_paid_by,
-    with_received,
-    with_refund,
-    without_money,
-    without_refund,
-)
-from veltrix.domain.rules.practice import practice_refusal, without_practice_money
-from veltrix.domain.rules.settlement import Settlement, settle_payment
-from veltrix.domain.rules.transferred_payments import excluded_seats, forward_payment, forwardable_minor
+from veltrix.domain.rules.lookup import find_for_bookkeeping, find_for_payment, next_version, payment_of
+from veltrix.domain.rules.practice import drop_practice_money, practice_refusal
+from veltrix.domain.rules.settlement import Settlement, settle_payment, waive_shortfall
+from veltrix.domain.rules.transferred_payments import excluded_seats, forwardable_minor, unpaid_recipients
 
 
 def record_payment(context: Context, body: RecordPayment) -> Decided:
-    """Record money that arrived, or a refund as a negative amount, and confirm what is paid.
+    """Record money that arrived, and confirm what it pays for.
 
-    What arrives beyond the amount due pays for tickets that were transferred from this registration. Real
-    money makes a practice registration a real one.
+    What exceeds the amount due pays for tickets that were transferred from this registration, and the rest is
+    owed. Real money makes a practice registration a real one.
     """
-    stored = context.event.registrations.get(body.registration)
-    if stored is not None and stored.status is RegistrationStatus.DELETED:
-        return unknown_registration(body.registration)
-    registration = find_for_bookkeeping(context, body.registration, "only the organizer records payments")
+    registration = find_for_payment(context, body.registration)
     if isinstance(registration, Decided):
         return registration
-    practice = body.practice is True
-    becomes_real = registration.is_practice and body.amount_minor > 0 and not practice
-    must_match_mode = body.amount_minor >= 0 and not becomes_real
-    if must_match_mode and (refusal := practice_refusal(registration, practice=practice)):
+    after = next_version(context, registration, payment=payment_of(registration))
+    if after.is_practice and body.amount_minor and not body.practice:
+        drop_practice_money(context, after)
+    if refusal := practice_refusal(after, practice=body.practice is True) or _limit_refusal(after, body):
         return refusal
-    if refusal := _amount_refusal(payment_of(registration), body):
-        return refusal
-
-    excluded = excluded_seats(registration, body)
-    forwarded_minor = forwardable_minor(context, registration, body.amount_minor, excluded)
-    own_minor = body.amount_minor - forwarded_minor
-    after = next_version(context, registration, payment=_new_balance(context, registration, body, own_minor))
-    after.external_ref = body.reference or registration.external_ref
-    after.seats = seats_paid_by(registration, body, own_minor)
-    _adjust_charges(context, registration, after, body)
-
-    if forwarded_minor and not own_minor:
-        settlement = Settlement(FactKind.REGISTRATION_PAYMENT_RECORDED, PASSED_ON)
-    else:
-        settlement = settle_payment(context, after, own_minor, body.person)
-    review_overdue_hold(context, after)
-    if becomes_real:
-        after.payment = without_practice_money(payment_of(after))
-    fact = context.fact(settlement.kind, after, reason=_reason(context, body, settlement))
-    then = partial(forward_payment, context, body, forwarded_minor, excluded) if forwarded_minor else None
-    return Decided([fact], then=then)
+    payment, excluded = _received(context, body, after), excluded_seats(after, body)
+    forwarded_minor = forwardable_minor(context, after, body.amount_minor, excluded)
+    after.external_ref = body.reference or after.external_ref
+    after.payment = _without_question(payment_of(after), body.question or "")
+    if after.payment.opened is not UNSET and after.payment.opened.id == body.question:
+        after.payment = replace(after.payment, opened=UNSET)
+    own_share = replace_fields(payment, arrived_minor=body.amount_minor - forwarded_minor)
+    kind, reason = _credit(context, body, after, own_share, body.person)
+    if kind is FactKind.REGISTRATION_PAYMENT_RECORDED and (
+        body.moved or forwarded_minor == body.amount_minor > 0
+    ):
+        reason = DATE_CHANGED if body.moved else PASSED_ON
+    rest = replace_fields(payment, arrived_minor=forwarded_minor)
+    then = partial(_forward, context, body, rest, excluded) if forwarded_minor else None
+    return Decided([context.fact(kind, after, reason=reason)], then=then)
 
 
-def _amount_refusal(payment: Payment, body: RecordPayment) -> Decided | None:
-    """A provider refunds only its own payment, which a transferred ticket may just have taken along."""
-    most_minor = limits.PRICE_MAX_MINOR * limits.SEATS_PER_REGISTRATION_MAX
-    if not 0 <= payment.paid_minor + body.amount_minor <= most_minor:
-        return refused(Refusal.PAYMENT_REFUSED, f"{payment.paid_minor} is paid; {body.amount_minor} is not")
-    if len(payment.money or ()) >= limits.MONEY_SOURCES_MAX and body.amount_minor > 0:
-        return refused(Refusal.PAYMENT_REFUSED, f"{limits.MONEY_SOURCES_MAX} payments are recorded already")
-    if body.source is MoneySource.PROVIDER:
-        left_minor = sum_minor(part for part in payment.money or () if part.reference == body.reference)
-        if left_minor + body.amount_minor < 0:
-            detail = f"{left_minor} is left of {body.reference}; {-body.amount_minor} is not"
-            return refused(Refusal.PAYMENT_REFUSED, detail)
+def _limit_refusal(registration: Registration, body: RecordPayment) -> Decided | None:
+    paid_minor = payment_of(registration).paid_minor
+    if paid_minor + body.amount_minor > limits.PRICE_MAX_MINOR * limits.SEATS_PER_REGISTRATION_MAX:
+        return refused(Refusal.PAYMENT_REFUSED, f"{paid_minor} is paid; {body.amount_minor} is not")
+    account = registration.account
+    if body.amount_minor and account is not UNSET and len(account.payments) >= limits.PAYMENTS_MAX:
+        return refused(Refusal.PAYMENT_REFUSED, f"{limits.PAYMENTS_MAX} payments are recorded already")
     return None
 
 
-def _reason(context: Context, body: RecordPayment, settlement: Settlement) -> str | None:
-    """The fact's reason, which decides what the contact is notified of."""
-    if settlement.kind is FactKind.REGISTRATION_CONFIRMED:
-        return CALLED_OFF if context.event.event.status is EventStatus.CANCELLED else settlement.reason
-    if body.moved:
-        return DATE_CHANGED
-    if body.mistaken:
-        return MISTAKEN
-    if body.amount_minor < 0:
-        return DATE_CHANGED if body.told else REFUND
-    return settlement.reason or (REFUND_FAILED if body.refund_failed else None)
+def _received(context: Context, body: RecordPayment, registration: Registration) -> ReceivedPayment:
+    """The payment that a command records. An online payment keeps the id of its checkout."""
+    source = body.source or MoneySource.BY_HAND
+    is_checkout = source is MoneySource.PROVIDER and is_id(PAYMENT, body.reference)
+    identity = body.payment or (body.reference if is_checkout else payment_id(context.envelope.id))
+    payer = body.payer or _payer(registration, source, body.reference)
+    return ReceivedPayment(
+        identity, payer, source, body.reference, context.now_ms, body.day or "", body.amount_minor
+    )
 
 
-def _new_balance(
-    context: Context, registration: Registration, body: RecordPayment, amount_minor: int
-) -> Payment:
-    """The registration's payment with this amount. The question or checkout that it answers is closed."""
-    before = payment = payment_of(registration)
-    if amount_minor < 0:
-        payment = _refunded(context, registration, body, -amount_minor)
-    elif amount_minor:
-        payment = with_received(payment, body, amount_minor, context.now_ms)
-    if body.mistaken or body.moved:  # nothing was refunded
-        payment = replace(payment, returned=before.returned)
-    elif body.refund_failed:
-        payment = without_refund(payment, body.amount_minor, body.reference)
-    payment = _without_question(payment, body.question or "")
-    if payment.opened is not UNSET and payment.opened.id == body.question:
-        payment = replace(payment, opened=UNSET)
+def _payer(registration: Registration, source: MoneySource, reference: str) -> str:
+    """Whoever began the checkout, or stands at the door. Other money is the buyer's who was asked for it."""
+    books, checkout = bookkeeper_of(registration), payment_of(registration).opened
+    if source is MoneySource.PROVIDER and checkout is not UNSET and checkout.id == reference:
+        return checkout.payer or books.order
+    if source in (MoneySource.PROVIDER, MoneySource.AT_DOOR):
+        return books.order
+    unpaid = (claim.order for claim, minor in books.charges.items() if books.paid_minor(claim) < minor)
+    return next(unpaid, books.order)
+
+
+def _credit(
+    context: Context, body: RecordPayment, after: Registration, share: ReceivedPayment, person: str
+) -> Settlement:
+    """Add a share of the payment to a registration, and give it the seats that are paid then."""
+    books = bookkeeper_of(after)
+    if share.arrived_minor:
+        books.receive(share)
+    after.account = books.account()
     if body.practice is True:
-        payment = replace(payment, practice=True)
-    if body.day is not UNSET:
-        payment = _dated(payment, body.day, context.now_ms)
-    if registration.payment is not UNSET and _is_from_previous_holder(before, body):
-        money = tuple(
-            replace(part, of_giver=True) if part.reference == body.reference else part
-            for part in payment.money or ()
-        )
-        payment = replace(payment, money=money or UNSET)
-    return payment
-
-
-def _refunded(
-    context: Context, registration: Registration, body: RecordPayment, amount_minor: int
-) -> Payment:
-    first = _refunded_first(registration, body)
-    payment, taken = without_money(payment_of(registration), amount_minor, body.reference, first)
-    source = taken[0].source if taken else MoneySource.BY_HAND
-    if body.source and (not taken or source is MoneySource.PROVIDER or body.source is MoneySource.TRANSFER):
-        source = body.source
-    return with_refund(
-        payment, Money(source, amount_minor, body.reference, context.now_ms, taken=tuple(taken))
-    )
-
-
-def _refunded_first(registration: Registration, body: RecordPayment) -> list[Money]:
-    """What a refund that names no payment is taken from first: the money that is owed back. Online payments
-    come last, because they may still be refunded automatically."""
-    money = payment_of(registration).money or ()
-    names_payment = body.reference and any(part.reference == body.reference for part in money)
-    if names_payment or body.mistaken or body.moved or not follows_seats(registration):
-        return []
-    return sorted(going_back(registration), key=lambda part: part.source is MoneySource.PROVIDER)
-
-
-def _dated(payment: Payment, day: str, now_ms: int) -> Payment:
-    """The payment with this day on the money that moves now."""
-    money, returned = (
-        tuple(replace(part, day=day) if part.at_ms == now_ms else part for part in parts or ()) or UNSET
-        for parts in (payment.money, payment.returned)
-    )
-    return replace(payment, money=money, returned=returned)
-
-
-def _is_from_previous_holder(payment: Payment, body: RecordPayment) -> bool:
-    """Whether the previous holder paid this for another occurrence, failed to get it as a refund, or began
-    its checkout."""
-    if body.of_giver:
-        return True
-    if body.refund_failed:
-        refunded = (part for refund in payment.returned or () for part in refund.taken or ())
-        return any(part.of_giver and part.reference == body.reference for part in refunded)
-    checkout = payment.opened
-    return checkout is not UNSET and checkout.of_giver is True and checkout.id == body.reference
-
-
-def _adjust_charges(context: Context, before: Registration, after: Registration, body: RecordPayment) -> None:
-    """Change the fees and prices that follow from a payment or a refund."""
-    event, promised_percent = context.event.event, None
-    if body.amount_minor < 0 and not body.mistaken:
-        if event.status is EventStatus.CANCELLED:
-            promised_percent = percent_back(event.spec, before, context.now_ms) or 0
-        after.seats = _with_lower_fees(after, promised_percent)
-    if body.accept_less and promised_percent is None:
-        after.set_seats(_with_shortfall_waived(after))
-    # The bank may have had the money before a course was cancelled, so the organizer decides about the fee
-    # again. Late online payments are refunded automatically.
-    is_offline_payment = (
-        body.amount_minor > 0 and body.source is not MoneySource.PROVIDER and not body.refund_failed
-    )
-    if is_offline_payment and after.status is RegistrationStatus.CANCELLED and after.booking is not UNSET:
+        after.payment = replace(payment_of(after), practice=True)
+    settlement = Settlement(FactKind.REGISTRATION_PAYMENT_RECORDED)
+    if context.event.event.status is not EventStatus.CANCELLED:
+        if body.accept_less and after.id == body.registration:
+            waive_shortfall(after)
+        settlement = settle_payment(context, after, share.arrived_minor, person)
+    # The bank may have had the money before a course was cancelled, so its fee is decided again.
+    is_offline = share.arrived_minor and share.source is not MoneySource.PROVIDER
+    if is_offline and after.status is RegistrationStatus.CANCELLED and after.booking is not UNSET:
         after.seats = with_fee_open(after)
+    settle(context.event.event, after, books)
+    review_overdue_hold(context, after)
+    return settlement
 
 
-def _with_lower_fees(registration: Registration, promised_percent: int | None) -> tuple[Seat, ...]:
-    """The seats after a refund: what was refunded of a fee is not due again.
+def _forward(
+    context: Context, body: RecordPayment, rest: ReceivedPayment, excluded: Container[int]
+) -> Decided:
+    """Pay for the first unpaid transferred ticket, and continue until the money is used up.
 
-    `promised_percent` is set if the event is cancelled. Then the price of each seat counts as its fee, and at
-    least the promised part of it is refunded.
+    What no ticket can use any more stays with the registration that it arrived for.
     """
-    shortfall_minor = registration.total_minor() - payment_of(registration).paid_minor
-    seats = list(registration.seats)
-    for index, seat in enumerate(seats):
-        fee_minor = most_minor = seat.kept_minor or 0
-        has_seat = registration.status in SEATED and seat.has_place
-        if seat.kept_minor is UNSET and promised_percent is not None and has_seat:
-            fee_minor = seat.price_minor
-            most_minor = fee_minor - refund_minor(fee_minor, promised_percent, seat.currency)
-        if fee_minor and shortfall_minor > 0:
-            waived_minor = min(fee_minor, shortfall_minor)
-            seats[index] = replace(seat, kept_minor=min(fee_minor - waived_minor, most_minor))
-            shortfall_minor -= waived_minor
-    return tuple(seats)
+    origin = context.event.registrations[body.registration]
+    assert origin is not None, "its payment was just recorded"
+    recipient, unpaid_minor = next(unpaid_recipients(context, origin, excluded), (origin, rest.arrived_minor))
+    share = replace_fields(rest, arrived_minor=min(rest.arrived_minor, unpaid_minor))
+    rest = replace_fields(rest, arrived_minor=rest.arrived_minor - share.arrived_minor)
+    after = next_version(context, recipient, payment=payment_of(recipient))
+    kind, reason = _credit(context, body, after, share, recipient.person)
+    then = partial(_forward, context, body, rest, excluded) if rest.arrived_minor else None
+    return Decided([context.fact(kind, after, reason=reason)], then=then)
 
 
-def _with_shortfall_waived(registration: Registration) -> tuple[Seat, ...]:
-    """The seats at prices that are paid in full. The last ones are reduced first."""
-    if registration.status not in SEATED and registration.status is not RegistrationStatus.EXPIRED:
-        return registration.seats
-    seats = list(registration.seats)
-    total_minor = sum(seat.price_minor for seat in seats if seat.has_place) + registration.kept_minor()
-    shortfall_minor = max(0, total_minor - payment_of(registration).paid_minor)
-    for index, seat in reversed(list(enumerate(seats))):
-        if seat.has_place:
-            waived_minor = min(shortfall_minor, seat.price_minor)
-            seats[index] = replace(seat, price_minor=seat.price_minor - waived_minor)
-            shortfall_minor -= waived_minor
-    return tuple(seats)
+def reverse_payment(context: Context, body: ReversePayment) -> Decided:
+    """Take back money that was recorded by mistake: of the payment with the reference, else of the newest."""
+    registration = find_for_payment(context, body.registration)
+    if isinstance(registration, Decided):
+        return registration
+    after = next_version(context, registration)
+    books = bookkeeper_of(after)
+    newest_first = list(reversed(books.payments.values()))
+    newest_first.sort(key=lambda payment: not body.reference or payment.reference != body.reference)
+    available = books.refundable()
+    positions = [key for payment in newest_first for key in available if key.payment == payment.id]
+    parts = books.withdraw(body.amount_minor, positions)
+    if body.amount_minor <= 0 or sum(part.amount_minor for part in parts) < body.amount_minor:
+        detail = f"{payment_of(after).paid_minor} is paid; {-body.amount_minor} is not"
+        return refused(Refusal.PAYMENT_REFUSED, detail)
+    for part in parts:
+        payment = books.payments[part.payment]
+        books.payments[payment.id] = replace_fields(
+            payment, arrived_minor=payment.arrived_minor - part.amount_minor
+        )
+    _forget_unused_payments(books)
+    settle(context.event.event, after, books)
+    review_overdue_hold(context, after)
+    reason = DATE_CHANGED if body.announced else MISTAKEN
+    return accepted(context.fact(FactKind.REGISTRATION_PAYMENT_RECORDED, after, reason=reason))
+
+
+def _forget_unused_payments(books: Bookkeeper) -> None:
+    used = {position.payment for position in books.funds}
+    used.update(part.payment for refund in books.refunds.values() for part in refund.parts)
+    books.payments = {key: paid for key, paid in books.payments.items() if key in used or paid.arrived_minor}
+
+
+def settle_account(context: Context, body: SettleAccount) -> Decided:
+    """Remove the unpaid charges of a registration whose event was cancelled."""
+    registration = find_for_payment(context, body.registration)
+    if isinstance(registration, Decided):
+        return registration
+    after = next_version(context, registration)
+    before = after.account
+    settle(context.event.event, after)
+    if after.account == before:
+        return accepted()
+    return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, reason=ACCOUNT_SETTLED))
 
 
 def question_payment(context: Context, body: QuestionPayment) -> Decided:

@@ -10,10 +10,14 @@ from dataclasses import replace
 
 from msgspec import UNSET
 
+from veltrix.domain.account import Account
 from veltrix.domain.commands import EndPractice
 from veltrix.domain.facts import FactKind
+from veltrix.domain.money.allocation import settle
+from veltrix.domain.money.bookkeeper import Bookkeeper
+from veltrix.domain.money.orders import order_of
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import MoneySource, Payment, Registration, RegistrationStatus
+from veltrix.domain.registration import Registration, RegistrationStatus
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import find_registration, next_version, payment_of
 
@@ -43,14 +47,10 @@ def practice_refusal(registration: Registration, *, practice: bool) -> Decided |
     return None
 
 
-def without_practice_money(payment: Payment) -> Payment:
-    """The payment of a practice registration that becomes a real one, because real money arrived for it."""
-    money = tuple(part for part in payment.money or () if part.source is not MoneySource.PROVIDER)
-    returned = tuple(part for part in payment.returned or () if part.source is not MoneySource.PROVIDER)
-    return replace(
-        payment,
-        paid_minor=sum(part.amount_minor for part in money),
-        money=money or UNSET,
-        returned=returned or UNSET,
-        practice=UNSET,
+def drop_practice_money(context: Context, after: Registration) -> None:
+    """Make a practice registration a real, unpaid one, because real money arrives for it."""
+    after.payment = replace(payment_of(after), practice=UNSET)
+    after.seats = tuple(
+        replace(seat, kept_minor=seat.kept_minor and 0, downgrade_fee_minor=UNSET) for seat in after.seats
     )
+    settle(context.event.event, after, Bookkeeper(Account(order_of(after))))

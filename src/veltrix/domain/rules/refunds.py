@@ -1,30 +1,52 @@
-"""The rule for the organizer's decision about a refund. It changes what is owed; no money moves here."""
+"""Rules for refunds: the organizer's decision what is owed, and the life of each refund.
+
+Providers, bank files and cash share one life cycle. Money is owed, then being sent, then sent. If the refund
+fails, even after it was sent, the money is owed again and waits for the organizer.
+"""
 
 from __future__ import annotations
 
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import replace
+
 from msgspec import UNSET
+from msgspec.structs import replace as replace_fields
 
-from veltrix.domain.commands import ReturnMoney
+from veltrix.domain import limits
+from veltrix.domain.account import Funds, MoneySource, Pot, Refund, RefundStatus
+from veltrix.domain.amounts import in_turn
+from veltrix.domain.commands import BeginRefund, EndRefund, RecordRefund, ReturnMoney
 from veltrix.domain.event import Event, EventStatus, Told
-from veltrix.domain.facts import KEPT_TOGETHER, MONEY_KEPT, MONEY_RETURNS, REFUND_OWED, FactKind
-from veltrix.domain.money.payers import is_owed_by_organizer
-from veltrix.domain.money.refunds import (
-    promised_for_gone,
-    with_less_to_pay,
-    with_money_returned,
-    with_rest_kept,
+from veltrix.domain.facts import (
+    DATE_CHANGED,
+    KEPT_TOGETHER,
+    MONEY_KEPT,
+    MONEY_RETURNS,
+    REFUND,
+    REFUND_FAILED,
+    REFUND_OWED,
+    REFUND_PROGRESS,
+    FactKind,
 )
-from veltrix.domain.outcomes import Decided
+from veltrix.domain.money.allocation import bookkeeper_of, is_charged, settle
+from veltrix.domain.money.bookkeeper import Bookkeeper, Position, position_of
+from veltrix.domain.money.fees import discount, retain_undecided, waive_undecided
+from veltrix.domain.money.orders import refund_id
+from veltrix.domain.money.refunds import percent_back, refund_minor
+from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.registration import Registration
-from veltrix.domain.rules.context import Context, accepted
-from veltrix.domain.rules.lookup import find_for_bookkeeping, next_version
+from veltrix.domain.rules.context import Context, accepted, refused
+from veltrix.domain.rules.deadlines import review_overdue_hold
+from veltrix.domain.rules.lookup import find_for_bookkeeping, find_for_payment, next_version
+from veltrix.domain.rules.settlement import confirm_if_paid, grant_paid_addons, waive_shortfall
 
 
-def return_money(context: Context, body: ReturnMoney) -> Decided:
+def decide_refund(context: Context, body: ReturnMoney) -> Decided:
     """Waive the fee for cancelled or expired seats, unless one has been set; of a cancelled event, for all.
 
     With `keep`, retain what was not promised instead. With `percent`, reduce the price of seats that stay
-    valid. Online payments are then refunded automatically.
+    valid. No money moves here.
     """
     detail = "only the organizer decides what goes back"
     registration = find_for_bookkeeping(context, body.registration, detail)
@@ -32,26 +54,236 @@ def return_money(context: Context, body: ReturnMoney) -> Decided:
         return registration
     if registration.payment is UNSET:
         return accepted()
-    event = context.event.event
-    is_cancelled = event.status is EventStatus.CANCELLED
-    if body.keep:
-        seats = with_rest_kept(registration, promised_for_gone(event.spec, registration))
-    elif body.percent is not UNSET and not is_cancelled:
-        seats = with_less_to_pay(registration, body.percent)
-    else:
-        seats = with_money_returned(registration, cancelled=is_cancelled)
-    if seats == registration.seats:
+    event, after = context.event.event, next_version(context, registration)
+    settle(event, after)
+    seats = after.seats
+    apply_decision(event, after, body)
+    if after.seats == seats:
         return accepted()
-    after = next_version(context, registration, seats=seats)
     return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, reason=_reason(event, body, after)))
+
+
+def apply_decision(event: Event, after: Registration, decision: ReturnMoney) -> None:
+    if decision.keep:
+        retain_undecided(after)
+    elif decision.percent is not UNSET and event.status is not EventStatus.CANCELLED:
+        discount(after, decision.percent)
+    else:
+        waive_undecided(event, after)
+    settle(event, after)
 
 
 def _reason(event: Event, body: ReturnMoney, after: Registration) -> str:
     """The fact's reason. The contact is not notified again of what a mail about a whole series has said."""
     if body.keep:
         return KEPT_TOGETHER if body.told else MONEY_KEPT
-    series = event.spec.series
+    series, books = event.spec.series, bookkeeper_of(after)
     is_announced = body.told or (
         event.status is EventStatus.CANCELLED and series is not None and series.told is Told.REFUNDS
     )
-    return REFUND_OWED if not is_announced and is_owed_by_organizer(after) else MONEY_RETURNS
+    organizer_sends = any(key.pot is Pot.OWED and not books.is_online(key) for key in books.funds)
+    return REFUND_OWED if organizer_sends and not is_announced else MONEY_RETURNS
+
+
+def begin_refund(context: Context, body: BeginRefund) -> Decided:
+    """Set money aside for a provider or a bank to send. Does nothing if the refund is known."""
+    registration = find_for_payment(context, body.registration)
+    if isinstance(registration, Decided):
+        return registration
+    after = next_version(context, registration)
+    books = bookkeeper_of(after)
+    if body.refund in books.refunds:
+        return accepted()
+    positions = [
+        position
+        for position in books.refundable()
+        if position.payment in body.payments and (position.pot is Pot.OWED or not body.owed_only)
+    ]
+    parts = _withdraw(context, after, books, body.amount_minor, positions, accept_less=body.accept_less)
+    if isinstance(parts, Decided):
+        return parts
+    for part in parts:
+        books.post(_sending(part, body.refund), part.amount_minor)
+    books.refunds[body.refund] = Refund(
+        body.refund, RefundStatus.SENDING, body.source, body.reference, context.now_ms, "", parts
+    )
+    return _conclude(context, after, books, FactKind.REGISTRATION_CHANGED, REFUND_PROGRESS)
+
+
+def end_refund(context: Context, body: EndRefund) -> Decided:
+    """Record that a refund was sent, has failed, or was cancelled. Does nothing if that is known."""
+    registration = find_for_payment(context, body.registration)
+    if isinstance(registration, Decided):
+        return registration
+    after = next_version(context, registration)
+    books = bookkeeper_of(after)
+    refund = books.refunds.get(body.refund) or _sent_without_id(
+        books, body, body.refund or refund_id(context.envelope.id)
+    )
+    if refund is None:
+        return refused(Refusal.PAYMENT_REFUSED, f"there is no refund {body.refund}")
+    can_end = refund.status is RefundStatus.SENDING or (
+        refund.status is RefundStatus.SENT and body.status is RefundStatus.FAILED
+    )
+    if body.status is refund.status or body.status is RefundStatus.SENDING:
+        return accepted()
+    if not can_end:
+        return refused(Refusal.PAYMENT_REFUSED, f"refund {body.refund} is {refund.status}")
+    del books.refunds[refund.id]
+    if body.status is not RefundStatus.CANCELLED:
+        books.refunds[refund.id] = replace_fields(refund, status=body.status, at_ms=context.now_ms)
+    for part in refund.parts:
+        if refund.status is RefundStatus.SENDING:
+            books.post(_sending(part, refund.id), -part.amount_minor)
+        if body.status is not RefundStatus.SENT:
+            failed = refund.id if body.status is RefundStatus.FAILED else part.refund
+            books.post(position_of(part)._replace(pot=Pot.OWED, refund=failed), part.amount_minor)
+    if body.status is RefundStatus.CANCELLED or (body.status is RefundStatus.FAILED and body.announced):
+        return _conclude(context, after, books, FactKind.REGISTRATION_CHANGED, REFUND_PROGRESS)
+    reason = (
+        REFUND_FAILED if body.status is RefundStatus.FAILED else DATE_CHANGED if body.announced else REFUND
+    )
+    after.external_ref = body.reference or after.external_ref
+    return _conclude(context, after, books, FactKind.REGISTRATION_PAYMENT_RECORDED, reason)
+
+
+def _sent_without_id(books: Bookkeeper, body: EndRefund, new_id: str) -> Refund | None:
+    """Find a failed online refund that was recorded as sent without its sender's id, and give it that id.
+
+    It may be a part of what was recorded, because old rules merged some refunds.
+    """
+    candidates = [
+        refund
+        for refund in reversed(books.refunds.values())
+        if (refund.status, refund.source, refund.reference)
+        == (RefundStatus.SENT, MoneySource.PROVIDER, body.reference)
+        and 0 < body.amount_minor <= refund.amount_minor
+    ]
+    if body.status is not RefundStatus.FAILED or not candidates:
+        return None
+    recorded = min(candidates, key=lambda refund: refund.amount_minor)
+    failed = dict(in_turn(body.amount_minor, enumerate(part.amount_minor for part in recorded.parts)))
+    rest = tuple(
+        replace_fields(part, amount_minor=part.amount_minor - failed.get(index, 0))
+        for index, part in enumerate(recorded.parts)
+        if part.amount_minor > failed.get(index, 0)
+    )
+    del books.refunds[recorded.id]
+    if rest:
+        books.refunds[recorded.id] = replace_fields(recorded, parts=rest)
+    parts = tuple(
+        replace_fields(recorded.parts[index], amount_minor=minor) for index, minor in failed.items()
+    )
+    books.refunds[new_id] = replace_fields(recorded, id=new_id, parts=parts)
+    return books.refunds[new_id]
+
+
+def record_refund(context: Context, body: RecordRefund) -> Decided:
+    """Record a refund that the organizer has already made.
+
+    It takes what is owed first. Money that is being sent cannot be refunded a second time.
+    """
+    registration = find_for_payment(context, body.registration)
+    if isinstance(registration, Decided):
+        return registration
+    after = next_version(context, registration)
+    books = bookkeeper_of(after)
+    named = [
+        paid.id for paid in books.payments.values() if body.reference and paid.reference == body.reference
+    ]
+    positions = books.refundable(named)
+    if body.payments or body.source is MoneySource.PROVIDER:
+        positions = [position for position in positions if position.payment in (body.payments or named)]
+    if any(position.pot is Pot.SENDING for position in books.funds):
+        positions = [position for position in positions if position.pot in (Pot.OWED, Pot.UNDECIDED)]
+    parts = _withdraw(context, after, books, body.amount_minor, positions, accept_less=body.accept_less)
+    if isinstance(parts, Decided):
+        return parts
+    identity, source = refund_id(context.envelope.id), books.payments[parts[0].payment].source
+    if source is MoneySource.PROVIDER or body.source is MoneySource.TRANSFER:
+        source = body.source  # otherwise money is returned the way it came
+    books.refunds[identity] = Refund(
+        identity, RefundStatus.SENT, source, body.reference, context.now_ms, body.day, parts
+    )
+    after.external_ref = body.reference or after.external_ref
+    reason = DATE_CHANGED if body.announced else REFUND
+    return _conclude(context, after, books, FactKind.REGISTRATION_PAYMENT_RECORDED, reason)
+
+
+def _sending(part: Funds, refund: str) -> Position:
+    return position_of(part)._replace(pot=Pot.SENDING, refund=refund)
+
+
+def _withdraw(
+    context: Context,
+    after: Registration,
+    books: Bookkeeper,
+    amount_minor: int,
+    positions: Sequence[Position],
+    *,
+    accept_less: bool,
+) -> tuple[Funds, ...] | Decided:
+    """Take the money of a refund. What is refunded of a fee is not due again; of a price, it is unless the
+    organizer accepts less."""
+    available_minor = sum(books.funds[position] for position in positions)
+    if not 0 < amount_minor <= available_minor:
+        return refused(Refusal.PAYMENT_REFUSED, f"{available_minor} can be refunded; {amount_minor} cannot")
+    if len(books.refunds) >= limits.REFUNDS_MAX:
+        return refused(Refusal.PAYMENT_REFUSED, f"{limits.REFUNDS_MAX} refunds are recorded already")
+    parts = books.withdraw(amount_minor, positions)
+    after.account = books.account()
+    _lower_fees(after, parts)
+    if context.event.event.status is EventStatus.CANCELLED:
+        _retain_rest_of_prices(context, after, books, parts)
+    elif accept_less:
+        waive_shortfall(after)
+    return parts
+
+
+def _lower_fees(after: Registration, parts: Sequence[Funds]) -> None:
+    """Waive as much of the fees as the refund leaves unpaid. Owed money of another payment may replace it."""
+    refunded = Counter[int]()
+    for part in parts:
+        if part.pot is Pot.FEE:
+            refunded[part.seat] += part.amount_minor
+    seats = list(after.seats)
+    shortfall_minor = max(0, after.total_minor() - after.spendable_minor())
+    for index, seat in enumerate(seats):
+        if waived_minor := min(refunded[seat.number], shortfall_minor):
+            shortfall_minor -= waived_minor
+            of_downgrade_minor = max(0, waived_minor - (seat.kept_minor or 0))
+            seats[index] = replace(
+                seat,
+                kept_minor=seat.kept_minor and seat.kept_minor - (waived_minor - of_downgrade_minor),
+                downgrade_fee_minor=(seat.downgrade_fee_minor or 0) - of_downgrade_minor or UNSET,
+            )
+    after.seats = tuple(seats)
+
+
+def _retain_rest_of_prices(
+    context: Context, after: Registration, books: Bookkeeper, parts: Sequence[Funds]
+) -> None:
+    """After a part refund for a cancelled event, the rest of that seat's money is a fee, unless promised."""
+    percent = percent_back(context.event.event.spec, after, context.now_ms) or 0
+    refunded, paid = {part.seat for part in parts if part.pot is Pot.PRICE}, Counter[int]()
+    for position, amount_minor in books.funds.items():
+        if position.pot is Pot.PRICE:
+            paid[position.seat] += amount_minor
+    seats = list(after.seats)
+    for index, seat in enumerate(seats):
+        if seat.number in refunded and is_charged(after, seat):
+            most_minor = seat.price_minor - refund_minor(seat.price_minor, percent, seat.currency)
+            seats[index] = replace(seat, kept_minor=min(paid[seat.number], most_minor))
+    after.seats = tuple(seats)
+
+
+def _conclude(
+    context: Context, after: Registration, books: Bookkeeper, kind: FactKind, reason: str
+) -> Decided:
+    """The fact about a refund. Money that is owed again may pay for what is held."""
+    settle(context.event.event, after, books)
+    if context.event.event.status is EventStatus.CANCELLED:
+        return accepted(context.fact(kind, after, reason=reason))
+    grant_paid_addons(context, after)
+    review_overdue_hold(context, after)
+    return accepted(context.fact(kind, after, reason=reason), *confirm_if_paid(context, after))

@@ -5,6 +5,7 @@ from __future__ import annotations
 from msgspec import UNSET, UnsetType
 
 from veltrix.domain import limits
+from veltrix.domain.account import Account
 from veltrix.domain.codes import find_code, times_used
 from veltrix.domain.commands import Register
 from veltrix.domain.event import AccessCode
@@ -123,6 +124,8 @@ def _with_seats(context: Context, body: Register, status: RegistrationStatus) ->
     spec = context.event.event.spec
     registration = _new_registration(context, body, status, _tickets(context, body))
     registration.visit = body.visit
+    if body.order is not UNSET:
+        registration.account = Account(body.order)
     registration.invoice_wish = body.invoice
     if spec.payment is not None:
         registration.payment = _new_payment(context, body)

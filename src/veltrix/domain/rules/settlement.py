@@ -12,14 +12,16 @@ from typing import NamedTuple
 
 from msgspec import UNSET
 
+from veltrix.domain.account import Pot
+from veltrix.domain.amounts import in_turn
 from veltrix.domain.codes import find_code, times_used
 from veltrix.domain.event import EventStatus
 from veltrix.domain.facts import LATE_PAYMENT, Fact, FactKind
-from veltrix.domain.registration import AddOnStatus, Registration, RegistrationStatus, Seat
+from veltrix.domain.registration import SEATED, AddOnStatus, Registration, RegistrationStatus, Seat
 from veltrix.domain.rules.addons import addon_conflict
 from veltrix.domain.rules.admission import person_limit_refusal
 from veltrix.domain.rules.context import Context
-from veltrix.domain.rules.lookup import is_addon_to, next_version, payment_of
+from veltrix.domain.rules.lookup import is_addon_to, next_version
 from veltrix.domain.seating import can_seat, has_room, must_queue, take_seats
 from veltrix.domain.waitlist import Need
 
@@ -37,7 +39,7 @@ def settle_payment(context: Context, after: Registration, amount_minor: int, per
     if is_paid_hold(after):
         after.status = RegistrationStatus.CONFIRMED
         settlement = Settlement(FactKind.REGISTRATION_CONFIRMED)
-    elif amount_minor > 0 and can_reinstate(context, after, person, payment_of(after).paid_minor):
+    elif amount_minor > 0 and can_reinstate(context, after, person, after.spendable_minor()):
         _reinstate(after)
         take_seats(free, _need_of_tickets(context, after))
         settlement = Settlement(FactKind.REGISTRATION_CONFIRMED, LATE_PAYMENT)
@@ -58,7 +60,7 @@ def is_paid_hold(registration: Registration) -> bool:
     """Whether the registration is held, and enough is paid to confirm it."""
     if registration.status is not RegistrationStatus.HELD or registration.payment is UNSET:
         return False
-    return registration.payment.paid_minor >= firm_total_minor(registration)
+    return registration.spendable_minor() >= firm_total_minor(registration)
 
 
 def firm_total_minor(registration: Registration) -> int:
@@ -67,6 +69,26 @@ def firm_total_minor(registration: Registration) -> int:
         seat.price_minor for seat in registration.seats if seat.has_place and seat.held_until_ms is None
     )
     return price_minor + registration.kept_minor()
+
+
+def waive_shortfall(after: Registration) -> None:
+    """Lower prices until the money covers them: the unpaid parts, the last seat first."""
+    if after.status not in SEATED and after.status is not RegistrationStatus.EXPIRED:
+        return
+    paid = Counter[int]()
+    for funds in () if after.account is UNSET else after.account.funds:
+        if funds.pot is Pot.PRICE:
+            paid[funds.seat] += funds.amount_minor
+    seats = [seat for seat in reversed(after.seats) if seat.has_place]
+    shortfall_minor = sum(seat.price_minor for seat in seats) + after.kept_minor() - after.spendable_minor()
+    waived = dict(
+        in_turn(shortfall_minor, [(seat.number, seat.price_minor - paid[seat.number]) for seat in seats])
+    )
+    after.set_seats(
+        tuple(
+            replace(seat, price_minor=seat.price_minor - waived.get(seat.number, 0)) for seat in after.seats
+        )
+    )
 
 
 def can_reinstate(context: Context, registration: Registration, person: str, paid_minor: int) -> bool:
@@ -117,7 +139,7 @@ def grant_paid_addons(context: Context, after: Registration, free: dict[str, int
         return
     seats = list(after.seats)
     if after.payment is not UNSET:
-        spare_minor = after.payment.paid_minor - firm_total_minor(after)
+        spare_minor = after.spendable_minor() - firm_total_minor(after)
         for index, seat in enumerate(seats):
             if seat.addon is UNSET or seat.price_minor > spare_minor:
                 continue

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from veltrix.domain import commands, limits, seating
+from veltrix.domain.outcomes import Decided
 from veltrix.domain.rules import (
     addons,
     cancelling,
@@ -17,12 +18,25 @@ from veltrix.domain.rules import (
     invoices,
     passes,
     payments,
+    posting,
     practice,
+    rebooking,
     refunds,
     registering,
     transfers,
 )
+from veltrix.domain.rules.bridge.commands import for_current_rules
+from veltrix.domain.rules.context import Context
 from veltrix.domain.rules.rule_set import RuleSet, Steps
+
+
+def _record_payment(context: Context, body: commands.RecordPayment) -> Decided:
+    """In its old form, the command may mean a refund or a reversal."""
+    command = for_current_rules(body)
+    return (
+        payments.record_payment(context, body) if command is body else _STEPS[type(command)](context, command)
+    )
+
 
 _STEPS: Final[Steps] = {
     commands.CreateEvent: events.create_event,
@@ -47,11 +61,18 @@ _STEPS: Final[Steps] = {
     commands.ExpireHold: holds.expire_hold,
     commands.CorrectHold: holds.correct_hold,
     commands.CheckIn: check_in.check_in,
-    commands.RecordPayment: payments.record_payment,
+    commands.RecordPayment: _record_payment,
+    commands.ReversePayment: payments.reverse_payment,
+    commands.SettleAccount: payments.settle_account,
     commands.QuestionPayment: payments.question_payment,
     commands.OpenPayment: checkouts.open_payment,
     commands.ClosePayment: checkouts.close_payment,
-    commands.ReturnMoney: refunds.return_money,
+    commands.ReturnMoney: refunds.decide_refund,
+    commands.BeginRefund: refunds.begin_refund,
+    commands.EndRefund: refunds.end_refund,
+    commands.RecordRefund: refunds.record_refund,
+    commands.LeaveOccurrence: rebooking.leave_occurrence,
+    commands.JoinOccurrence: rebooking.join_occurrence,
     commands.IssueInvoice: invoices.issue_invoice,
     commands.UseCard: passes.use_visit,
     commands.ReturnVisit: passes.return_visit,
@@ -63,4 +84,4 @@ _STEPS: Final[Steps] = {
     commands.AttributeKey: erasure.attribute_key,
 }
 
-CURRENT_RULES: Final = RuleSet(_STEPS, seating.promotions, invoices.update_invoice, limits)
+CURRENT_RULES: Final = RuleSet(_STEPS, seating.promotions, posting.complete_fact, limits)

@@ -10,13 +10,18 @@ from dataclasses import replace
 
 from msgspec import UNSET
 
+from veltrix.domain import limits
+from veltrix.domain.account import Account, Buyer, Pot
 from veltrix.domain.commands import Transfer
 from veltrix.domain.facts import ADDRESS_CORRECTED, Fact, FactKind
 from veltrix.domain.identifiers import received_id
-from veltrix.domain.money.payers import paid_for
+from veltrix.domain.money.allocation import bookkeeper_of, settle
+from veltrix.domain.money.bookkeeper import Bookkeeper
+from veltrix.domain.money.invoicing import open_invoice
+from veltrix.domain.money.orders import order_of, order_of_holder
 from veltrix.domain.money.refunds import bought_ms
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import SEATED, Payment, Registration, RegistrationStatus, Seat
+from veltrix.domain.registration import SEATED, FormerHolder, Payment, Registration, RegistrationStatus, Seat
 from veltrix.domain.rules.admission import person_limit_refusal
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.events import has_passed
@@ -29,8 +34,7 @@ from veltrix.domain.rules.lookup import (
     next_version,
     seats_with,
 )
-from veltrix.domain.rules.payment_parts import without_money
-from veltrix.domain.rules.settlement import confirm_if_paid, firm_total_minor, is_paid_hold
+from veltrix.domain.rules.settlement import confirm_if_paid, is_paid_hold
 
 
 def transfer(context: Context, body: Transfer) -> Decided:
@@ -60,6 +64,8 @@ def transfer(context: Context, body: Transfer) -> Decided:
         return _change_attendee(context, body, registration, tickets[0])
     if to_another_person and (refusal := person_limit_refusal(context, body.person, len(tickets))):
         return refusal
+    if registration.account is not UNSET and len(registration.account.buyers) >= limits.FORMER_HOLDERS_MAX:
+        return refused(Refusal.ORGANIZER_MUST_CHANGE, f"it was transferred {limits.FORMER_HOLDERS_MAX} times")
     if body.seat is None:
         return _change_contact(context, body, registration)
     return _split_off(context, body, registration, tickets[0])
@@ -88,8 +94,13 @@ def _change_contact(context: Context, body: Transfer, registration: Registration
         replace(seat, holder=seat.holder + 1) if seat.number in contact_tickets else seat
         for seat in registration.seats
     )
-    if body.person != registration.person and registration.payment is not UNSET:
-        after.payment = _paid_by_previous_holder(registration.payment)
+    if body.person != registration.person and after.account is not UNSET:
+        books, order = bookkeeper_of(after), order_of_holder(after, after.holder)
+        former = FormerHolder(books.order, registration.holder, registration.person, registration.box)
+        after.former_holders = (*(registration.former_holders or ()), former)
+        books.buyers[books.order] = _leave_order(body, registration, after, books, registration.seats, order)
+        books.order = order
+        settle(context.event.event, after, books)
     return accepted(_transferred(context, body, registration, after))
 
 
@@ -121,13 +132,13 @@ def _split_off(context: Context, body: Transfer, registration: Registration, tic
     received.set_seats(
         tuple(_received_seat(seat, new_numbers[seat.number], new_numbers[ticket.number]) for seat in seats)
     )
-    _split_payment(registration, remaining, received, seats)
+    if not remaining.tickets():
+        remaining.status, remaining.hold_deadline_ms = RegistrationStatus.CANCELLED, None
+    _split_money(context, body, remaining, received, seats)
     if is_paid_hold(received):
         received.status = RegistrationStatus.CONFIRMED
     elif received.status is RegistrationStatus.HELD:
         received.hold_number, received.hold_deadline_ms = 1, registration.hold_deadline_ms
-    if not remaining.tickets():
-        remaining.status, remaining.hold_deadline_ms = RegistrationStatus.CANCELLED, None
     return accepted(
         _transferred(context, body, registration, remaining),
         context.fact(FactKind.REGISTRATION_RECEIVED, received),
@@ -137,28 +148,65 @@ def _split_off(context: Context, body: Transfer, registration: Registration, tic
 
 def _received_seat(seat: Seat, number: int, ticket_number: int) -> Seat:
     addon = UNSET if seat.addon is UNSET else replace(seat.addon, ticket=ticket_number)
-    return replace(seat, number=number, holder=1, renewed=UNSET, box=None, person=UNSET, addon=addon)
+    return replace(
+        seat,
+        number=number,
+        holder=1,
+        renewed=UNSET,
+        box=None,
+        person=UNSET,
+        addon=addon,
+        downgrade_minor=UNSET,
+        downgrade_fee_minor=UNSET,
+    )
 
 
-def _split_payment(
-    before: Registration, remaining: Registration, received: Registration, seats: Sequence[Seat]
+def _leave_order(
+    body: Transfer,
+    before: Registration,
+    after: Registration,
+    books: Bookkeeper,
+    seats: Sequence[Seat],
+    order: str,
+) -> Buyer:
+    """Leave the previous holder their order and their open checkout, and return where to find them.
+
+    Of the transferred `seats`, only those that are unpaid and on no invoice go to the new holder's `order`.
+    """
+    if not body.invoiced and open_invoice(before) is None:
+        unpaid = {
+            claim.seat
+            for claim, amount_minor in books.charges.items()
+            if claim.pot is Pot.PRICE and books.paid_minor(claim) < amount_minor
+        }
+        books.reassign(unpaid & {seat.number for seat in seats}, order)
+    if after.payment is not UNSET and (checkout := after.payment.opened) is not UNSET:
+        after.payment = replace(after.payment, opened=replace(checkout, payer=checkout.payer or books.order))
+    return Buyer(books.order, before.id, before.holder)
+
+
+def _split_money(
+    context: Context, body: Transfer, remaining: Registration, received: Registration, seats: Sequence[Seat]
 ) -> None:
-    """Move the money that the remaining seats do not need, up to the price of the transferred `seats`."""
-    payment = before.payment
-    if payment is UNSET:
+    """Let the transferred seats take along their prices, the money that pays them, and their refund terms."""
+    before = context.event.registrations[remaining.id]
+    assert before is not None, "its ticket is being transferred"
+    if (payment := before.payment) is not UNSET:
+        received.payment = Payment(
+            payment.method,
+            promised=payment.promised,
+            practice=payment.practice,
+            bought_ms=bought_ms(before),
+            lead_ms=payment.lead_ms,
+        )
+    if remaining.account is UNSET:
         return
-    moved_minor = max(0, min(received.total_minor(), payment.paid_minor - firm_total_minor(remaining)))
-    paid_for_seats = (part for seat in seats for part in paid_for(seat))
-    remaining.payment, moved = without_money(payment, moved_minor, first=paid_for_seats)
-    moved_payment = _paid_by_previous_holder(payment.passed_on(moved_minor, tuple(moved)))
-    received.payment = replace(moved_payment, bought_ms=bought_ms(before))
-
-
-def _paid_by_previous_holder(payment: Payment) -> Payment:
-    """The payment, with its money and its open checkout marked as the previous holder's."""
-    money = tuple(replace(part, of_giver=True) for part in payment.money or ())
-    opened = UNSET if payment.opened is UNSET else replace(payment.opened, of_giver=True)
-    return replace(payment, money=money or UNSET, opened=opened)
+    books, new_books = bookkeeper_of(remaining), Bookkeeper(Account(order_of(received)))
+    buyer = _leave_order(body, before, remaining, books, seats, new_books.order)
+    handover = books.hand_over(received.id, {seat.number: seat.price_minor for seat in seats}, buyer)
+    new_books.take_over(handover, [seat.number for seat in received.seats])
+    settle(context.event.event, remaining, books)
+    settle(context.event.event, received, new_books)
 
 
 def _correct_address(context: Context, body: Transfer) -> Decided:

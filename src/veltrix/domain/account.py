@@ -1,0 +1,171 @@
+"""The account of a registration: what its seats are charged, and where each cent of each payment is.
+
+An account holds only the present state. Each change of it is a row of the journal (`journal.py`). Amounts are
+in minor units of the registration's currency. The types are stored as JSON arrays, so new fields go last and
+need a default.
+"""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+from msgspec import Struct
+
+
+class MoneySource(StrEnum):
+    """How money arrived or was refunded. `provider` is a service for online payment."""
+
+    TRANSFER = "transfer"
+    BY_HAND = "by_hand"
+    AT_DOOR = "at_door"
+    PROVIDER = "provider"
+
+
+class Pot(StrEnum):
+    """Where money is. Each cent of a payment is in exactly one pot."""
+
+    OUTSIDE = "outside"
+    """With the payer."""
+    PRICE = "price"
+    """It pays the price of a seat."""
+    FEE = "fee"
+    """It pays a cancellation fee."""
+    UNDECIDED = "undecided"
+    """The organizer has yet to decide between fee and refund."""
+    OWED = "owed"
+    """It is to be refunded."""
+    SENDING = "sending"
+    """A provider or a bank has been told to refund it."""
+    TRANSIT = "transit"
+    """It is between two registrations or two orders. The sum of all of it returns to zero."""
+    UNASSIGNED = "unassigned"
+    """It has just arrived. This pot exists only within a decision."""
+
+
+Rates = tuple[tuple[int, int], ...]
+"""The VAT rates of a price in hundredths of a percent, each with its weight."""
+
+
+class SeatCharge(Struct, frozen=True, array_like=True, gc=False):
+    """What an order is charged for a seat. `pot` is the kind: price, fee or undecided."""
+
+    seat: int
+    order: str
+    pot: Pot
+    amount_minor: int
+    category: str
+    rates: Rates
+
+
+class Funds(Struct, frozen=True, array_like=True, gc=False):
+    """A part of one payment, in one pot of one order.
+
+    `seat` is the seat that it pays for or once paid for; 0 for money that never paid for anything, which is
+    therefore no sale. `refund` is the refund that is sending it, or that failed to.
+    """
+
+    payment: str
+    pot: Pot
+    seat: int
+    order: str
+    refund: str
+    amount_minor: int
+
+
+class ReceivedPayment(Struct, frozen=True, array_like=True, gc=False):
+    """One real payment. It keeps its id and its payer wherever its money goes.
+
+    A `payer` is named by the id of their own order. `reference` is the bank's or the provider's. `at_ms` is
+    the log time of its recording, 0 if unknown, and `day` the local date on which it moved, if that was
+    earlier. `arrived_minor` came to this registration directly, and not from another one.
+    """
+
+    id: str
+    payer: str
+    source: MoneySource
+    reference: str
+    at_ms: int
+    day: str
+    arrived_minor: int
+
+
+class RefundStatus(StrEnum):
+    """The money of a failed or cancelled refund is owed again. A cancelled refund is forgotten."""
+
+    SENDING = "sending"
+    SENT = "sent"
+    FAILED = "failed"
+    CANCELLED = "cancelled"
+
+
+class Refund(Struct, frozen=True, array_like=True, gc=False):
+    """A refund, with the `parts` of payments that it returns. `at_ms` and `day` are as for a payment."""
+
+    id: str
+    status: RefundStatus
+    source: MoneySource
+    reference: str
+    at_ms: int
+    day: str
+    parts: tuple[Funds, ...]
+
+    @property
+    def amount_minor(self) -> int:
+        return sum(part.amount_minor for part in self.parts)
+
+
+class Buyer(Struct, frozen=True, array_like=True, gc=False):
+    """Where to find the buyer of another order: they held `registration` with this holder version."""
+
+    order: str
+    registration: str
+    holder: int
+
+
+class Handover(Struct, frozen=True, array_like=True, gc=False):
+    """The money that goes along with seats to the registration `to`.
+
+    Its seats are numbered from 1, in the order of `prices_minor`.
+    """
+
+    to: str
+    prices_minor: tuple[int, ...]
+    charges: tuple[SeatCharge, ...]
+    funds: tuple[Funds, ...]
+    payments: tuple[ReceivedPayment, ...]
+    buyers: tuple[Buyer, ...]
+
+
+class Account(Struct, frozen=True, omit_defaults=True, gc=False):
+    """`order` is the order of the registration's present holder, who is charged for whatever is added.
+
+    `buyers` are the previous holders. `rebooked` is set once the seats have moved to another occurrence.
+    """
+
+    order: str
+    charges: tuple[SeatCharge, ...] = ()
+    funds: tuple[Funds, ...] = ()
+    payments: tuple[ReceivedPayment, ...] = ()
+    refunds: tuple[Refund, ...] = ()
+    buyers: tuple[Buyer, ...] = ()
+    rebooked: Handover | None = None
+
+    def funds_minor(self, *pots: Pot) -> int:
+        return sum(funds.amount_minor for funds in self.funds if funds.pot in pots)
+
+    def total_minor(self) -> int:
+        """Prices and fees."""
+        return sum(charge.amount_minor for charge in self.charges if charge.pot is not Pot.UNDECIDED)
+
+    def due_minor(self) -> int:
+        return self.total_minor() - self.funds_minor(Pot.PRICE, Pot.FEE)
+
+    def spendable_minor(self) -> int:
+        """The money that pays for prices and fees, or could. What is owed to previous holders could not."""
+        own = {payment.id for payment in self.payments if payment.payer == self.order}
+        return sum(
+            funds.amount_minor
+            for funds in self.funds
+            if funds.pot in (Pot.PRICE, Pot.FEE, Pot.UNASSIGNED)
+            or (funds.pot is not Pot.SENDING and funds.payment in own)
+        )

@@ -1,0 +1,30 @@
+"""Divides amounts in minor units without losing a cent."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import TypeVar
+
+_Key = TypeVar("_Key")
+
+
+def spread(amount_minor: int, weights: Mapping[_Key, int], coin_minor: int = 1) -> dict[_Key, int]:
+    """The amount in proportion to the weights. All parts but the last are multiples of `coin_minor`."""
+    whole, weight_so_far, minor_so_far = sum(weights.values()), 0, 0
+    parts: dict[_Key, int] = {}
+    for key, weight in weights.items():
+        weight_so_far += weight
+        coins = (2 * amount_minor * weight_so_far + whole * coin_minor) // (2 * whole * coin_minor)
+        up_to_minor = amount_minor if weight_so_far == whole else min(amount_minor, coins * coin_minor)
+        parts[key], minor_so_far = up_to_minor - minor_so_far, up_to_minor
+    return parts
+
+
+def in_turn(amount_minor: int, available: Iterable[tuple[_Key, int]]) -> Iterator[tuple[_Key, int]]:
+    """Takes all that is available under each key in turn, until the amount is reached."""
+    for key, available_minor in available:
+        if amount_minor <= 0:
+            return
+        if available_minor > 0:
+            yield key, min(amount_minor, available_minor)
+            amount_minor -= available_minor

@@ -1,0 +1,172 @@
+"""The rows of the journal: charges and entries. They never change; a correction is a new row.
+
+A fact has the rows that lead from its registration's previous account to the new one, so all rows of a
+registration add up to its account. Rows hold ids, amounts and days, but no names or typed text.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from enum import StrEnum
+from typing import NamedTuple
+
+from msgspec import Struct
+
+from veltrix.domain.account import Account, MoneySource, Pot, ReceivedPayment, Refund, RefundStatus
+from veltrix.domain.amounts import spread
+
+
+class Charge(Struct, frozen=True, array_like=True, gc=False):
+    """A change of what an order is charged for a seat at one VAT rate; a negative amount lowers it.
+
+    `pot` is the kind: price, fee or undecided. `day` is the event's local date.
+    """
+
+    order: str
+    seat: int
+    category: str
+    pot: Pot
+    tax_bp: int
+    amount_minor: int
+    day: str
+
+
+class EntryKind(StrEnum):
+    """Why money changed its pot. Only the first four are on a statement of the bank or the provider."""
+
+    PAYMENT = "payment"
+    REVERSAL = "reversal"
+    """A payment was recorded by mistake."""
+    REFUND = "refund"
+    REFUND_FAILED = "refund_failed"
+    """A refund that had been sent came back."""
+    ALLOCATION = "allocation"
+    MOVE = "move"
+    """To or from another registration or order."""
+
+
+class Entry(Struct, frozen=True, array_like=True, gc=False):
+    """A positive part of one payment moves from one pot of an order into another.
+
+    Money with a seat counts as sold, see `Funds`. `source` is that of the refund, if there is one, else that
+    of the payment. `day` is the local date on which the money moved.
+    """
+
+    order: str
+    kind: EntryKind
+    payment: str
+    payer: str
+    source: MoneySource
+    amount_minor: int
+    from_pot: Pot
+    from_seat: int
+    to_pot: Pot
+    to_seat: int
+    day: str
+    refund: str = ""
+
+
+class _Side(NamedTuple):
+    """One end of an entry. Ends beyond the account have no order, and determine what the entry says."""
+
+    pot: Pot
+    seat: int = 0
+    order: str = ""
+    kind: EntryKind = EntryKind.ALLOCATION
+    refund: Refund | None = None
+
+
+_TRANSIT = _Side(Pot.TRANSIT, kind=EntryKind.MOVE)
+
+
+def charges_between(before: Account, after: Account, today: str) -> tuple[Charge, ...]:
+    if before.charges == after.charges:
+        return ()
+    changes: dict[tuple[str, int, str, Pot, int], int] = {}
+    for sign, account in ((-1, before), (1, after)):
+        for charge in account.charges:
+            for tax_bp, amount_minor in spread(charge.amount_minor, dict(charge.rates)).items():
+                key = charge.order, charge.seat, charge.category, charge.pot, tax_bp
+                changes[key] = changes.get(key, 0) + sign * amount_minor
+    return tuple(Charge(*key, amount_minor, today) for key, amount_minor in changes.items() if amount_minor)
+
+
+def entries_between(before: Account, after: Account, today: str) -> tuple[Entry, ...]:
+    if before.funds == after.funds:
+        return ()
+    changes = _changes(before, after)
+    payments = {payment.id: payment for payment in (*before.payments, *after.payments)}
+    return tuple(
+        entry
+        for payment, sides in changes.items()
+        for origin, target, amount_minor in _matched(sides)
+        for entry in _entries(payments[payment], origin, target, amount_minor, today)
+    )
+
+
+def _changes(before: Account, after: Account) -> dict[str, Counter[_Side]]:
+    """By how much each side of each payment has grown. The changes of a payment add up to zero."""
+    changes: dict[str, Counter[_Side]] = {}
+    arrived, refunded = Counter[str](), Counter[tuple[str, str]]()
+    refunds: dict[str, Refund] = {}
+    for sign, account in ((-1, before), (1, after)):
+        for payment in account.payments:
+            changes.setdefault(payment.id, Counter())
+            arrived[payment.id] += sign * payment.arrived_minor
+        for funds in account.funds:
+            changes[funds.payment][_Side(funds.pot, funds.seat, funds.order)] += sign * funds.amount_minor
+        for refund in account.refunds:
+            refunds[refund.id] = refund
+            for part in refund.parts if refund.status is RefundStatus.SENT else ():
+                refunded[part.payment, refund.id] += sign * part.amount_minor
+    for (payment_id, refund_id), amount_minor in refunded.items():
+        kind = EntryKind.REFUND if amount_minor > 0 else EntryKind.REFUND_FAILED
+        changes[payment_id][_Side(Pot.OUTSIDE, kind=kind, refund=refunds[refund_id])] += amount_minor
+    for payment_id, sides in changes.items():
+        kind = EntryKind.PAYMENT if arrived[payment_id] > 0 else EntryKind.REVERSAL
+        sides[_Side(Pot.OUTSIDE, kind=kind)] -= arrived[payment_id]
+        sides[_TRANSIT] -= sides.total()
+    return changes
+
+
+def _matched(sides: Counter[_Side]) -> Iterator[tuple[_Side, _Side, int]]:
+    """Pairs the sides that lost money with those that gained it, those of the same seat first."""
+    origins = [side for side, change_minor in sides.items() if change_minor < 0]
+    targets = [side for side, change_minor in sides.items() if change_minor > 0]
+    pairs = [(origin, target) for origin in origins for target in targets]
+    for origin, target in sorted(pairs, key=lambda pair: not pair[0].seat or pair[0].seat != pair[1].seat):
+        if amount_minor := min(-sides[origin], sides[target]):
+            sides[origin] += amount_minor
+            sides[target] -= amount_minor
+            yield origin, target, amount_minor
+
+
+def _entries(
+    payment: ReceivedPayment, origin: _Side, target: _Side, amount_minor: int, today: str
+) -> Iterator[Entry]:
+    """An entry belongs to one order, so money that changes its order passes through transit."""
+    if origin.order and target.order and origin.order != target.order:
+        yield from _entries(payment, origin, _TRANSIT, amount_minor, today)
+        yield from _entries(payment, _TRANSIT, target, amount_minor, today)
+        return
+    beyond = target if origin.order else origin
+    refund, day = beyond.refund, ""
+    if beyond.kind is EntryKind.PAYMENT:
+        day = payment.day
+    elif beyond.kind is EntryKind.REFUND and refund is not None:
+        day = refund.day
+    yield Entry(
+        origin.order or target.order or payment.payer,
+        beyond.kind,
+        payment.id,
+        payment.payer,
+        payment.source if refund is None else refund.source,
+        amount_minor,
+        origin.pot,
+        origin.seat,
+        target.pot,
+        target.seat,
+        day or today,
+        "" if refund is None else refund.id,
+    )

@@ -1,0 +1,291 @@
+"""Brings an account in line with its registration's seats. This follows every change of either.
+
+Rules change only seats, prices and fees. `settle` derives the charges from them, and assigns the money:
+
+1. Money stays on its seat as far as that is charged. The rest is released.
+2. Unpaid charges take released, undecided and owed money, but never that of a previous holder for what the
+   present one has added.
+3. What is left of a cancelled seat is undecided, up to the part that was not promised. All else is owed.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import replace
+from typing import Final
+
+from msgspec import UNSET
+
+from veltrix.domain.account import Account, Pot, Rates, RefundStatus
+from veltrix.domain.amounts import in_turn, spread
+from veltrix.domain.event import Category, Event, EventStatus
+from veltrix.domain.money.bookkeeper import Bookkeeper, Claim, Position
+from veltrix.domain.money.orders import order_of
+from veltrix.domain.money.refunds import coin_minor
+from veltrix.domain.registration import SEATED, AddOnStatus, Registration, RegistrationStatus, Seat
+
+_ENDED: Final = frozenset({RegistrationStatus.CANCELLED, RegistrationStatus.EXPIRED})
+_NEVER_SEATED: Final = frozenset({AddOnStatus.FULL, AddOnStatus.EXPIRED})
+_PAY_PRICES: Final = (Pot.UNASSIGNED, Pot.OWED, Pot.UNDECIDED)
+_PAY_FEES: Final = (Pot.UNASSIGNED, Pot.UNDECIDED, Pot.OWED)
+
+
+def bookkeeper_of(registration: Registration) -> Bookkeeper:
+    account = registration.account
+    return Bookkeeper(Account(order_of(registration)) if account is UNSET else account)
+
+
+def settle(event: Event, registration: Registration, books: Bookkeeper | None = None) -> None:
+    """Set the account of a registration's new version, from `books` if a rule has moved money in them."""
+    if books is None:
+        if registration.account is UNSET and not registration.has_price():
+            return
+        books = bookkeeper_of(registration)
+    for seat in registration.seats:
+        _charge_seat(books, event, registration, seat)
+    if books.funds:
+        _release_excess(books, registration)
+        _pay_charges(books, registration)
+        _assign_rest(books, registration)
+        _refund_online_first(books)
+    if books.payments:
+        _charge_undecided(books, registration)
+    registration.account = books.account()
+    payment, paid_minor = registration.payment, sum(books.funds.values())
+    if payment is not UNSET and payment.paid_minor != paid_minor:
+        registration.payment = replace(payment, paid_minor=paid_minor)
+    _temporary_view(registration)
+
+
+def _temporary_view(registration: Registration) -> None:
+    """TEMPORARY: fills `Payment.money` and `Payment.returned` until no reader needs them."""
+    from veltrix.domain.registration import Money
+
+    account, payment = registration.account, registration.payment
+    if account is UNSET or payment is UNSET or not account.payments:
+        return
+    known = {paid.id: paid for paid in account.payments}
+
+    def money(identity: str, minor: int) -> Money:
+        paid = known[identity]
+        giver = paid.payer != account.order or UNSET
+        return Money(paid.source, minor, paid.reference, paid.at_ms or UNSET, giver, day=paid.day or UNSET)
+
+    held = Counter(dict.fromkeys(known, 0))
+    for funds in account.funds:
+        held[funds.payment] += funds.amount_minor
+    returned = tuple(
+        Money(
+            refund.source, refund.amount_minor, refund.reference, refund.at_ms, day=refund.day or UNSET,
+            taken=tuple(money(part.payment, part.amount_minor) for part in refund.parts),
+        )
+        for refund in account.refunds
+        if refund.status is RefundStatus.SENT
+    )  # fmt: skip
+    parts = tuple(money(identity, minor) for identity, minor in held.items() if minor)
+    registration.payment = replace(payment, money=parts or UNSET, returned=returned or UNSET)
+
+
+def is_charged(registration: Registration, seat: Seat) -> bool:
+    """Whether the seat costs its price."""
+    return registration.status in SEATED and seat.has_place and seat.kept_minor is UNSET
+
+
+def is_undecided(registration: Registration, seat: Seat) -> bool:
+    """Whether the seat was cancelled or has expired, and its fee has not been set."""
+    was_seated = seat.addon is UNSET or seat.addon.status not in _NEVER_SEATED
+    is_gone = not seat.active or registration.status in _ENDED
+    has_price = seat.price_minor > 0 and seat.passed_on is UNSET
+    return is_gone and was_seated and has_price and seat.kept_minor is UNSET
+
+
+def retainable_minor(registration: Registration, seat: Seat) -> int:
+    """The most that the organizer can still decide to retain of a seat."""
+    cancelled_minor = seat.price_minor - (seat.promised_minor or 0) if is_undecided(registration, seat) else 0
+    return cancelled_minor + (seat.downgrade_minor or 0)
+
+
+def rates_of(category: Category | None) -> Rates:
+    if category is None:
+        return ((0, 1),)
+    if not category.tax_parts or not category.price_minor:
+        return ((category.tax_bp, 1),)
+    weights = Counter({category.tax_bp: category.price_minor})
+    for part in category.tax_parts:
+        weights[category.tax_bp] -= part.price_minor
+        weights[part.rate_bp] += part.price_minor
+    return tuple((+weights).items())
+
+
+def _charge_seat(books: Bookkeeper, event: Event, registration: Registration, seat: Seat) -> None:
+    """Charge the seat's price and fee. Nobody owes anything for a cancelled event.
+
+    An increase is charged to the present holder. A fee is shared by the orders that were charged the price.
+    """
+    claims = [claim for claim in books.charges if claim.seat == seat.number]
+    price_minor = seat.price_minor if is_charged(registration, seat) else 0
+    fee_minor = seat.fee_minor
+    if not (claims or price_minor or fee_minor):
+        return
+    if not claims or books.rates[seat.number][0] != seat.category:
+        books.rates[seat.number] = seat.category, rates_of(event.spec.category(seat.category))
+    shares = Counter[str]()
+    prices = [claim for claim in claims if claim.pot is Pot.PRICE]
+    if event.status is EventStatus.CANCELLED:
+        for claim in prices:
+            books.charge(claim, min(0, books.paid_minor(claim) - books.charges[claim]))
+        price_minor = min(price_minor, _charged_minor(books, prices))
+    increase_minor = price_minor - _charged_minor(books, prices)
+    if increase_minor > 0:
+        books.charge(Claim(seat.number, books.order, Pot.PRICE), increase_minor)
+    elif increase_minor < 0:
+        shares = _lower(books, prices, -increase_minor)
+    fees = [claim for claim in claims if claim.pot is Pot.FEE]
+    increase_minor = fee_minor - _charged_minor(books, fees)
+    if increase_minor > 0:
+        shares.update({claim.order: books.charges[claim] for claim in claims if claim.pot is Pot.UNDECIDED})
+        parts = spread(increase_minor, shares or {books.order: 1}, coin_minor(seat.currency))
+        for order, part_minor in parts.items():
+            books.charge(Claim(seat.number, order, Pot.FEE), part_minor)
+    elif increase_minor < 0:
+        _lower(books, fees, -increase_minor)
+
+
+def _charged_minor(books: Bookkeeper, claims: list[Claim]) -> int:
+    return sum([books.charges.get(claim, 0) for claim in claims])
+
+
+def _lower(books: Bookkeeper, claims: list[Claim], amount_minor: int) -> Counter[str]:
+    """Lower these charges, unpaid parts first and then the newest. Returns the amounts by order."""
+    lowered = Counter[str]()
+    unpaid = [(claim, books.charges.get(claim, 0) - books.paid_minor(claim)) for claim in reversed(claims)]
+    paid = [(claim, books.charges.get(claim, 0) - max(0, minor)) for claim, minor in unpaid]
+    for claim, part_minor in in_turn(amount_minor, [*unpaid, *paid]):
+        books.charge(claim, -part_minor)
+        lowered[claim.order] += part_minor
+    return lowered
+
+
+def _release_excess(books: Bookkeeper, registration: Registration) -> None:
+    """Release what exceeds a charge, the newest money first. Held add-ons keep none: they are paid last."""
+    held = {seat.number for seat in registration.seats if seat.held_until_ms is not None}
+    left = {claim: 0 if claim.seat in held else minor for claim, minor in books.charges.items()}
+    for position, amount_minor in list(books.funds.items()):
+        if position.pot in (Pot.PRICE, Pot.FEE):
+            staying_minor = min(amount_minor, left.get(position.claim, 0))
+            left[position.claim] = left.get(position.claim, 0) - staying_minor
+            books.move(position, position._replace(pot=Pot.UNASSIGNED), amount_minor - staying_minor)
+
+
+def _pay_charges(books: Bookkeeper, registration: Registration) -> None:
+    """Pay fees from their own seat's money, and then all charges in the order of the seats."""
+    unpaid = Counter(books.charges)
+    for position, amount_minor in books.funds.items():
+        unpaid[position.claim] -= amount_minor
+    rank = {seat.number: (seat.held_until_ms is not None, seat.number) for seat in registration.seats}
+    claims = [claim for claim, minor in unpaid.items() if minor > 0 and claim.pot is not Pot.UNDECIDED]
+    claims.sort(key=lambda claim: (claim.pot is not Pot.FEE, rank[claim.seat]))
+    for claim in claims:
+        if claim.pot is Pot.FEE:
+            own = [position for position in _free(books, claim.seat) if position.order == claim.order]
+            for position, part_minor in _shares(books, registration, own, unpaid[claim]):
+                books.move(
+                    position, Position(position.payment, claim.pot, claim.seat, claim.order), part_minor
+                )
+                unpaid[claim] -= part_minor
+    for claim in claims:
+        for position, part_minor in in_turn(unpaid[claim], _usable(books, claim)):
+            books.move(position, Position(position.payment, claim.pot, claim.seat, claim.order), part_minor)
+
+
+def _free(books: Bookkeeper, seat: int) -> list[Position]:
+    """The released and undecided money of a seat."""
+    return [key for key in books.funds if key.seat == seat and key.pot in (Pot.UNASSIGNED, Pot.UNDECIDED)]
+
+
+def _shares(
+    books: Bookkeeper, registration: Registration, positions: list[Position], amount_minor: int
+) -> list[tuple[Position, int]]:
+    """Up to this amount from these positions, so that each payment bears the same percentage."""
+    available = {position: books.funds[position] for position in positions}
+    if amount_minor >= sum(available.values()):
+        return list(available.items())
+    parts = spread(amount_minor, available, coin_minor(registration.seats[0].currency))
+    if any(part_minor > available[position] for position, part_minor in parts.items()):
+        parts = spread(amount_minor, available)  # some payments are no multiple of the coin
+    return list(parts.items())
+
+
+def _usable(books: Bookkeeper, claim: Claim) -> list[tuple[Position, int]]:
+    """The money that may pay this charge, in the order in which it does."""
+    pots = _PAY_FEES if claim.pot is Pot.FEE else _PAY_PRICES
+
+    def may_pay(position: Position) -> bool:
+        if position.pot is Pot.UNASSIGNED and position.seat in (0, claim.seat):
+            return True
+        if position.pot is Pot.UNDECIDED and claim.pot is Pot.FEE and position.seat == 0:
+            return True
+        return books.payments[position.payment].payer in (books.order, claim.order)
+
+    positions = [position for position in books.funds if position.pot in pots and may_pay(position)]
+    positions.sort(key=lambda position: (pots.index(position.pot), position.seat != claim.seat))
+    return [(position, books.funds[position]) for position in positions]
+
+
+def _assign_rest(books: Bookkeeper, registration: Registration) -> None:
+    """Leave to the organizer what they may retain; the rest is owed.
+
+    They cannot retain an online payment that came too late for its seats.
+    """
+    free_seats = {key.seat for key in books.funds if key.pot in (Pot.UNASSIGNED, Pot.UNDECIDED)}
+    if not free_seats:
+        return
+    has_expired = registration.status is RegistrationStatus.EXPIRED
+    limits = {seat.number: retainable_minor(registration, seat) for seat in registration.seats}
+    spare_minor = sum(limits.values())
+    for seat in sorted(free_seats, reverse=True):  # 0 is last, and gets what the seats leave of their limits
+        positions = _free(books, seat)
+        retainable = [key for key in positions if not (books.is_online(key) and (has_expired or not seat))]
+        undecided = dict(_shares(books, registration, retainable, limits.get(seat, spare_minor)))
+        spare_minor -= sum(undecided.values())
+        for position, amount_minor in [(position, books.funds[position]) for position in positions]:
+            undecided_minor = undecided.get(position, 0)
+            books.move(position, position._replace(pot=Pot.OWED), amount_minor - undecided_minor)
+            books.move(position, position._replace(pot=Pot.UNDECIDED), undecided_minor)
+
+
+def _refund_online_first(books: Bookkeeper) -> None:
+    """Let a payer's other money pay instead of their online payments, which can be refunded automatically."""
+    failed = {
+        part.payment
+        for refund in books.refunds.values()
+        if refund.status is RefundStatus.FAILED
+        for part in refund.parts
+    }
+    offline = [
+        key for key in books.funds if key.pot in (Pot.OWED, Pot.UNDECIDED) and not books.is_online(key)
+    ]
+    for free in sorted(offline, key=lambda position: position.pot is not Pot.OWED):
+        paying = [
+            (position, amount_minor)
+            for position, amount_minor in reversed(books.funds.items())
+            if position.pot in (Pot.PRICE, Pot.FEE)
+            and books.is_online(position)
+            and position.payment not in failed
+            and books.payments[position.payment].payer == books.payments[free.payment].payer
+        ]
+        for online, part_minor in in_turn(books.funds[free], paying):
+            books.move(online, free._replace(payment=online.payment, refund=""), part_minor)
+            books.move(free, online._replace(payment=free.payment), part_minor)
+
+
+def _charge_undecided(books: Bookkeeper, registration: Registration) -> None:
+    """A cancelled seat stays charged as far as its money is undecided. An expired one was never sold."""
+    undecided = Counter[Claim]()
+    if registration.status is not RegistrationStatus.EXPIRED:
+        for position, amount_minor in books.funds.items():
+            if position.pot is Pot.UNDECIDED and position.seat in books.rates:
+                undecided[position.claim] += amount_minor
+    for claim in [*undecided, *books.charges]:
+        if claim.pot is Pot.UNDECIDED:
+            books.charge(claim, undecided[claim] - books.charges.get(claim, 0))

@@ -1,0 +1,182 @@
+"""A working copy of an account, on which rules move money. `allocation.py` assigns money to seats."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from veltrix.domain.account import (
+    Account,
+    Buyer,
+    Funds,
+    Handover,
+    MoneySource,
+    Pot,
+    Rates,
+    ReceivedPayment,
+    SeatCharge,
+)
+from veltrix.domain.amounts import in_turn
+
+_REFUNDED_FIRST: Final = (Pot.OWED, Pot.UNDECIDED, Pot.FEE, Pot.PRICE)
+
+
+class Claim(NamedTuple):
+    """The key of a `SeatCharge`."""
+
+    seat: int
+    order: str
+    pot: Pot
+
+
+class Position(NamedTuple):
+    """The key of `Funds`."""
+
+    payment: str
+    pot: Pot
+    seat: int
+    order: str
+    refund: str = ""
+
+    @property
+    def claim(self) -> Claim:
+        return Claim(self.seat, self.order, self.pot)
+
+
+def position_of(funds: Funds) -> Position:
+    return Position(funds.payment, funds.pot, funds.seat, funds.order, funds.refund)
+
+
+class Bookkeeper:
+    """All dictionaries are in the order of their entries' age, and hold no zeros."""
+
+    def __init__(self, account: Account) -> None:
+        self.order = account.order
+        self.charges: dict[Claim, int] = {}
+        self.rates: dict[int, tuple[str, Rates]] = {}
+        """The category and VAT rates of each seat, as they were when it was charged."""
+        for charge in account.charges:
+            self.charges[Claim(charge.seat, charge.order, charge.pot)] = charge.amount_minor
+            self.rates[charge.seat] = charge.category, charge.rates
+        self.funds = {position_of(funds): funds.amount_minor for funds in account.funds}
+        self.payments = {payment.id: payment for payment in account.payments}
+        self.refunds = {refund.id: refund for refund in account.refunds}
+        self.buyers = {buyer.order: buyer for buyer in account.buyers}
+        self.rebooked = account.rebooked
+
+    def account(self) -> Account:
+        return Account(
+            self.order,
+            tuple(
+                [SeatCharge(*claim, minor, *self.rates[claim.seat]) for claim, minor in self.charges.items()]
+            ),
+            tuple([Funds(*position, minor) for position, minor in self.funds.items()]),
+            tuple(self.payments.values()),
+            tuple(self.refunds.values()),
+            tuple(self.buyers.values()),
+            self.rebooked,
+        )
+
+    def charge(self, claim: Claim, amount_minor: int) -> None:
+        """Raise a charge, or lower it by a negative amount."""
+        if charged_minor := self.charges.get(claim, 0) + amount_minor:
+            assert charged_minor > 0, "no more is taken off than was charged"
+            self.charges[claim] = charged_minor
+        else:
+            self.charges.pop(claim, None)
+
+    def post(self, position: Position, amount_minor: int) -> None:
+        """Add money to a position, or remove it by a negative amount. Nothing else changes `funds`."""
+        if balance_minor := self.funds.get(position, 0) + amount_minor:
+            assert balance_minor > 0, "no pot falls below zero"
+            self.funds[position] = balance_minor
+        else:
+            self.funds.pop(position, None)
+
+    def move(self, origin: Position, target: Position, amount_minor: int) -> None:
+        self.post(target, amount_minor)
+        self.post(origin, -amount_minor)
+
+    def paid_minor(self, claim: Claim) -> int:
+        return sum(minor for position, minor in self.funds.items() if position.claim == claim)
+
+    def is_online(self, position: Position) -> bool:
+        return self.payments[position.payment].source is MoneySource.PROVIDER
+
+    def receive(self, payment: ReceivedPayment) -> None:
+        """Add money that arrives. Several shares of one payment may arrive one after the other."""
+        known = self.payments.get(payment.id) or replace(payment, arrived_minor=0)
+        self.payments[payment.id] = replace(known, arrived_minor=known.arrived_minor + payment.arrived_minor)
+        self.post(Position(payment.id, Pot.UNASSIGNED, 0, known.payer), payment.arrived_minor)
+
+    def refundable(self, preferred: Collection[str] = ()) -> list[Position]:
+        """The positions that money can be taken from, in the order in which a refund takes it.
+
+        Preferred payments come first, then the order is by pot. Within a pot, money that a provider still
+        refunds automatically comes last, and otherwise the newest payment first.
+        """
+        age = {payment: index for index, payment in enumerate(self.payments)}
+
+        def rank(position: Position) -> tuple[bool, int, bool, int]:
+            is_automatic = position.pot is Pot.OWED and self.is_online(position) and not position.refund
+            pot = _REFUNDED_FIRST.index(position.pot)
+            return position.payment not in preferred, pot, is_automatic, -age[position.payment]
+
+        return sorted((key for key in reversed(self.funds) if key.pot in _REFUNDED_FIRST), key=rank)
+
+    def withdraw(self, amount_minor: int, positions: Iterable[Position]) -> tuple[Funds, ...]:
+        """Remove up to this amount from these positions in turn, and return the parts."""
+        parts = list(in_turn(amount_minor, [(position, self.funds[position]) for position in positions]))
+        for position, part_minor in parts:
+            self.post(position, -part_minor)
+        return tuple(Funds(*position, part_minor) for position, part_minor in parts)
+
+    def reassign(self, seats: Collection[int], order: str) -> None:
+        """Move the prices that the present holder is charged for these seats to another order.
+
+        Part payments go along, and keep their payer.
+        """
+        for claim, amount_minor in list(self.charges.items()):
+            if claim.seat in seats and (claim.order, claim.pot) == (self.order, Pot.PRICE):
+                self.charge(claim, -amount_minor)
+                self.charge(claim._replace(order=order), amount_minor)
+        for position, amount_minor in list(self.funds.items()):
+            if position.seat in seats and (position.order, position.pot) == (self.order, Pot.PRICE):
+                self.move(position, position._replace(order=order), amount_minor)
+
+    def hand_over(self, to: str, prices_minor: Mapping[int, int], holder: Buyer) -> Handover:
+        """Remove the prices of these seats and the money that pays them. Fees and refunds stay."""
+        numbers = {seat: number for number, seat in enumerate(prices_minor, 1)}
+        charges = []
+        for claim, amount_minor in list(self.charges.items()):
+            if claim.seat in numbers and claim.pot is Pot.PRICE:
+                self.charge(claim, -amount_minor)
+                rates = self.rates[claim.seat]
+                charges.append(SeatCharge(numbers[claim.seat], claim.order, claim.pot, amount_minor, *rates))
+        positions = [key for key in self.funds if key.seat in numbers and key.pot is Pot.PRICE]
+        parts = self.withdraw(sum(self.funds.values()), positions)
+        moving = {part.payment for part in parts}
+        return Handover(
+            to,
+            tuple(prices_minor.values()),
+            tuple(charges),
+            tuple(replace(part, seat=numbers[part.seat]) for part in parts),
+            tuple(replace(paid, arrived_minor=0) for paid in self.payments.values() if paid.id in moving),
+            (*self.buyers.values(), holder),
+        )
+
+    def take_over(self, handover: Handover, seats: Sequence[int]) -> None:
+        """Put what was handed over on these seats. It replaces the prices that they were charged."""
+        for claim in [claim for claim in self.charges if claim.seat in seats and claim.pot is Pot.PRICE]:
+            del self.charges[claim]
+        for charge in handover.charges:
+            seat = seats[charge.seat - 1]
+            self.rates[seat] = charge.category, charge.rates
+            self.charge(Claim(seat, charge.order, charge.pot), charge.amount_minor)
+        for payment in handover.payments:
+            self.payments.setdefault(payment.id, payment)
+        for funds in handover.funds:
+            self.post(position_of(funds)._replace(seat=seats[funds.seat - 1]), funds.amount_minor)
+        self.buyers |= {buyer.order: buyer for buyer in handover.buyers if buyer.order != self.order}

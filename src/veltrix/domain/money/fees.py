@@ -1,0 +1,147 @@
+"""Sets the fees of seats: by the refund terms when they are cancelled, or by the organizer's decision.
+
+A fee never exceeds the money that is there for it. The functions change `after`, a registration's new version
+whose account is still the settled one of the version before.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Set
+from copy import copy
+from dataclasses import replace
+
+from msgspec import UNSET
+
+from veltrix.domain.account import Pot
+from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.money.allocation import is_charged, is_undecided, retainable_minor, settle
+from veltrix.domain.money.refunds import may_return, percent_back, refund_minor
+from veltrix.domain.registration import Registration, RegistrationStatus, Seat
+
+
+def is_firm(registration: Registration, seat: Seat) -> bool:
+    """Whether the seat is confirmed. Giving up a hold or a waitlist position is free."""
+    is_confirmed = registration.status is RegistrationStatus.CONFIRMED
+    return is_confirmed and seat.has_place and seat.held_until_ms is None
+
+
+def charge_cancellation_fees(
+    event: Event, before: Registration, after: Registration, numbers: Set[int], now_ms: int
+) -> None:
+    """Charge the fees of the refund terms for seats that their holder cancels. Without terms, the organizer
+    decides later."""
+    percent = percent_back(event.spec, before, now_ms)
+    if percent is None or after.payment is UNSET:
+        return
+    cancelled = [seat for seat in before.seats if seat.number in numbers and seat.price_minor]
+    _set_fees(after, {seat.number: 0 for seat in cancelled})
+    left_minor, fees = _released_minor(event, after), {}
+    for seat in cancelled:
+        if is_firm(before, seat):
+            fee_minor = seat.price_minor - refund_minor(seat.price_minor, percent, seat.currency)
+            fees[seat.number] = min(left_minor, fee_minor)
+            left_minor -= fees[seat.number]
+    _set_fees(after, fees)
+
+
+def promise_refunds(
+    event: Event, before: Registration, after: Registration, numbers: Set[int], now_ms: int
+) -> None:
+    """For seats that the organizer cancels, owe what their holder would get by cancelling. The organizer
+    decides about the rest, and about tickets that were used."""
+    percent = percent_back(event.spec, before, now_ms)
+    if not percent or before.payment is UNSET:
+        return
+    used = {seat.number for seat in before.seats if seat.checked_in_ms is not None}
+    seats = list(after.seats)
+    for index, seat in enumerate(seats):
+        ticket = seat.number if seat.addon is UNSET else seat.addon.ticket
+        if seat.number in numbers and ticket not in used and is_undecided(after, seat):
+            promised_minor = refund_minor(seat.price_minor, percent, seat.currency)
+            is_all = promised_minor == seat.price_minor
+            seats[index] = (
+                replace(seat, kept_minor=0) if is_all else replace(seat, promised_minor=promised_minor)
+            )
+    after.seats = tuple(seats)
+
+
+def charge_downgrade_fee(
+    event: Event, before: Registration, after: Registration, number: int, now_ms: int
+) -> None:
+    """Apply the refund terms to the difference, when a holder changes a seat to a cheaper category."""
+    old, new = (next(seat for seat in side.seats if seat.number == number) for side in (before, after))
+    difference_minor = old.price_minor - new.price_minor
+    if difference_minor <= 0 or not is_firm(before, old):
+        return
+    percent = percent_back(event.spec, before, now_ms) if may_return(event.spec, before, now_ms) else 0
+    retained_minor = difference_minor - refund_minor(difference_minor, percent or 0, old.currency)
+    retained_minor = min(retained_minor, _released_minor(event, after))
+    if not retained_minor:
+        return
+    if percent is None:
+        new = replace(new, downgrade_minor=(new.downgrade_minor or 0) + retained_minor)
+    else:
+        new = replace(new, downgrade_fee_minor=(new.downgrade_fee_minor or 0) + retained_minor)
+    after.seats = tuple(new if seat.number == number else seat for seat in after.seats)
+
+
+def waive_undecided(event: Event, after: Registration) -> None:
+    """Decide that no fee is charged where none is set. For a cancelled event, that includes all seats."""
+    everything = event.status is EventStatus.CANCELLED
+    waived = [
+        seat.number
+        for seat in after.seats
+        if is_undecided(after, seat) or (everything and seat.price_minor and is_charged(after, seat))
+    ]
+    after.seats = tuple(replace(seat, downgrade_minor=UNSET) for seat in after.seats)
+    _set_fees(after, dict.fromkeys(waived, 0))
+
+
+def retain_undecided(after: Registration) -> None:
+    """Decide that all undecided money is a fee. Money that came too late goes to the last seats first."""
+    undecided = Counter[int]()
+    for funds in () if after.account is UNSET else after.account.funds:
+        if funds.pot is Pot.UNDECIDED:
+            undecided[funds.seat] += funds.amount_minor
+    seats = list(after.seats)
+    for index, seat in reversed(list(enumerate(seats))):
+        late_minor = min(undecided[0], retainable_minor(after, seat) - undecided[seat.number])
+        undecided[0] -= late_minor
+        fee_minor = undecided[seat.number] + late_minor
+        if not fee_minor:
+            continue
+        downgrade_minor = min(fee_minor, seat.downgrade_minor or 0)
+        seats[index] = replace(
+            seat,
+            kept_minor=fee_minor - downgrade_minor if is_undecided(after, seat) else seat.kept_minor,
+            downgrade_minor=UNSET,
+            downgrade_fee_minor=(seat.downgrade_fee_minor or 0) + downgrade_minor or UNSET,
+        )
+    after.seats = tuple(seats)
+
+
+def discount(after: Registration, percent: int) -> None:
+    """Take a percentage off the price of the confirmed seats. They stay valid."""
+    after.seats = tuple(
+        replace(seat, price_minor=seat.price_minor - refund_minor(seat.price_minor, percent, seat.currency))
+        if is_firm(after, seat)
+        else seat
+        for seat in after.seats
+    )
+
+
+def _set_fees(after: Registration, fees: dict[int, int]) -> None:
+    after.seats = tuple(
+        replace(seat, kept_minor=fees[seat.number]) if seat.number in fees else seat for seat in after.seats
+    )
+
+
+def _released_minor(event: Event, after: Registration) -> int:
+    """How much money the changed seats set free."""
+    trial = copy(after)
+    settle(event, trial)
+    if after.account is UNSET or trial.account is UNSET:
+        return 0
+    free = Pot.OWED, Pot.UNDECIDED
+    return max(0, trial.account.funds_minor(*free) - after.account.funds_minor(*free))

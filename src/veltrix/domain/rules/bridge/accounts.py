@@ -1,0 +1,254 @@
+"""Derives the account of a registration that rules 1 to 10 last changed.
+
+The result depends only on the registration, apart from VAT rates. So the rows that the conversion derives
+from old facts add up to the account that the current rules open.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable
+from dataclasses import replace
+from typing import Final
+
+from msgspec import UNSET
+from msgspec.structs import replace as replace_fields
+
+from veltrix.domain.account import (
+    Account,
+    Funds,
+    MoneySource,
+    Pot,
+    ReceivedPayment,
+    Refund,
+    RefundStatus,
+)
+from veltrix.domain.amounts import in_turn
+from veltrix.domain.event import EventSpec
+from veltrix.domain.identifiers import PAYMENT, REGISTRATION, is_id
+from veltrix.domain.money.allocation import is_charged, is_undecided, rates_of, retainable_minor
+from veltrix.domain.money.bookkeeper import Bookkeeper, Claim, Position
+from veltrix.domain.money.orders import order_of, order_of_holder, order_of_purchase, payment_id, refund_id
+from veltrix.domain.registration import AddOnStatus, Invoice, Money, Registration, RegistrationStatus, Seat
+from veltrix.domain.rules.legacy import methods, payers, refunds
+
+_SHARED_BY_TRANSFERS: Final = len(REGISTRATION) + 16
+"""A registration's id begins like that of the registration that its ticket was transferred from."""
+_WITHOUT_SOURCE: Final = Money(MoneySource.BY_HAND, 0)
+"""Stands for all money that was recorded before rules 6."""
+
+
+def account_of(spec: EventSpec, registration: Registration) -> Account:
+    """The account of any registration; an empty one if it costs nothing and has no money."""
+    if registration.account is not UNSET:
+        return registration.account
+    books, order = Bookkeeper(Account(order_of(registration))), _charged_order(registration)
+    for seat in registration.seats:
+        books.rates[seat.number] = seat.category, rates_of(spec.category(seat.category))
+        if is_charged(registration, seat):
+            books.charge(Claim(seat.number, order, Pot.PRICE), seat.price_minor)
+        books.charge(Claim(seat.number, order, Pot.FEE), seat.fee_minor)
+    if registration.payment is not UNSET:
+        held = _add_payments(books, registration)
+        undecided, owed = _refundable(registration, held)
+        _add_paying(books, registration, held - undecided - owed, owed)
+        _add_refundable(books, registration, order, undecided, owed)
+    return books.account()
+
+
+def open_account(spec: EventSpec, before: Registration, after: Registration) -> None:
+    """Give the next version of a registration its account, if it has none yet and needs one."""
+    if before.account is not UNSET:
+        return
+    payment = before.payment
+    has_money = payment is not UNSET and bool(payment.paid_minor or payment.returned)
+    if not has_money and not before.has_price():
+        return
+    if after.account is UNSET:
+        after.account = account_of(spec, before)
+    if after.payment is not UNSET:
+        opened = after.payment.opened
+        if opened is not UNSET and opened.of_giver:
+            opened = replace(opened, of_giver=UNSET, payer=previous_order(before))
+        after.payment = replace(after.payment, money=UNSET, returned=UNSET, opened=opened)
+    promised = _promised_minor(spec, before) if has_money else {}
+    after.seats = tuple(
+        replace(seat, paid_by=UNSET, promised_minor=promised.get(seat.number, seat.promised_minor))
+        for seat in after.seats
+    )
+
+
+def previous_order(registration: Registration) -> str:
+    """The order of whoever held the tickets before. Old rules did not record who that was."""
+    if registration.from_booking is not UNSET and not _received_invoice(registration):
+        return order_of_purchase(registration.from_booking)
+    is_first = registration.is_passed_on and not _received_invoice(registration)
+    return order_of_holder(registration, 1 if is_first else 0)
+
+
+def order_of_invoice(registration: Registration, invoice: Invoice) -> str:
+    if invoice.order is not UNSET:
+        return invoice.order
+    return order_of_holder(registration, registration.held_since(invoice.holder))
+
+
+def _received_invoice(registration: Registration) -> bool:
+    return any(invoice.received for invoice in registration.invoices or ())
+
+
+def _charged_order(registration: Registration) -> str:
+    """Old rules put all seats of a registration on one invoice, which may be that of a booking."""
+    if registration.invoices:
+        return order_of_invoice(registration, registration.invoices[-1])
+    booking = registration.booking or registration.from_booking
+    return order_of(registration) if booking is UNSET else order_of_purchase(booking)
+
+
+def _promised_minor(spec: EventSpec, registration: Registration) -> dict[int, int]:
+    """What was promised for cancelled seats that did not record it, by seat."""
+    percent = refunds.promised_for_gone(spec, registration)
+    if not percent or registration.checked_in() or spec.sells_cards:
+        return {}
+    return {
+        seat.number: refunds.refund_minor(seat.price_minor, percent, seat.currency)
+        for seat in registration.seats
+        if is_undecided(registration, seat) and seat.promised_minor is UNSET
+    }
+
+
+def _payment_id(registration: Registration, money: Money) -> str:
+    if money.source is MoneySource.PROVIDER and is_id(PAYMENT, money.reference):
+        return money.reference
+    scope = registration.id[:_SHARED_BY_TRANSFERS]
+    return payment_id(registration.event, scope, money.source, money.reference, str(money.at_ms or 0))
+
+
+def _by_payment(registration: Registration, parts: Iterable[Money], total_minor: int = 0) -> Counter[str]:
+    """The parts by payment id. What they lack of `total_minor` is money without a source."""
+    amounts = Counter[str]()
+    for part in parts:
+        amounts[_payment_id(registration, part)] += part.amount_minor
+    amounts[_payment_id(registration, _WITHOUT_SOURCE)] += max(0, total_minor - amounts.total())
+    return +amounts
+
+
+def _add_payments(books: Bookkeeper, registration: Registration) -> Counter[str]:
+    """Add the payments and refunds, and return how much the registration holds of each payment."""
+    assert registration.payment is not UNSET, "the caller has checked it"
+    money, returned = registration.payment.money or (), registration.payment.returned or ()
+    held = _by_payment(registration, money, registration.payment.paid_minor)
+    arrived, order = held.copy(), _charged_order(registration)
+    for old in returned:
+        taken = _by_payment(registration, old.taken or (), old.amount_minor)
+        arrived += taken
+        identity = refund_id(registration.id, old.source, old.reference, str(old.at_ms or 0))
+        earlier = books.refunds[identity].parts if identity in books.refunds else ()
+        parts = (
+            *earlier,
+            *(Funds(payment, Pot.OWED, 0, order, "", minor) for payment, minor in taken.items()),
+        )
+        books.refunds[identity] = Refund(
+            identity, RefundStatus.SENT, old.source, old.reference, old.at_ms or 0, old.day or "", parts
+        )
+    known = [_WITHOUT_SOURCE, *(part for old in returned for part in old.taken or ()), *money]
+    for part in sorted(known, key=lambda part: part.at_ms or 0):
+        identity = _payment_id(registration, part)
+        if arrived[identity]:
+            payer = previous_order(registration) if part.of_giver else books.order
+            payment = ReceivedPayment(
+                identity,
+                payer,
+                part.source,
+                part.reference,
+                part.at_ms or 0,
+                part.day or "",
+                arrived[identity],
+            )
+            books.payments[identity] = replace_fields(books.payments.get(identity, payment), payer=payer)
+    return held
+
+
+def _refundable(registration: Registration, held: Counter[str]) -> tuple[Counter[str], Counter[str]]:
+    """The undecided and the owed money by payment, as the old rules assigned it."""
+    excess_minor = max(0, held.total() - methods.total_minor(registration))
+    excess = _by_payment(registration, payers.going_back(registration), excess_minor) & held
+    excess += Counter(dict(in_turn(excess_minor - excess.total(), reversed((held - excess).items()))))
+    automatic = Counter[str]()
+    if registration.status is not RegistrationStatus.EXPIRED:
+        retainable = [_retainable_price_minor(seat) for seat in registration.seats]
+        automatic = _by_payment(registration, payers.shares(registration, retainable))
+    decided = zip(registration.seats, refunds.with_rest_kept(registration, 0), strict=True)
+    undecided_minor = sum(after.kept_minor or 0 for before, after in decided if after is not before)
+    undecided = Counter(dict(in_turn(undecided_minor, (excess - automatic).items())))
+    return undecided, excess - undecided
+
+
+def _retainable_price_minor(seat: Seat) -> int:
+    if seat.passed_on is True:
+        return 0
+    if seat.kept_minor is not UNSET:
+        return seat.kept_minor
+    was_never_seated = seat.addon is not UNSET and seat.addon.status in (
+        AddOnStatus.FULL,
+        AddOnStatus.EXPIRED,
+    )
+    return 0 if was_never_seated and not seat.active else seat.price_minor - (seat.promised_minor or 0)
+
+
+def _add_paying(
+    books: Bookkeeper, registration: Registration, paying: Counter[str], owed: Counter[str]
+) -> None:
+    """Let money pay the charges: of the seats that it is known to have paid, then the others in turn."""
+    seats, unpaid = {seat.number: seat for seat in registration.seats}, Counter(books.charges)
+    claims = sorted(unpaid, key=lambda claim: (seats[claim.seat].held_until_ms is not None, claim.seat))
+
+    def pay(claim: Claim, available: list[tuple[str, int]]) -> None:
+        for payment, part_minor in in_turn(unpaid[claim], available):
+            books.post(Position(payment, claim.pot, claim.seat, claim.order), part_minor)
+            paying[payment] -= part_minor
+            unpaid[claim] -= part_minor
+
+    for claim in claims:
+        for part in payers.paid_for(seats[claim.seat]):
+            named = [
+                (paid.id, min(paying[paid.id], part.amount_minor))
+                for paid in books.payments.values()
+                if (paid.source, paid.reference) == (part.source, part.reference)
+            ]
+            pay(claim, list(in_turn(part.amount_minor, named)))
+    for claim in claims:
+        pay(claim, list(paying.items()))
+    owed += paying
+
+
+def _add_refundable(
+    books: Bookkeeper, registration: Registration, order: str, undecided: Counter[str], owed: Counter[str]
+) -> None:
+    """Put refundable money on the cancelled seats that it once paid for, as far as it can have."""
+    was_sold = registration.status not in (RegistrationStatus.EXPIRED, RegistrationStatus.WAITLISTED)
+    gone = [
+        seat
+        for seat in reversed(registration.seats)
+        if was_sold and (seat.kept_minor is not UNSET or is_undecided(registration, seat))
+    ]
+    room = Counter({seat.number: seat.price_minor - seat.fee_minor for seat in gone})
+    retainable = Counter({seat.number: retainable_minor(registration, seat) for seat in gone})
+
+    def add(pot: Pot, amounts: Counter[str], limits: Counter[int]) -> None:
+        for payment, amount_minor in amounts.items():
+            for seat, part_minor in in_turn(amount_minor, [*(limits & room).items(), (0, amount_minor)]):
+                books.post(Position(payment, pot, seat, order), part_minor)
+                limits[seat] -= part_minor
+                room[seat] -= part_minor
+                if seat and pot is Pot.UNDECIDED:
+                    books.charge(Claim(seat, order, pot), part_minor)
+
+    add(Pot.UNDECIDED, undecided, retainable)
+    for refund in list(books.refunds.values()):
+        parts = []
+        for part in refund.parts:
+            for seat, part_minor in in_turn(part.amount_minor, [*room.items(), (0, part.amount_minor)]):
+                parts.append(replace_fields(part, seat=seat, amount_minor=part_minor))
+                room[seat] -= part_minor
+        books.refunds[refund.id] = replace_fields(refund, parts=tuple(parts))
+    add(Pot.OWED, owed, room.copy())

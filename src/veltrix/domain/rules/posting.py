@@ -1,0 +1,43 @@
+"""Completes each fact about a registration: its account, its rows of the journal, and its invoice."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from functools import lru_cache
+from typing import Final
+from zoneinfo import ZoneInfo
+
+from msgspec import UNSET
+
+from veltrix.domain.account import Account
+from veltrix.domain.facts import Fact
+from veltrix.domain.journal import charges_between, entries_between
+from veltrix.domain.money.allocation import settle
+from veltrix.domain.rules.bridge.accounts import account_of, open_account
+from veltrix.domain.rules.invoices import update_invoice
+from veltrix.domain.state import EventState
+
+_NOTHING: Final = Account("")
+_MINUTE_MS: Final = 60_000
+
+
+def complete_fact(event: EventState, fact: Fact, now_ms: int) -> None:
+    """Free registrations have no account, and those for practice have no rows."""
+    after = fact.registration
+    if after is None:
+        return
+    spec, before = event.event.spec, event.registrations.get(after.id)
+    if before is not None:
+        open_account(spec, before, after)
+    settle(event.event, after)
+    if after.account is not UNSET:
+        old = _NOTHING if before is None or before.is_practice else account_of(spec, before)
+        new = _NOTHING if after.is_practice else after.account
+        today = _local_day(now_ms // _MINUTE_MS, spec.time_zone)
+        fact.charges, fact.entries = charges_between(old, new, today), entries_between(old, new, today)
+    update_invoice(event, fact, now_ms)
+
+
+@lru_cache(maxsize=64)
+def _local_day(minute: int, zone: str) -> str:
+    return datetime.fromtimestamp(minute * 60, ZoneInfo(zone)).date().isoformat()

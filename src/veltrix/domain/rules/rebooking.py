@@ -1,0 +1,122 @@
+"""Rules for moving a registration to another occurrence, which another process may decide.
+
+A job first holds seats there. `LeaveOccurrence` then ends the old seats and hands over their prices and money
+in one decision, and `JoinOccurrence` puts both on the new seats. Fees, decisions and refunds stay behind, in
+the same order.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import replace
+
+from msgspec import UNSET
+
+from veltrix.domain.account import Buyer, Pot
+from veltrix.domain.commands import JoinOccurrence, LeaveOccurrence
+from veltrix.domain.event import EventStatus
+from veltrix.domain.facts import DATE_CHANGED, FactKind
+from veltrix.domain.money.allocation import bookkeeper_of, rates_of, settle
+from veltrix.domain.money.bookkeeper import Bookkeeper, Claim
+from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.registration import Registration, RegistrationStatus
+from veltrix.domain.rules.context import Context, accepted, refused
+from veltrix.domain.rules.lookup import find_active_registration, find_for_payment, next_version, payment_of
+from veltrix.domain.rules.settlement import granted_addon, settle_payment
+
+
+def leave_occurrence(context: Context, body: LeaveOccurrence) -> Decided:
+    """Cancel the registration without a fee, and hand over the money of its seats.
+
+    The registration of a cancelled event keeps its status.
+    """
+    registration = find_active_registration(context, body.registration)
+    if isinstance(registration, Decided):
+        return registration
+    if context.by_registrant or (registration.account is not UNSET and registration.account.rebooked):
+        return refused(Refusal.ORGANIZER_MUST_CHANGE, "a registration is rebooked once, by its series")
+    seats = {seat.number: seat for seat in registration.active_seats()}
+    if sorted(body.seats) != sorted(seats):
+        return refused(Refusal.VERSION_CONFLICT, "its seats have changed")
+    if registration.checked_in():
+        return refused(Refusal.SEAT_CHECKED_IN, "a seat that was checked in cannot be rebooked")
+    event, after = context.event.event, next_version(context, registration)
+    settle(event, after)
+    books, kind = bookkeeper_of(after), FactKind.REGISTRATION_CANCELLED
+    if event.status is EventStatus.CANCELLED:
+        kind = FactKind.REGISTRATION_PAYMENT_RECORDED
+        _revive_prices(context, after, books, seats)
+    else:
+        after.status, after.hold_deadline_ms = RegistrationStatus.CANCELLED, None
+    prices_minor = {number: seats[number].price_minor for number in body.seats}
+    books.rebooked = books.hand_over(body.to, prices_minor, Buyer(books.order, after.id, after.holder))
+    after.seats = tuple(
+        replace(seat, kept_minor=0) if seat.number in seats and seat.price_minor else seat
+        for seat in after.seats
+    )
+    settle(event, after, books)
+    return accepted(context.fact(kind, after, reason=DATE_CHANGED))
+
+
+def _revive_prices(context: Context, after: Registration, books: Bookkeeper, seats: Collection[int]) -> None:
+    """Let all that was paid for a cancelled occurrence pay its seats again, unless it is being refunded."""
+    for seat in after.seats:
+        if seat.number not in seats or seat.kept_minor is UNSET:
+            continue
+        category = context.event.event.spec.category(seat.category)
+        books.rates.setdefault(seat.number, (seat.category, rates_of(category)))
+        room_minor, fee_minor = seat.price_minor, seat.kept_minor
+        for position, amount_minor in list(books.funds.items()):
+            if position.seat == seat.number and position.pot in (Pot.FEE, Pot.OWED):
+                part_minor = min(
+                    amount_minor, room_minor, fee_minor if position.pot is Pot.FEE else room_minor
+                )
+                fee_minor -= part_minor if position.pot is Pot.FEE else 0
+                room_minor -= part_minor
+                books.move(position, position._replace(pot=Pot.PRICE, refund=""), part_minor)
+                books.charge(Claim(seat.number, position.order, Pot.PRICE), part_minor)
+
+
+def join_occurrence(context: Context, body: JoinOccurrence) -> Decided:
+    """Give the seats their former prices and money, whatever has become of the registration meanwhile."""
+    registration = find_for_payment(context, body.registration)
+    if isinstance(registration, Decided):
+        return registration
+    handover = body.handover
+    if not _is_consistent(body, registration):
+        return refused(Refusal.UNKNOWN_SEAT, "the handover is not for these seats")
+    event, after = context.event.event, next_version(context, registration)
+    prices_minor = dict(zip(body.seats, handover.prices_minor, strict=True))
+    after.seats = tuple(
+        replace(seat, price_minor=prices_minor.get(seat.number, seat.price_minor)) for seat in after.seats
+    )
+    books = bookkeeper_of(after)
+    books.take_over(handover, body.seats)
+    after.account = books.account()
+    if handover.funds:
+        after.payment = payment_of(after)
+    kind, reason = FactKind.REGISTRATION_PAYMENT_RECORDED, None
+    if event.status is not EventStatus.CANCELLED:
+        if body.confirm and after.status is RegistrationStatus.HELD:
+            kind, after.status = FactKind.REGISTRATION_CONFIRMED, RegistrationStatus.CONFIRMED
+            after.set_seats(
+                tuple(seat if seat.held_until_ms is None else granted_addon(seat) for seat in after.seats)
+            )
+        elif moved_minor := sum(funds.amount_minor for funds in handover.funds):
+            kind, reason = settle_payment(context, after, moved_minor, body.person)
+    settle(event, after, books)
+    if kind is FactKind.REGISTRATION_PAYMENT_RECORDED:
+        reason = DATE_CHANGED
+    return accepted(context.fact(kind, after, reason=reason))
+
+
+def _is_consistent(body: JoinOccurrence, registration: Registration) -> bool:
+    handover, count = body.handover, len(body.seats)
+    payments = {payment.id for payment in handover.payments}
+    return (
+        handover.to == registration.id
+        and count == len(handover.prices_minor) == len(set(body.seats))
+        and set(body.seats) <= {seat.number for seat in registration.seats}
+        and all(1 <= charge.seat <= count and charge.amount_minor > 0 for charge in handover.charges)
+        and all(1 <= funds.seat <= count and funds.payment in payments for funds in handover.funds)
+    )

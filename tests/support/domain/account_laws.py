@@ -1,0 +1,77 @@
+"""Laws that hold for every account, and between accounts and their rows of the journal."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from copy import copy
+
+from msgspec import UNSET
+
+from veltrix.domain.account import Account, Pot, RefundStatus
+from veltrix.domain.event import EventStatus
+from veltrix.domain.journal import charges_between, entries_between
+from veltrix.domain.money.allocation import settle
+from veltrix.domain.rules.bridge.accounts import account_of
+
+BEYOND = (Pot.OUTSIDE, Pot.TRANSIT)
+
+
+def check_account(event, registration):
+    """Assert what holds for the account of any registration, under any rules."""
+    account = account_of(event.spec, registration)
+    assert sum(funds.amount_minor for funds in account.funds) == (
+        registration.payment.paid_minor if registration.payment else 0
+    )
+    if event.status is not EventStatus.CANCELLED:
+        assert account.total_minor() == registration.total_minor()
+    assert all(row.amount_minor > 0 for row in (*account.funds, *account.charges))
+    assert {funds.pot for funds in account.funds}.isdisjoint({*BEYOND, Pot.UNASSIGNED})
+    unpaid = Counter({(c.seat, c.order, c.pot): c.amount_minor for c in account.charges})
+    for funds in account.funds:
+        if funds.pot in (Pot.PRICE, Pot.FEE):
+            unpaid[funds.seat, funds.order, funds.pot] -= funds.amount_minor
+    assert min(unpaid.values(), default=0) >= 0, "no charge is paid more than once"
+    sending = [refund for refund in account.refunds if refund.status is RefundStatus.SENDING]
+    assert account.funds_minor(Pot.SENDING) == sum(refund.amount_minor for refund in sending)
+    if account.due_minor():
+        assert account.spendable_minor() == account.funds_minor(Pot.PRICE, Pot.FEE), "own money pays first"
+    if registration.account is not UNSET:
+        again = copy(registration)
+        settle(event, again)
+        assert set(again.account.funds) == set(account.funds), "settling again moves nothing"
+        assert set(again.account.charges) == set(account.charges), "settling again charges nothing"
+
+
+class JournalSums:
+    """Adds up the rows of facts, and derives those of facts from old rules."""
+
+    def __init__(self):
+        self.sums = defaultdict(Counter)
+        self.transit = Counter()
+        self.accounts = {}
+
+    def add(self, event, fact):
+        """Assert that the registration's rows so far add up to its account."""
+        registration, charges, entries = fact.registration, fact.charges, fact.entries
+        check_account(event, registration)
+        account = Account("") if registration.is_practice else account_of(event.spec, registration)
+        if registration.account is UNSET:
+            before = self.accounts.get(registration.id, Account(""))
+            charges, entries = charges_between(before, account, ""), entries_between(before, account, "")
+        self.accounts[registration.id] = account
+        sums = self.sums[registration.id]
+        for charge in charges:
+            sums["charge", charge.order, charge.seat, charge.pot] += charge.amount_minor
+        for entry in entries:
+            assert entry.amount_minor > 0
+            for pot, seat, sign in ((entry.from_pot, entry.from_seat, -1), (entry.to_pot, entry.to_seat, 1)):
+                if pot is Pot.TRANSIT:
+                    self.transit[entry.payment] += sign * entry.amount_minor
+                elif pot is not Pot.OUTSIDE:
+                    sums[entry.payment, entry.order, seat, pot] += sign * entry.amount_minor
+        expected = Counter()
+        for charge in account.charges:
+            expected["charge", charge.order, charge.seat, charge.pot] += charge.amount_minor
+        for funds in account.funds:
+            expected[funds.payment, funds.order, funds.seat, funds.pot] += funds.amount_minor
+        assert sums == expected
